@@ -27,8 +27,8 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
     let catalogue = catalogue().map_err(|error| {
         ShownError::failed("the built-in catalogue cannot be read").caused_by(error)
     })?;
-    let (mut logs, mut outputs, mut unread) =
-        (SavedLogs::new(catalogue), BTreeMap::new(), Vec::new());
+    let mut logs = SavedLogs::new(catalogue);
+    let (mut outputs, mut unread) = (BTreeMap::new(), Vec::new());
     let (mut has_bundle, mut empty_bundles) = (false, Vec::new());
     for input in inputs {
         let mut collector = Collector {
@@ -79,6 +79,7 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
         logs.extend(collector.logs);
     }
     let mut members = logs.diagnose()?;
+    // If a bundle has etcd's own logs, keep those of other programs only where they show a problem.
     if has_bundle && members.iter().any(|log| !log.is_from_other_programs()) {
         members.retain(|log| {
             !log.is_from_other_programs() || log.diagnosis.verdict > Verdict::Unknown
@@ -110,7 +111,7 @@ fn cause(error: &LogError) -> String {
         .to_string()
 }
 
-/// Reads one argument of the command.
+/// Reads one path from the command line, which is called the argument below.
 struct Collector<'a> {
     name: String,
     has_several_inputs: bool,
@@ -160,16 +161,17 @@ impl Collector<'_> {
         let file = LogFile {
             name: &name,
             is_one_of_several: self.is_bundle || self.has_several_inputs,
-            member: if let BundleFileKind::Log(member) = kind {
-                member
-            } else {
-                None
+            member: match kind {
+                BundleFileKind::Log(member) => member,
+                _ => None,
             },
             platform: platform(&name),
         };
-        // A service's log can have old etcdctl output from a startup script.
+        // etcdctl output in a service's log is ignored, because it can be old output of a startup script.
         let may_have_output = matches!(kind, BundleFileKind::Etcdctl | BundleFileKind::Unknown);
         let mut output = None;
+        // Moves etcdctl's results to `output`. Returns the text left to scan as a log, or `None` for all of
+        // it.
         let mut filter = |text: &str| {
             let rest = may_have_output
                 .then(|| etcdctl::extract(text, &mut output))
@@ -220,6 +222,7 @@ impl Visitor for Collector<'_> {
     }
 
     fn file(&mut self, path: &str, contents: &mut Stream<'_>) {
+        // An empty path means that the argument is a single file.
         if path.is_empty() {
             (self.is_bundle, self.files) = (false, 1);
             self.error = self.read(path, BundleFileKind::Unknown, contents).err();
@@ -233,13 +236,14 @@ impl Visitor for Collector<'_> {
                 "a zip file inside an archive must be extracted first",
             );
         }
-        if !self.wants(path) || kind == BundleFileKind::Unknown && !is_about_etcd(contents.peek()) {
+        let is_unknown = kind == BundleFileKind::Unknown;
+        if !self.wants(path) || (is_unknown && !is_about_etcd(contents.peek())) {
             return;
         }
         match self.read(path, kind, contents) {
             Ok(()) => self.files += 1,
             Err(LogError::Empty | LogError::NotALog { .. }) => {}
-            Err(LogError::NotText { .. }) if kind == BundleFileKind::Unknown => {}
+            Err(LogError::NotText { .. }) if is_unknown => {}
             Err(_) if kind == BundleFileKind::SystemLog => {}
             Err(error @ LogError::TooManyMembers) => self.error = Some(error),
             Err(error) => self.record_unreadable_file(path, &cause(&error)),

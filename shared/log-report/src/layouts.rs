@@ -18,7 +18,7 @@ looked for files that start with etcd's log lines or etcdctl's output, for syste
   Talos        service-logs/etcd.log
   sosreport    sos_commands/etcd/, var/log/pods/*/etcd/";
 
-/// Collectors put other programs' output here. It can quote etcd, or come from an application's own etcd.
+/// Bundles have other programs' output here. It can quote etcd, or come from an application's own etcd.
 const UNRELATED_DIRECTORIES: &[&str] = &[
     "podlogs",
     "containerlogs",
@@ -132,6 +132,7 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
         _ if name_starts_with(&["crictl_logs", "podman_logs", "docker_logs"]) => {
             BundleFileKind::Unknown
         }
+        // The kubelet's logs of all other containers, in log/pods/POD/CONTAINER.
         [.., "log", "pods", _, _] => BundleFileKind::Unrelated,
         _ if directories
             .iter()
@@ -171,7 +172,7 @@ pub(crate) fn is_about_etcd(start: &[u8]) -> bool {
         "Starting k3s v",
         "Starting rke2 v",
     ];
-    // Without its zero bytes, UTF-16 has the same markers.
+    // FF FE and FE FF are the byte order marks of UTF-16. Without its zero bytes, it has the same markers.
     let without_zeros: Vec<u8>;
     let text = match start {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {

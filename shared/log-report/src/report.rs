@@ -42,6 +42,7 @@ impl Report {
         let has_conclusion =
             is_bundle || members.len() != 1 || outputs.iter().any(EtcdctlOutput::reached_etcd);
         let cluster = has_conclusion.then_some(cluster);
+        // `max_by_key` returns the last of equal elements, so reversing selects the first.
         let worst = members
             .iter()
             .rev()
@@ -53,16 +54,12 @@ impl Report {
             ..catalogue.diagnose(&Scan::default())
         });
         if let Some(cluster) = &cluster {
+            let mut findings = cluster.findings.iter();
+            let has_warning = findings.any(|finding| finding.severity >= Severity::Warning);
             overall.verdict = overall.verdict.max(match cluster.verdict {
                 ClusterVerdict::Degraded | ClusterVerdict::QuorumLost => Verdict::Damaged,
-                _ if cluster
-                    .findings
-                    .iter()
-                    .any(|finding| finding.severity >= Severity::Warning) =>
-                {
-                    Verdict::Warning
-                }
-                // Logs that are passed by name need not cover a cluster.
+                _ if has_warning => Verdict::Warning,
+                // An unknown state is ignored for individual log files, which need not cover every member.
                 ClusterVerdict::Unknown if is_bundle || !outputs.is_empty() => Verdict::Unknown,
                 _ if !unread.is_empty() => Verdict::Unknown,
                 _ => Verdict::Sound,
@@ -130,12 +127,8 @@ fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
         cluster.verdict,
         wrap(&cluster.summary, "  ")
     );
-    if let Some(width) = cluster
-        .members
-        .iter()
-        .map(|member| member.name.chars().count())
-        .max()
-    {
+    let names = cluster.members.iter().map(|member| &member.name);
+    if let Some(width) = names.map(|name| name.chars().count()).max() {
         out.push('\n');
         for member in &cluster.members {
             let id = member

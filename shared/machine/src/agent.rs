@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! The workstation's side of the node helper's `agent` command: many processes over one stream.
+//!
+//! Each process has a numbered *channel*. A *window* limits the bytes that are sent but not acknowledged.
+//! The `number` of a frame is its payload length, the bytes acknowledged, or an exit code.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,6 +13,10 @@ use node_helper::frames::{self, CHANNELS, INPUT_WINDOW, MAX_PAYLOAD};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
+
+const MAX_FRAMES_PER_WRITE: usize = 32;
+/// Output is acknowledged in batches of this size, which saves a packet for every small answer.
+const ACK_BATCH_BYTES: usize = frames::OUTPUT_WINDOW / 8;
 
 /// A connection to an agent. It is never reopened, so a caller cannot miss that it was lost.
 pub(super) struct Agent {
@@ -21,7 +28,7 @@ pub(super) struct Agent {
 pub(super) struct RemoteProcess {
     pub stdio: DuplexStream,
     pub stderr: mpsc::UnboundedReceiver<Vec<u8>>,
-    /// The number in its exit frame, or `None` if the connection was lost first.
+    /// The exit code or `frames::KILLED`, or `None` if the connection was lost first.
     pub exit: JoinHandle<Option<usize>>,
 }
 
@@ -32,7 +39,7 @@ struct Channels {
 }
 
 struct Channel {
-    /// Bounded by the output window.
+    /// The queue needs no limit, because the agent sends no more than its output window.
     incoming: mpsc::UnboundedSender<Frame>,
     input_window: Arc<Semaphore>,
 }
@@ -58,7 +65,7 @@ impl Agent {
         tokio::spawn(async move {
             let send = async {
                 let mut batch = Vec::new();
-                while queue.recv_many(&mut batch, 32).await > 0 {
+                while queue.recv_many(&mut batch, MAX_FRAMES_PER_WRITE).await > 0 {
                     writer.write_all(&batch.concat()).await?;
                     writer.flush().await?;
                     batch.clear();
@@ -70,7 +77,7 @@ impl Agent {
                 _ = shared.receive(reader) => {}
             }
             shared.free_slots.close();
-            shared.open().clear();
+            shared.lock_open().clear();
         });
         Self { outgoing, channels }
     }
@@ -81,10 +88,11 @@ impl Agent {
 
     /// Starts the node helper with encoded arguments. Returns `None` if the connection is lost.
     pub async fn start(&self, arguments: &[u8]) -> Option<RemoteProcess> {
+        // The task below returns the permit when the process has ended.
         self.channels.free_slots.acquire().await.ok()?.forget();
         let (incoming, mut received) = mpsc::unbounded_channel();
         let window = Arc::new(Semaphore::new(INPUT_WINDOW));
-        let mut open = self.channels.open();
+        let mut open = self.channels.lock_open();
         let id = (0..=u8::MAX).find(|id| !open.contains_key(id));
         let id = id.filter(|_| self.is_connected())?;
         let input_window = Arc::clone(&window);
@@ -112,10 +120,10 @@ impl Agent {
                     send(frames::DATA, read, &buffer[..read]);
                 }
                 send(frames::KILL, 0, &[]);
+                // Let `output` finish, so that it receives the exit frame.
                 std::future::pending().await
             };
             let output = async {
-                // Acknowledging in batches saves a packet for every small answer.
                 let mut consumed = 0;
                 loop {
                     match received.recv().await? {
@@ -129,13 +137,13 @@ impl Agent {
                         }
                         Frame::Exit(code) => return Some(code),
                     }
-                    if consumed >= frames::OUTPUT_WINDOW / 8 {
+                    if consumed >= ACK_BATCH_BYTES {
                         send(frames::ACK, std::mem::take(&mut consumed), &[]);
                     }
                 }
             };
             let code = tokio::select! { code = input => code, code = output => code };
-            channels.open().remove(&id);
+            channels.lock_open().remove(&id);
             channels.free_slots.add_permits(1);
             code
         });
@@ -148,11 +156,11 @@ impl Agent {
 }
 
 impl Channels {
-    fn open(&self) -> MutexGuard<'_, BTreeMap<u8, Channel>> {
+    fn lock_open(&self) -> MutexGuard<'_, BTreeMap<u8, Channel>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Passes frames to their channels until the stream ends or holds something else.
+    /// Passes frames to their channels until the stream ends or has an invalid frame.
     async fn receive(&self, mut reader: impl AsyncRead + Unpin) -> Option<()> {
         loop {
             let mut header = [0; 6];
@@ -168,13 +176,13 @@ impl Channels {
                     }
                 }
                 frames::ACK if number <= INPUT_WINDOW => {
-                    self.open().get(&id)?.input_window.add_permits(number);
+                    self.lock_open().get(&id)?.input_window.add_permits(number);
                     continue;
                 }
                 frames::EXIT => Frame::Exit(number),
                 _ => return None,
             };
-            let _ = self.open().get(&id)?.incoming.send(frame);
+            let _ = self.lock_open().get(&id)?.incoming.send(frame);
         }
     }
 }

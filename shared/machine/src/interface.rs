@@ -12,7 +12,7 @@ use docker_client::{Engine, TunnelStream};
 use etcd_api::Stream;
 use jiff::Timestamp;
 
-/// The node helper's name in the process list, by which a later run finds a lock holder.
+/// The node helper's name in the process list. A later run finds the holder of the database lock by it.
 pub const HELPER_NAME: &str = "kubectl-etcd-node-helper";
 /// The path at which the node helper reads the input of [`Machine::run_helper`].
 pub const HELPER_INPUT: &str = "/proc/self/fd/0";
@@ -106,7 +106,9 @@ impl dyn Machine + '_ {
 impl dyn Machine {
     /// Returns the machine's Docker engine, if its socket exists.
     pub async fn docker_engine(self: &Arc<Self>) -> Option<Engine> {
-        self.metadata(DOCKER_SOCKET).await.ok()?;
+        if self.metadata(DOCKER_SOCKET).await.is_err() {
+            return None;
+        }
         let name = match self.is_local() {
             true => format!("unix://{DOCKER_SOCKET}"),
             false => self.name().to_owned(),

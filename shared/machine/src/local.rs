@@ -24,6 +24,7 @@ use super::interface::{CommandOutput, HELPER_NAME, Machine, Metadata, Socket};
 pub struct LocalMachine {
     root: PathBuf,
     source: HelperSource,
+    /// An in-memory file with the node helper's binary.
     helper: OnceCell<File>,
 }
 

@@ -20,6 +20,8 @@ use super::interface::{CommandOutput, HELPER_NAME, Machine, Metadata, Socket};
 
 const PATH: &str =
     "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bin:/snap/bin";
+const MAX_GREETING_BYTES: u64 = 500;
+const NO_INPUT: &[u8] = &[];
 
 /// A machine on which the node helper runs as an agent, as root.
 pub(super) struct RemoteMachine {
@@ -27,7 +29,7 @@ pub(super) struct RemoteMachine {
     agent: Agent,
     /// Killed on drop, which ends the agent.
     pub _ssh: Option<Child>,
-    /// Set once the helper has started a copy of itself. This is only checked over ssh.
+    /// Set once the helper has started a copy of itself. Without ssh it starts out set, to skip the check.
     can_detach: OnceCell<()>,
 }
 
@@ -76,7 +78,7 @@ impl RemoteMachine {
     /// that forbids this, as fapolicyd's default rules do, must fail before that.
     async fn check_detach(&self) -> io::Result<()> {
         let output = self
-            .output(&["detach", HELPER_NAME, "version"], &[])
+            .output(&["detach", HELPER_NAME, "version"], NO_INPUT)
             .await?;
         if !output.stdout.is_empty() {
             return Ok(());
@@ -90,7 +92,7 @@ impl RemoteMachine {
     }
 
     async fn query(&self, arguments: &[&str]) -> io::Result<Vec<u8>> {
-        let output = self.output(arguments, &[]).await?;
+        let output = self.output(arguments, NO_INPUT).await?;
         match output.code {
             Some(0) => Ok(output.stdout),
             _ => Err(parse_failure(&output.stderr)),
@@ -103,6 +105,7 @@ impl RemoteMachine {
         Ok(text.split_terminator('\0').map(str::to_owned).collect())
     }
 
+    /// Runs the helper's `connect`, which reports its result on stderr and then relays the connection.
     async fn dial(&self, arguments: &[&str]) -> io::Result<Box<dyn Stream>> {
         let mut process = self.start(arguments).await?;
         let line = process.stderr.recv().await.unwrap_or_default();
@@ -162,8 +165,10 @@ impl Machine for RemoteMachine {
 
     async fn run(&self, command: &[&str]) -> io::Result<CommandOutput> {
         let env = ["exec", "/usr/bin/env", "-i", PATH, "LC_ALL=C"];
+        // `buffer N` makes the next N bytes the input of the helper command after `--`. Here there are
+        // none.
         let arguments = [&["buffer", "0", "--"], &env[..], command].concat();
-        self.output(&arguments, &[]).await
+        self.output(&arguments, NO_INPUT).await
     }
 
     async fn connect(&self, socket: Socket<'_>) -> io::Result<Box<dyn Stream>> {
@@ -215,7 +220,8 @@ pub async fn connect_to_agent(
     stdin: impl AsyncWrite + Send + Unpin + 'static,
 ) -> io::Result<Arc<dyn Machine>> {
     let (mut stdout, mut line) = (BufReader::new(stdout), Vec::new());
-    (&mut stdout).take(500).read_until(b'\n', &mut line).await?;
+    let mut greeting = (&mut stdout).take(MAX_GREETING_BYTES);
+    greeting.read_until(b'\n', &mut line).await?;
     if line != frames::GREETING.as_bytes() {
         return Err(io::Error::other(format!(
             "the node helper could not run, or is from another release; it printed {:?}",

@@ -4,8 +4,8 @@
 
 use sha2::{Digest as _, Sha256};
 
-/// Returns a short digest of values that are too long or too sensitive to store. The boundaries between
-/// the parts matter.
+/// Returns a short digest of values that are too long or too sensitive to store. The length of each part
+/// is hashed too, so `["ab", "c"]` and `["a", "bc"]` differ.
 pub fn fingerprint(parts: &[&[u8]]) -> String {
     let mut hash = Sha256::new();
     for part in parts {

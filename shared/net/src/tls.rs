@@ -92,6 +92,7 @@ pub fn client_config(material: &TlsMaterial) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(unusable)?;
+    // rustls calls every custom verifier dangerous. This one skips checks only with `insecure`.
     let verifier = server_verifier(material)?;
     let builder = builder
         .dangerous()

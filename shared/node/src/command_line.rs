@@ -38,6 +38,7 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
+    /// Fails if a word is a shell script: it has flags inside it, or `shell_script` finds it.
     fn check_editable(&self) -> Result<(), ShellCommandError> {
         let all: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
         let inline_script = shell_script(&all);
@@ -90,12 +91,9 @@ impl CommandLine {
         }
         let words = || self.entrypoint.iter().chain(&self.command);
         let uses_flags = words().any(|word| is_flag(word));
-        if uses_flags
-            || self
-                .environment
-                .iter()
-                .all(|pair| !pair.starts_with("ETCD_"))
-        {
+        let mut variables = self.environment.iter();
+        let uses_variables = variables.any(|pair| pair.starts_with("ETCD_"));
+        if uses_flags || !uses_variables {
             self.command.push(format!("--{flag}={value}"));
         } else {
             self.environment.push(format!("{prefix}{value}"));
@@ -103,7 +101,7 @@ impl CommandLine {
     }
 }
 
-/// The script of `sh -c`, unless it passes its arguments on. Otherwise etcd would not see added flags.
+/// Returns the script of `sh -c` if it does not pass its arguments on, so that etcd would miss added flags.
 fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
     const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ash", "ksh"];
     let shell = words.iter().position(|word| {
@@ -112,6 +110,7 @@ fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
     })?;
     let is_option = |word: &str| word.starts_with('-') && !word.starts_with("--");
     let options = words.iter().skip(shell + 1);
+    // `-c` can be combined with other options, as in `-ec`.
     let has_script = options
         .take_while(|word| is_option(word))
         .any(|word| word.ends_with('c'));
@@ -123,10 +122,9 @@ fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
 /// Whether `settings` already make etcd join the existing cluster, with the members in `join`.
 pub fn has_join_settings(settings: &BTreeMap<String, String>, join: &JoinSettings) -> bool {
     let sorted_members = |text: &str| {
-        let mut sorted_members: Vec<String> =
-            text.split(',').map(|part| part.trim().to_owned()).collect();
-        sorted_members.sort();
-        sorted_members
+        let mut list: Vec<String> = text.split(',').map(|part| part.trim().to_owned()).collect();
+        list.sort();
+        list
     };
     settings.get("initial-cluster-state").map(String::as_str) == Some("existing")
         && settings
@@ -180,22 +178,20 @@ pub(crate) fn parse_flag(word: &str) -> Option<(&str, Option<&str>)> {
 /// Replaces the value wherever `flag` occurs. Returns whether it was found.
 fn update_flag(words: &mut [String], flag: &str, value: &str) -> bool {
     let mut found = false;
-    let mut index = 0;
-    while index < words.len() {
-        let (inline, matches) = match words.get(index).and_then(|word| parse_flag(word)) {
-            Some((name, inline)) => (inline.is_some(), name == flag),
-            None => (false, false),
-        };
-        if matches && inline {
-            if let Some(word) = words.get_mut(index) {
+    let mut rest = words;
+    while let [word, following @ ..] = rest {
+        match parse_flag(word) {
+            Some((name, Some(_))) if name == flag => {
                 *word = format!("--{flag}={value}");
+                found = true;
             }
-            found = true;
-        } else if matches && let Some(next) = words.get_mut(index + 1) {
-            *next = value.to_owned();
-            found = true;
+            Some((name, None)) if name == flag && !following.is_empty() => {
+                following[0] = value.to_owned();
+                found = true;
+            }
+            _ => {}
         }
-        index += 1;
+        rest = following;
     }
     found
 }

@@ -26,13 +26,11 @@ pub fn check(program: &str) -> Result<(), String> {
     let explicit_path = std::env::var_os("KUBERC").filter(|path| !path.is_empty());
     let disabled = explicit_path.as_ref().is_some_and(|path| path == "off")
         || std::env::var("KUBECTL_KUBERC").is_ok_and(|value| value.eq_ignore_ascii_case("false"));
+    if disabled {
+        return Ok(());
+    }
     let default = || Some(etcetera::home_dir().ok()?.join(".kube/kuberc"));
-    let Some(path) = explicit_path
-        .clone()
-        .map(PathBuf::from)
-        .or_else(default)
-        .filter(|_| !disabled)
-    else {
+    let Some(path) = explicit_path.clone().map(PathBuf::from).or_else(default) else {
         return Ok(());
     };
     let allowed = match std::fs::read_to_string(&path) {
@@ -51,8 +49,9 @@ pub fn check(program: &str) -> Result<(), String> {
     }
 }
 
+/// Whether every YAML document in the file allows `program`.
 fn allows(kuberc: &str, program: &str) -> Result<bool, String> {
-    // The parser's own message quotes the file, and an alias in it can contain a token.
+    // The parser's own message quotes the file, and a kubectl alias in it can contain a token.
     let documents: Vec<Preference> =
         serde_saphyr::from_multiple(kuberc).map_err(|error| match error.location() {
             Some(location) => format!("line {} is not valid", location.line()),

@@ -129,6 +129,8 @@ impl KubeLogin {
             ))
         };
         kuberc::check(&program).map_err(failed)?;
+        // With many contexts, run the plugin here without a terminal. Removing it from `user` keeps kube
+        // from running it again.
         if let Some(exec) = user.exec.take_if(|_| self.options.fleet.is_some()) {
             let fetched = tokio::time::timeout(
                 LOGIN_TIMEOUT,
@@ -147,8 +149,8 @@ impl KubeLogin {
         };
         let runtime = tokio::runtime::Handle::current();
         let (sender, receiver) = tokio::sync::oneshot::channel();
-        // kube waits for the plugin without a deadline. On one of the runtime's own threads, that would
-        // keep this process from exiting.
+        // kube runs the plugin while it creates a client, and waits without a deadline. On one of the
+        // runtime's own threads, that would keep this process from exiting.
         std::thread::spawn(move || {
             let _entered = runtime.enter();
             drop(sender.send(self.into_target()));
@@ -156,8 +158,8 @@ impl KubeLogin {
         match tokio::time::timeout(limit, receiver).await {
             Ok(Ok(Err(KubeError::NoCredentials { why, .. }))) => Err(failed(why)),
             Ok(Ok(target)) => target,
-            Ok(Err(_)) => Err(failed(format!("{PLUGIN} ended unexpectedly"))),
-            Err(_) => Err(timed_out(limit)),
+            Ok(Err(_thread_died)) => Err(failed(format!("{PLUGIN} ended unexpectedly"))),
+            Err(_elapsed) => Err(timed_out(limit)),
         }
     }
 

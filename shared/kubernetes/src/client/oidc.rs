@@ -22,10 +22,11 @@ use crate::KubeOptions;
 const MARGIN_SECONDS: f64 = 10.0;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Contexts share users and files, and a refresh token may be valid only once.
+/// Renewals run one at a time. Contexts share users and files, and a refresh token may work only once.
 static RENEWAL_LOCK: Mutex<()> = Mutex::const_new(());
 
-/// Whether the provider is `oidc` and has no current ID token. The API server judges a malformed one.
+/// Whether the provider is `oidc` and has no current ID token. A malformed token counts as current,
+/// so that the API server decides about it.
 pub(crate) fn is_expired(provider: &AuthProviderConfig) -> bool {
     let now = Timestamp::now().as_duration().as_secs_f64();
     let expired =
@@ -33,6 +34,7 @@ pub(crate) fn is_expired(provider: &AuthProviderConfig) -> bool {
     provider.name == "oidc" && provider.config.get("id-token").is_none_or(expired)
 }
 
+/// Reads the expiry time, in Unix seconds, from a JWT (`HEADER.CLAIMS.SIGNATURE`).
 fn expiry(token: &str) -> Option<f64> {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     serde_json::from_slice::<serde_json::Value>(&claims).ok()?["exp"].as_f64()
@@ -41,6 +43,7 @@ fn expiry(token: &str) -> Option<f64> {
 /// Returns the provider's settings with a current token.
 pub async fn renew(options: &KubeOptions) -> Result<AuthProviderConfig, String> {
     let _guard = RENEWAL_LOCK.lock().await;
+    // `fleet` holds a cached kubeconfig, which would not show a renewed token.
     let on_disk = KubeOptions {
         fleet: None,
         ..options.clone()
@@ -55,6 +58,7 @@ pub async fn renew(options: &KubeOptions) -> Result<AuthProviderConfig, String> 
     if let Some(provider) = unexpired_provider() {
         return Ok(provider);
     }
+    // Any request makes kubectl renew the token.
     let mut kubectl = Command::new("kubectl");
     kubectl.args(["get", "--raw=/version", "--request-timeout=3s"]);
     if let Some(path) = &options.kubeconfig {

@@ -60,7 +60,7 @@ pub async fn observe(
     let mut notes = Vec::new();
     let mut objects = ApiObjects {
         version: version.map(|v| v.git_version).unwrap_or_default(),
-        // kube-system holds the cluster's own etcd.
+        // Naming kube-system still means the cluster's own etcd, which may run outside any pod.
         of_one_namespace: namespace.is_some_and(|name| name != "kube-system"),
         ..ApiObjects::default()
     };
@@ -79,11 +79,12 @@ pub async fn observe(
         Err(error) => notes.push(error.to_string()),
     }
     let mut discovery = discover(&objects);
+    // The source "none" is the fallback. It has endpoints if it assumes etcd on the control-plane nodes.
     let has_own_etcd = discovery
         .as_ref()
-        .is_some_and(|d| !matches!(d.source, "none") || !d.deployment.endpoints.is_empty());
+        .is_some_and(|found| found.source != "none" || !found.deployment.endpoints.is_empty());
     if !has_own_etcd && namespace.is_none() {
-        // An application's etcd must not decide the verdict of a managed cluster among many.
+        // In a check of many clusters, a managed one must not be judged by an application's etcd.
         if let Some(provider) = managed_by(&objects).filter(|_| target.in_fleet) {
             return Err(KubeError::Managed { provider });
         }
@@ -92,8 +93,8 @@ pub async fn observe(
             notes.extend(failure_notes);
         } else {
             objects.pods.extend(extra_pods);
-            if let Some(first) = discovery {
-                notes.extend(first.deployment.notes);
+            if let Some(fallback) = discovery {
+                notes.extend(fallback.deployment.notes);
                 notes.push(
                     "these etcd pods belong to an application, not to the API server".to_owned(),
                 );

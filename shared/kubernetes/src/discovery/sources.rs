@@ -44,12 +44,12 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
     let mut sources = SOURCES
         .iter()
         .filter(|(name, ..)| !objects.of_one_namespace || !is_node_source(name));
-    let (source, found) = sources.find_map(|(name, distribution, find)| {
+    let (source, found) = sources.find_map(|(name, default_distribution, find)| {
         let mut found = find(objects)?;
-        found.distribution = found
-            .distribution
-            .or(*distribution)
-            .or_else(|| node_distribution(objects).filter(|_| *name == "none"));
+        found.distribution = found.distribution.or(*default_distribution);
+        if found.distribution.is_none() && *name == "none" {
+            found.distribution = node_distribution(objects);
+        }
         Some((*name, found))
     })?;
     let nodes = etcd_nodes(objects, &found);

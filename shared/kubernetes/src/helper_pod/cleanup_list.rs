@@ -20,7 +20,8 @@ pub(super) struct Entry {
 }
 
 thread_local! {
-    // The plugins are single-threaded. A list outside the pods' handles survives dropped futures.
+    // The plugins are single-threaded. The list is global, so that a pod is still removed if the future
+    // that started it is cancelled.
     static ENTRIES: RefCell<Vec<Entry>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -43,26 +44,22 @@ pub(super) fn register(target: &Arc<KubeTarget>, namespace: &str, name: &str, no
     });
 }
 
-/// Records that the creation request has completed.
 pub(super) fn mark_creation_finished(namespace: &str, name: &str) {
-    ENTRIES.with_borrow_mut(|entries| {
-        let mut registered = entries.iter_mut();
-        if let Some(entry) =
-            registered.find(|entry| entry.name == name && entry.namespace == namespace)
-        {
-            entry.is_creation_finished = true;
-        }
-    });
+    update(namespace, name, |entry| entry.is_creation_finished = true);
 }
 
 /// Records whether the latest request reached the pod's kubelet.
 pub(super) fn set_kubelet_reachable(namespace: &str, name: &str, is_reachable: bool) {
+    update(namespace, name, |entry| {
+        entry.is_kubelet_unreachable = !is_reachable;
+    });
+}
+
+fn update(namespace: &str, name: &str, change: impl FnOnce(&mut Entry)) {
     ENTRIES.with_borrow_mut(|entries| {
-        let mut registered = entries.iter_mut();
-        if let Some(entry) =
-            registered.find(|entry| entry.name == name && entry.namespace == namespace)
-        {
-            entry.is_kubelet_unreachable = !is_reachable;
+        let mut all = entries.iter_mut();
+        if let Some(entry) = all.find(|entry| entry.name == name && entry.namespace == namespace) {
+            change(entry);
         }
     });
 }

@@ -108,7 +108,7 @@ impl HelperPodError {
         )
     }
 
-    /// Returns the refusal that this error amounts to if nothing has been changed.
+    /// Returns the refusal to report if this error occurs before the operation has changed anything.
     pub fn refusal_id(&self) -> Option<RefusalId> {
         match self {
             Self::Forbidden { .. } => Some(RefusalId::NoRight),
@@ -152,7 +152,7 @@ impl Explain for HelperPodError {
             Self::Api(error) => return error.hint(),
             Self::Ended { .. } => return None,
             Self::Forbidden { .. } => "Print the roles that each access method needs:\n  kubectl etcd-health --rbac".to_owned(),
-            // Kubernetes up to 1.24. The wording depends on the release.
+            // PodSecurityPolicy exists up to Kubernetes 1.24. The wording depends on the release.
             Self::NotAdmitted { message, .. }
                 if message.contains("PodSecurityPolicy")
                     || message.contains("pod security policy") =>

@@ -90,12 +90,12 @@ pub fn pod(spec: &HelperPodSpec) -> Value {
         "configMap": { "name": spec.config_map, "defaultMode": 0o755 },
     })];
     let mut mounts = vec![json!({ "name": "program", "mountPath": MOUNT_PATH, "readOnly": true })];
-    let paths = [
+    let paths_by_kind = [
         (&spec.host_directories, "Directory"),
         (&spec.created_directories, "DirectoryOrCreate"),
         (&spec.host_files, "File"),
     ];
-    for (paths, kind) in paths {
+    for (paths, kind) in paths_by_kind {
         for path in paths {
             let name = format!("host-{}", volumes.len());
             volumes.push(json!({ "name": name, "hostPath": { "path": path, "type": kind } }));
@@ -119,7 +119,7 @@ pub fn pod(spec: &HelperPodSpec) -> Value {
             "priorityClassName": "system-node-critical",
             "restartPolicy": "Never",
             "terminationGracePeriodSeconds": 1,
-            // The pod network may be down with the API server.
+            // The pod network may be down during an outage of the API server.
             "hostNetwork": true,
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,

@@ -15,7 +15,7 @@ use node_helper::Outcome;
 use serde_json::Value;
 
 use super::removal::{awaits_kubelet, get_pod, remove};
-use super::retry::{POLL_INTERVAL, may_retry, with_retries};
+use super::retry::{POLL_INTERVAL, RETRY_INTERVAL, may_retry, with_retries};
 use super::{HelperPodError, HelperPodSpec, PROGRAM, cleanup_list, manifest};
 use crate::pods::{ContainerRef, exec_agent, log_tail, pod_events};
 use crate::{KubeError, KubeTarget};
@@ -99,14 +99,14 @@ impl HelperPod {
         remove(&self.target, &self.namespace, &self.name, &self.node).await
     }
 
-    /// Starts the helper in the pod with the arguments `agent`, and connects to it. It retries while
+    /// Starts the helper in the pod with `arguments`, and connects to it. It retries while
     /// the API server is briefly unavailable.
     pub async fn connect_agent(
         &self,
-        agent: &[&str],
+        arguments: &[&str],
         deadline: Duration,
     ) -> Result<Arc<dyn Machine>, HelperPodError> {
-        let command = [&[PROGRAM], agent].concat();
+        let command = [&[PROGRAM], arguments].concat();
         let began = Instant::now();
         loop {
             match exec_agent(&self.target, &self.container(), &command, deadline).await {
@@ -116,7 +116,7 @@ impl HelperPod {
                     return Ok(machine);
                 }
                 Err(error) if may_retry(&self.target, &error, began) => {
-                    tokio::time::sleep(POLL_INTERVAL * 2).await;
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
                 Err(error) => {
                     let (namespace, node) = (&self.namespace, &self.node);
@@ -162,15 +162,10 @@ impl HelperPod {
     /// Waits for the helper's first output in the pod's log, and parses it.
     pub async fn first_outcomes(&self) -> Result<Vec<Outcome>, HelperPodError> {
         let began = Instant::now();
+        let container = self.container();
+        let (max_lines, previous_run, timeout) = (10, false, Duration::from_secs(10));
         loop {
-            let read = log_tail(
-                &self.target,
-                &self.container(),
-                10,
-                false,
-                Duration::from_secs(10),
-            )
-            .await;
+            let read = log_tail(&self.target, &container, max_lines, previous_run, timeout).await;
             let (lines, error) = match read {
                 Ok(lines) => (lines, None),
                 Err(error) => (Vec::new(), Some(error)),
@@ -203,6 +198,7 @@ impl HelperPod {
         pod_manifest: &Value,
         program: &[u8],
     ) -> Result<(), HelperPodError> {
+        // A pod owns only the ConfigMap that has its name. Any other must already exist.
         if spec.config_map == spec.name {
             let map =
                 manifest::config_map(&spec.namespace, &spec.config_map, &spec.run_id, program);
@@ -355,16 +351,15 @@ impl HelperPod {
                 ),
             });
         }
-        let waiting = waiting_reason(pod)?;
-        let reason = waiting.0.as_str();
+        let (reason, _message) = waiting_reason(pod)?;
         if matches!(
-            reason,
+            reason.as_str(),
             "ErrImageNeverPull" | "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName"
         ) {
             return Some(HelperPodError::NoImage {
                 node: self.node.clone(),
                 image: image.to_owned(),
-                why: reason.to_owned(),
+                why: reason,
             });
         }
         None
@@ -407,12 +402,8 @@ fn is_running(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_none()
         && statuses
             .filter(|status| status.name == CONTAINER)
-            .any(|status| {
-                status
-                    .state
-                    .as_ref()
-                    .is_some_and(|state| state.running.is_some())
-            })
+            .filter_map(|status| status.state.as_ref())
+            .any(|state| state.running.is_some())
 }
 
 /// Returns the reason and message of a waiting container.

@@ -21,6 +21,8 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(120);
 const CREATION_GRACE: Duration = Duration::from_secs(2);
 
 const POD_DESCRIPTION: &str = "the helper pod";
+/// The node name in the error of a request that concerns no particular node.
+const NO_NODE: &str = "";
 
 /// The shorter timeout for a pod whose kubelet was already unreachable.
 const UNREACHABLE_REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -75,7 +77,7 @@ async fn remove_within(
     Ok(())
 }
 
-/// Requests the pod's deletion unless that is under way. An inactive pod is deleted immediately.
+/// Requests the pod's deletion unless that is under way. It is forced where that is safe.
 async fn delete(
     target: &KubeTarget,
     namespace: &str,
@@ -104,8 +106,8 @@ async fn delete(
     }
 }
 
-/// Whether the kubelet never picked up the pod, or has stopped it. The kubelet would keep the object
-/// for up to a minute while it cleans up, which it also does without the object (1.20:
+/// Whether the kubelet never picked up the pod, or has stopped it. A normal deletion can take a minute.
+/// Forcing it is safe, because the kubelet cleans up even after the Pod object is gone (1.20:
 /// pkg/kubelet/kubelet_pods.go, `PodResourcesAreReclaimed`).
 fn may_force_delete(pod: &Pod) -> bool {
     awaits_kubelet(pod) || has_ended(pod)
@@ -162,7 +164,7 @@ async fn remove_matching(
     let params = ListParams::default().labels(&format!("{label}={value}"));
     let listed = with_retries(target, "the helper pods", || pods.list(&params)).await;
     let listed = listed
-        .map_err(|error| HelperPodError::from_request(error, "list", "pods", namespace, ""))?;
+        .map_err(|error| HelperPodError::from_request(error, "list", "pods", namespace, NO_NODE))?;
     for pod in listed.items.iter().filter(|pod| matches(pod)) {
         let name = pod.metadata.name.as_deref().unwrap_or_default();
         if cleanup_list::is_registered(namespace, name) {
@@ -188,7 +190,7 @@ pub(super) async fn get_pod(
 ) -> Result<Option<Pod>, HelperPodError> {
     let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
     let found = with_retries(target, POD_DESCRIPTION, || pods.get_opt(name)).await;
-    found.map_err(|error| HelperPodError::from_request(error, "get", "pods", namespace, ""))
+    found.map_err(|error| HelperPodError::from_request(error, "get", "pods", namespace, NO_NODE))
 }
 
 /// Whether the kubelet has not picked up the pod yet.

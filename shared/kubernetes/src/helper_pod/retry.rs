@@ -9,6 +9,7 @@ use super::error::is_rbac_denial;
 use crate::{KubeError, KubeTarget};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to retry transient errors. After etcd stops on a node, a load balancer briefly keeps
 /// sending requests to the API server there.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -47,6 +48,6 @@ where
                 }
             }
         }
-        tokio::time::sleep(POLL_INTERVAL * 2).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

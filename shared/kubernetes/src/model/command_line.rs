@@ -45,6 +45,7 @@ pub(super) fn etcd_arguments(
 ) -> Vec<String> {
     let command = container.command.iter().flatten();
     let full_command: Vec<&String> = command.chain(container.args.iter().flatten()).collect();
+    // A word that has whitespace and is not a flag is taken to be the script of `sh -c`.
     let script = full_command
         .iter()
         .find(|word| !word.starts_with('-') && word.contains(char::is_whitespace));
@@ -77,6 +78,7 @@ pub(super) fn etcd_arguments(
                 .get(index + 1)
                 .is_none_or(|next| next.starts_with('-'))
     });
+    // The command ends at the next shell operator. Without an `etcd` word, return the whole script.
     words[start.unwrap_or(0)..]
         .iter()
         .take_while(|word| start.is_none() || !matches!(**word, "||" | "&&" | "|" | "&" | ";"))

@@ -55,21 +55,15 @@ impl EtcdDeployment {
         port: u16,
     ) -> Self {
         let mut endpoints: Vec<Endpoint> = Vec::new();
-        for pod in &pods {
-            let pod_endpoints = pod.endpoints(port);
-            for endpoint in pod_endpoints {
-                if !endpoints.contains(&endpoint) {
-                    endpoints.push(endpoint);
-                }
+        for endpoint in pods.iter().flat_map(|pod| pod.endpoints(port)) {
+            if !endpoints.contains(&endpoint) {
+                endpoints.push(endpoint);
             }
         }
         Self {
-            description: what.into(),
-            distribution: None,
-            placement,
             pods,
             endpoints,
-            notes: Vec::new(),
+            ..Self::without_pods(what, placement)
         }
     }
 

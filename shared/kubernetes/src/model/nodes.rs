@@ -22,6 +22,7 @@ pub(crate) fn node_observation(node: &Node) -> NodeObservation {
     let pressures = conditions
         .iter()
         .filter(|condition| condition.type_.ends_with("Pressure") && condition.status == "True");
+    // A role is written as `node-role.kubernetes.io/ROLE` or as `kubernetes.io/role=ROLE`.
     let roles = node
         .metadata
         .labels

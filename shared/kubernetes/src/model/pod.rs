@@ -19,6 +19,8 @@ use crate::pods::ContainerRef;
 /// The annotation that the kubelet puts on the mirror of a static pod.
 const MIRROR_ANNOTATION: &str = "kubernetes.io/config.mirror";
 const CLIENT_URLS_ANNOTATION: &str = "kubeadm.kubernetes.io/etcd.advertise-client-urls";
+/// A URL without a scheme is assumed to use TLS.
+const DEFAULT_TLS: bool = true;
 
 /// A pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,7 +66,7 @@ impl EtcdPod {
         let advertised: Vec<Endpoint> = self
             .annotated_client_urls
             .iter()
-            .filter_map(|url| Endpoint::parse(url, true).ok())
+            .filter_map(|url| Endpoint::parse(url, DEFAULT_TLS).ok())
             .collect();
         if !advertised.is_empty() {
             return advertised;
@@ -90,7 +92,7 @@ impl EtcdPod {
             .flat_map(|urls| urls.split(','))
             .chain(self.annotated_client_urls.iter().map(String::as_str));
         let mut hosts: Vec<String> = urls
-            .filter_map(|url| Endpoint::parse(url, true).ok())
+            .filter_map(|url| Endpoint::parse(url, DEFAULT_TLS).ok())
             .map(|endpoint| endpoint.host)
             .filter(|host| !is_loopback_or_wildcard(host))
             .collect();
@@ -140,12 +142,9 @@ pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Optio
     let namespace = pod.metadata.namespace.clone().unwrap_or_default();
     let termination = etcd_status.and_then(last_termination);
     let (state, state_text) = state_of(pod, etcd_status);
-    let waiting = etcd_status
-        .and_then(|s| s.state.as_ref())
-        .and_then(|s| s.waiting.as_ref());
-    let running = etcd_status
-        .and_then(|s| s.state.as_ref())
-        .and_then(|s| s.running.as_ref());
+    let container_state = etcd_status.and_then(|s| s.state.as_ref());
+    let waiting = container_state.and_then(|s| s.waiting.as_ref());
+    let running = container_state.and_then(|s| s.running.as_ref());
     let process = ProcessObservation {
         kind: ProcessKind::Pod,
         name: format!("{namespace}/{name}"),

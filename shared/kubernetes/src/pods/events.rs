@@ -30,6 +30,7 @@ pub async fn pod_events(
 
 fn to_pod_event(event: &Event) -> PodEvent {
     let series = event.series.as_ref();
+    // Which time is set depends on the API that recorded the event. Take the first that is present.
     let last: Option<Timestamp> = event
         .last_timestamp
         .as_ref()

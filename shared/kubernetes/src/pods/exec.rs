@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::Api;
 use kube::api::{AttachParams, AttachedProcess};
 use machine::{Machine, connect_to_agent};
-use tokio::io::{AsyncReadExt as _, DuplexStream};
+use tokio::io::{AsyncRead, AsyncReadExt as _, DuplexStream};
 use tokio::time::timeout;
 
 use crate::{KubeError, KubeTarget};
@@ -72,7 +72,7 @@ impl ContainerRef<'_> {
         let status = OptionFuture::from(status).await.flatten();
         let (code, message) = exit_code_and_message(status.as_ref());
         if code.is_none() && is_kubelet_unreachable(&message) {
-            // This is how older API servers report it.
+            // Build the error that API servers before 1.30 return, so that callers handle only one form.
             return Err(KubeError::Answered {
                 server: target.server.clone(),
                 what: self.describe_exec(),
@@ -85,16 +85,21 @@ impl ContainerRef<'_> {
     }
 }
 
+enum Stdin {
+    Open,
+    Closed,
+}
+
 async fn start(
     target: &KubeTarget,
     container: &ContainerRef<'_>,
     command: &[&str],
-    stdin: bool,
+    stdin: Stdin,
 ) -> Result<AttachedProcess, KubeError> {
     let pods: Api<Pod> = Api::namespaced(target.streaming_client.clone(), container.namespace);
     let params = AttachParams::default()
         .container(container.container)
-        .stdin(stdin)
+        .stdin(matches!(stdin, Stdin::Open))
         .stdout(true)
         .stderr(true)
         .tty(false)
@@ -130,7 +135,7 @@ pub async fn exec_pipe(
     command: &[&str],
     deadline: Duration,
 ) -> Result<DuplexStream, KubeError> {
-    let started = start(target, container, command, true);
+    let started = start(target, container, command, Stdin::Open);
     container
         .with_timeout(target, deadline, started)
         .await
@@ -145,20 +150,20 @@ pub async fn exec_agent(
     deadline: Duration,
 ) -> Result<Arc<dyn Machine>, KubeError> {
     let connect = async {
-        let mut process = start(target, container, command, true).await?;
+        let mut process = start(target, container, command, Stdin::Open).await?;
         let status = process.take_status();
         let (stdout, stdin) = tokio::io::split(pipe(process));
         let name = format!("pod {}/{}", container.namespace, container.pod);
         match connect_to_agent(name, stdout, stdin).await {
             Ok(machine) => Ok(machine),
-            Err(error) => Err(KubeError::Other {
-                server: target.server.clone(),
-                what: container.describe_exec(),
-                why: format!(
-                    "{error}: {}",
-                    container.exit_status(target, status).await?.1
-                ),
-            }),
+            Err(error) => {
+                let (_code, message) = container.exit_status(target, status).await?;
+                Err(KubeError::Other {
+                    server: target.server.clone(),
+                    what: container.describe_exec(),
+                    why: format!("{error}: {message}"),
+                })
+            }
         }
     };
     container.with_timeout(target, deadline, connect).await
@@ -172,33 +177,28 @@ pub async fn exec(
     deadline: Duration,
 ) -> Result<ExecOutput, KubeError> {
     let run = async {
-        let mut process = start(target, container, command, false).await?;
+        let mut process = start(target, container, command, Stdin::Closed).await?;
         let status = process.take_status();
         let (stdout, stderr) = (process.stdout(), process.stderr());
-        let read_out = async {
-            let mut bytes = Vec::new();
-            if let Some(mut stdout) = stdout {
-                let _ = stdout.read_to_end(&mut bytes).await;
-            }
-            bytes
-        };
-        let read_err = async {
-            let mut bytes = Vec::new();
-            if let Some(mut stderr) = stderr {
-                let _ = stderr.read_to_end(&mut bytes).await;
-            }
-            String::from_utf8_lossy(&bytes).into_owned()
-        };
-        let (stdout, stderr) = tokio::join!(read_out, read_err);
+        let (stdout, stderr) = tokio::join!(read_all(stdout), read_all(stderr));
         let (code, message) = container.exit_status(target, status).await?;
         Ok(ExecOutput {
             stdout,
-            stderr,
+            stderr: String::from_utf8_lossy(&stderr).into_owned(),
             code,
             message,
         })
     };
     container.with_timeout(target, deadline, run).await
+}
+
+/// Reads until the stream ends or fails.
+async fn read_all(stream: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    if let Some(mut stream) = stream {
+        let _ = stream.read_to_end(&mut bytes).await;
+    }
+    bytes
 }
 
 /// Whether the API server could not reach the kubelet, so that nothing ran. From 1.30, it accepts the

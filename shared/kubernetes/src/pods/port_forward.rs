@@ -44,7 +44,7 @@ pub async fn port_forward(
     }
 }
 
-/// A forwarded stream that returns the session's error from its next read.
+/// A forwarded stream that returns the session's error from the first read that yields no data.
 struct ForwardedStream {
     stream: DuplexStream,
     error: Option<Pin<Box<dyn Future<Output = Option<String>> + Send>>>,

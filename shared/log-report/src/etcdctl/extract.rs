@@ -13,9 +13,11 @@ use super::{json, text};
 /// Whether `text` may contain etcdctl's output. This quick test rules out almost every log.
 pub(crate) fn may_be_etcdctl_output(text: &[u8]) -> bool {
     const MARKERS: &[&str] = &[
+        // The status column of `member list`.
         "started, ",
         "started |",
         "started │",
+        // The end of a size, such as `25 kB`, in `endpoint status`.
         "B, true",
         "B, false",
         "B |",
@@ -29,14 +31,15 @@ pub(crate) fn may_be_etcdctl_output(text: &[u8]) -> bool {
         "\"health\"",
         "\"alarms\"",
     ];
+    // `{}` is an empty alarm list in JSON.
     text.trim_ascii() == b"{}"
         || MARKERS
             .iter()
             .any(|marker| memmem::find(text, marker.as_bytes()).is_some())
 }
 
-/// Adds the results in `text` to `output`, and returns the text with their lines left blank. If every
-/// request failed, it returns `None`, because the log signatures explain etcdctl's errors.
+/// Adds the results in `text` to `output`, and returns the text with their lines blank. Returns `None` if
+/// there are no results, or if every request failed: the log scanner then explains etcdctl's errors.
 pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<String> {
     if !may_be_etcdctl_output(text.as_bytes()) {
         return None;
@@ -54,11 +57,12 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
         } else if text::parse_line(line, &mut rows).is_none() && !is_prompt_or_summary(line) {
             other_text.push_str(raw.trim_end_matches('\n'));
         }
-        // Evidence keeps its line numbers.
+        // Keep the line breaks, so that the report cites the right line numbers.
         other_text.extend(rest[..length].matches('\n'));
         rest = &rest[length..];
     }
-    if rows.is_empty() && !(has_json && other_text.trim().is_empty()) {
+    let is_only_json = has_json && other_text.trim().is_empty();
+    if rows.is_empty() && !is_only_json {
         return None;
     }
     let output = output.get_or_insert_default();
@@ -70,7 +74,8 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
 
 /// Parses the JSON document at the start of `text`, and returns its rows and its length.
 fn parse_json_document(first_line: &str, text: &str) -> Option<(Vec<Row>, usize)> {
-    if !first_line.starts_with(['{', '[']) || first_line.starts_with("{\"level\"") {
+    let is_log_line = first_line.starts_with("{\"level\"");
+    if !first_line.starts_with(['{', '[']) || is_log_line {
         return None;
     }
     let mut documents = serde_json::Deserializer::from_str(text).into_iter();
@@ -103,7 +108,8 @@ fn answer_for(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
 
 /// Adds a result to `output`, where it replaces an earlier one.
 fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
-    // etcdctl reports most failures as a timeout, and logs the real reason separately.
+    // etcdctl reports most failures as a timeout, and logs the real reason separately. `retries` are those
+    // log lines, in which the target ends with `/HOST:PORT"` and the reason follows `transport: `.
     let explain = |endpoint: &str, error: String| {
         let target = format!("/{}\"", endpoint.rsplit('/').next().unwrap_or(endpoint));
         let endpoint_retries = retries.iter().filter(|line| line.contains(&target));
@@ -130,7 +136,8 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
         }
         Row::Health(endpoint, health) => {
             let mut health = health.map_err(|error| explain(&endpoint, error));
-            // etcdctl looks for alarms only after its read has succeeded.
+            // etcdctl looks for alarms only after its read has succeeded, so the endpoint counts as healthy.
+            // It does not say whose alarm it is, which the ID 0 stands for.
             if let Some(kinds) = health
                 .as_ref()
                 .err()
@@ -154,25 +161,19 @@ pub(crate) fn merge(output: &mut EtcdctlOutput, file: EtcdctlOutput) -> Result<(
     if !file.members.is_empty() {
         output.members = file.members;
     }
-    output.alarms.extend(file.alarms);
-    output
-        .alarms
-        .sort_unstable_by_key(|alarm| (alarm.kind, std::cmp::Reverse(alarm.member_id)));
-    output
-        .alarms
-        .dedup_by(|alarm, kept| alarm == kept || alarm.kind == kept.kind && alarm.member_id.0 == 0);
+    let alarms = &mut output.alarms;
+    alarms.extend(file.alarms);
+    // An alarm without a member (ID 0) sorts last, and is dropped if there is another of its kind.
+    alarms.sort_unstable_by_key(|alarm| (alarm.kind, std::cmp::Reverse(alarm.member_id)));
+    alarms.dedup_by(|next, kept| next == kept || (next.kind == kept.kind && next.member_id.0 == 0));
     for new in file.answers {
         let existing = answer_for(output, new.endpoint);
         existing.status = new.status.or(existing.status.take());
         existing.health = new.health.or(existing.health.take());
     }
-    if output
-        .members
-        .len()
-        .max(output.answers.len())
-        .max(output.alarms.len() / 2)
-        > MAX_MEMBERS
-    {
+    let member_count = output.members.len().max(output.answers.len());
+    // Each member can have two alarms, NOSPACE and CORRUPT.
+    if member_count.max(output.alarms.len() / 2) > MAX_MEMBERS {
         return Err(LogError::TooManyMembers);
     }
     Ok(())

@@ -60,6 +60,7 @@ fn parse_member(value: &Value) -> Option<Row> {
 fn parse_alarm(value: &Value) -> Row {
     Row::Alarm(Alarm {
         member_id: MemberId(id(&value["memberID"])),
+        // etcdctl writes the number of etcd's `AlarmType`, and the gateway writes its name.
         kind: match number(&value["alarm"]) {
             1 => AlarmKind::NoSpace,
             2 => AlarmKind::Corrupt,

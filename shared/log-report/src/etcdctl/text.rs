@@ -13,6 +13,7 @@ const BARS: [char; 2] = ['|', '│'];
 
 /// Adds the result in a line to `rows`. Returns `None` if the line is not part of etcdctl's output.
 pub(super) fn parse_line(line: &str, rows: &mut Vec<Row>) -> Option<()> {
+    let is_border = line.starts_with("+--") || line.starts_with(['┌', '├', '└']);
     if let Some(inner) = line.strip_prefix(BARS) {
         let cells = Vec::from_iter(inner.strip_suffix(BARS)?.split(BARS).map(str::trim));
         match (cells.as_slice(), rows.last_mut()) {
@@ -28,19 +29,20 @@ pub(super) fn parse_line(line: &str, rows: &mut Vec<Row>) -> Option<()> {
         }
     } else if line.starts_with("memberID:") || line.starts_with("alarm:CORRUPT") {
         rows.extend(parse_alarms(line).into_iter().map(Row::Alarm));
-    } else if !line.starts_with("+--") && !line.starts_with(['┌', '├', '└']) {
-        let cells = || {
-            Vec::from_iter(
-                line.split(", ")
-                    .flat_map(|cell| match cell.strip_suffix(',') {
-                        Some(last) => vec![last, ""],
-                        None => vec![cell],
-                    }),
-            )
-        };
-        rows.push(parse_sentence(line).or_else(|| parse_columns(&cells()))?);
+    } else if !is_border {
+        rows.push(parse_sentence(line).or_else(|| parse_columns(&split_simple_row(line)))?);
     }
     Some(())
+}
+
+/// Splits a row of `-w simple`. The line was trimmed, so a trailing comma marks an empty last cell.
+fn split_simple_row(line: &str) -> Vec<&str> {
+    line.split(", ")
+        .flat_map(|cell| match cell.strip_suffix(',') {
+            Some(last) => vec![last, ""],
+            None => vec![cell],
+        })
+        .collect()
 }
 
 fn parse_endpoint(text: &str) -> Option<String> {
@@ -83,6 +85,7 @@ fn parse_columns(cells: &[&str]) -> Option<Row> {
             client_urls: urls(clients),
             is_learner: learner == ["true"],
         }),
+        // The columns are ENDPOINT, HEALTH, TOOK and ERROR.
         [address, "true", _, _] => Row::Health(parse_endpoint(address)?, Ok(())),
         [address, "false", _, error] => Row::Health(parse_endpoint(address)?, Err(sanitize(error))),
         [address, id, version, ref rest @ ..] => Row::Status(
@@ -94,11 +97,9 @@ fn parse_columns(cells: &[&str]) -> Option<Row> {
 }
 
 fn parse_status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<Status> {
-    let (sizes, raft) = cells.split_at(
-        cells
-            .iter()
-            .position(|cell| matches!(*cell, "true" | "false"))?,
-    );
+    let is_boolean = |cell: &&str| matches!(*cell, "true" | "false");
+    let leader_column = cells.iter().position(is_boolean)?;
+    let (sizes, raft) = cells.split_at(leader_column);
     let (storage_version, size, in_use, quota) = match *sizes {
         [size] => ("", size, "", ""),
         // etcdctl 3.6 added these columns.
@@ -109,7 +110,8 @@ fn parse_status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<St
         [is_leader, is_learner, term, index, applied, ref errors @ ..] if !errors.is_empty() => {
             (is_leader, is_learner, term, index, applied, errors)
         }
-        // Without the errors, as in etcdctl 3.3, a follower's row does not show whether it has a leader.
+        // etcdctl 3.3 prints only these columns. Accept only the leader's row, because without the errors
+        // a follower's row does not show whether it has a leader.
         ["true", term, index] => ("true", "false", term, index, "0", &[][..]),
         _ => return None,
     };
@@ -132,6 +134,7 @@ fn parse_status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<St
         raft_index: index.parse().ok()?,
         raft_term,
         raft_applied_index: applied.parse().ok()?,
+        // Other columns can follow the errors. Only an error contains a colon.
         errors: errors
             .iter()
             .filter(|cell| cell.contains(':'))

@@ -62,11 +62,13 @@ pub async fn stop(
         }
         Some(())
     };
+    // Allow one timeout for listing the containers, and one for stopping them.
     timeout(grace + 2 * TIMEOUT, stop_all).await.ok()?
 }
 
 pub(super) async fn connect(machine: &dyn Machine, socket: &str) -> Option<Channel> {
     let stream = machine.connect(Socket::Unix(socket)).await.ok()?;
+    // The connector hands tonic this one stream, so a reconnection fails and the URL is a placeholder.
     let mut stream = Some(TokioIo::new(stream));
     let connector = tower::service_fn(move |_: http::Uri| {
         std::future::ready(

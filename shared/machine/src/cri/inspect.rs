@@ -17,7 +17,7 @@ use crate::Machine;
 
 pub struct Inspection {
     pub last_termination: Option<Termination>,
-    /// Whether the sandbox of that container is still running.
+    /// Whether the sandbox of the container that exited last is still running.
     pub is_sandbox_running: bool,
     /// The driver in effect, which a configuration file may not show. Only containerd reports it here.
     pub cgroup_driver: Option<CgroupDriver>,
@@ -41,12 +41,13 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
     let last = exited
         .into_iter()
         .max_by_key(|container| container.created_at);
-    let (id, sandbox) = last
+    // If no container has exited, the IDs are empty and the first two calls find nothing.
+    let (id, pod_id) = last
         .map(|last| (last.id, last.pod_sandbox_id))
         .unwrap_or_default();
     let (container, sandbox, status, config) = tokio::join!(
         call::<_, ContainerStatusResponse>(channel, "ContainerStatus", IdRequest { id }),
-        call::<_, PodSandboxStatusResponse>(channel, "PodSandboxStatus", IdRequest { id: sandbox }),
+        call::<_, PodSandboxStatusResponse>(channel, "PodSandboxStatus", IdRequest { id: pod_id }),
         call::<_, StatusResponse>(channel, "Status", StatusRequest { verbose: true }),
         call::<_, ()>(channel, "RuntimeConfig", ()),
     );
@@ -75,10 +76,8 @@ fn parse_driver(config: &str) -> Option<CgroupDriver> {
     let containerd = &config["containerd"];
     let runtime = containerd["runtimes"].get(containerd["defaultRuntimeName"].as_str()?)?;
     // `systemdCgroup` belongs to the old runtime, which containerd 2 has removed.
-    Some(
-        match runtime["options"]["SystemdCgroup"] == true || config["systemdCgroup"] == true {
-            true => CgroupDriver::Systemd,
-            false => CgroupDriver::Cgroupfs,
-        },
-    )
+    match runtime["options"]["SystemdCgroup"] == true || config["systemdCgroup"] == true {
+        true => Some(CgroupDriver::Systemd),
+        false => Some(CgroupDriver::Cgroupfs),
+    }
 }

@@ -25,6 +25,7 @@ impl Destination {
 
     /// Replaces the host. Host names also come from the cluster, so they are checked here.
     pub fn with_host(&self, host: &str) -> Result<Self, String> {
+        // An IPv6 address contains colons.
         if !is_safe_name(host, ":") {
             return Err(format!("{host:?} is not a valid host name"));
         }
@@ -57,6 +58,7 @@ impl FromStr for Destination {
             Some((user, address)) => (Some(user), address),
             None => (None, text),
         };
+        // Directory accounts are written as `user@domain` or `DOMAIN\user`.
         if user.is_some_and(|user| !is_safe_name(user, "@\\")) {
             return Err("the user name is not valid; expected [USER@]HOST[:PORT]".to_owned());
         }
@@ -68,7 +70,7 @@ impl FromStr for Destination {
             },
             None => (address, None),
         };
-        let bare = host
+        let unbracketed = host
             .strip_prefix('[')
             .and_then(|rest| rest.strip_suffix(']'));
         let login = Self {
@@ -76,7 +78,7 @@ impl FromStr for Destination {
             host: String::new(),
             port,
         };
-        login.with_host(bare.unwrap_or(host))
+        login.with_host(unbracketed.unwrap_or(host))
     }
 }
 

@@ -22,7 +22,9 @@ pub(super) enum LoginError {
     NeedsPrompt,
     /// A `ProxyCommand` or a jump host's client exited without a known cause. It may need a terminal.
     ProxyFailed(String),
+    /// The user's ssh configuration sets `RemoteCommand`, which conflicts with our command.
     RemoteCommand,
+    /// A connection that the user has open (`ControlPath`) does not respond.
     SharedConnectionSilent,
     Unreachable(String),
     SudoNeedsPassword,
@@ -36,7 +38,7 @@ pub(super) enum LoginError {
 impl LoginError {
     /// Classifies the stderr of an ssh that ended before our script started.
     pub fn from_ssh(stderr: &str) -> Self {
-        // A login banner comes first and can contain anything.
+        // A login banner comes first and can contain anything, so search from the end.
         let line_with = |text| stderr.lines().rfind(|line| line.contains(text));
         if line_with("REMOTE HOST IDENTIFICATION HAS CHANGED").is_some() {
             Self::ChangedHostKey
@@ -155,7 +157,7 @@ impl LoginError {
     }
 }
 
-/// Returns the last line that is not empty, escaped for a terminal.
+/// Returns the last line that is not empty, shortened and escaped for a terminal.
 pub(super) fn last_line(text: &str) -> String {
     let line = text.lines().map(str::trim).rfind(|line| !line.is_empty());
     let line = line.unwrap_or("the connection was closed");

@@ -28,7 +28,7 @@ pub(super) struct Job {
 impl Job {
     /// Starts ssh in a session without a terminal.
     pub fn without_prompts(mut command: Command) -> io::Result<(Child, Self)> {
-        // This value asks for the user's own program even where there is no terminal.
+        // With `force`, the user has chosen an askpass program of their own, which is left in place.
         let has_askpass = std::env::var_os("SSH_ASKPASS_REQUIRE").is_some_and(|v| v == "force");
         let askpass = (!has_askpass).then(write_askpass).flatten();
         if let Some(path) = &askpass {
@@ -73,7 +73,7 @@ impl Job {
         let child = command.spawn()?;
         if let (Some(terminal), Some(group)) = (&terminal, group_of(&child)) {
             terminal.give_to(group);
-            // If ssh was quicker, the kernel has stopped it for using the terminal.
+            // If ssh used the terminal before it was handed over, the kernel has stopped it. Resume it.
             let _ = kill_process_group(group, Signal::CONT);
         }
         let job = Self {
@@ -108,8 +108,8 @@ fn group_of(child: &Child) -> Option<Pid> {
 /// Writes a program for `SSH_ASKPASS` that ends the ssh client that calls it.
 ///
 /// `BatchMode` does not reach the client for a jump host. Without a terminal that client would send
-/// empty passwords, which can lock the account. A key whose passphrase is refused is only skipped,
-/// and the notice to touch a security key needs no answer.
+/// empty passwords, which can lock the account. Two prompts do not end the client. Declining a passphrase
+/// only skips that key, and the notice to touch a security key (prompt type `none`) needs no answer.
 fn write_askpass() -> Option<TempPath> {
     let script = format!(
         "#!/bin/sh\n[ \"$SSH_ASKPASS_PROMPT\" = none ] && exit\n\

@@ -25,7 +25,8 @@ use crate::agent::Agent;
 use crate::interface::Machine;
 use crate::remote::RemoteMachine;
 
-// The scripts assemble these markers from parts, because sudo repeats a command that it refuses.
+// The scripts assemble these markers from parts. sudo prints a command that it refuses, and a whole marker
+// in that text would be mistaken for progress.
 const LOGGED_IN: &str = "kubectl-etcd:login\n";
 const PASSWORD_PROMPT: &str = "kubectl-etcd:password:";
 const HAS_TERMINAL: &str = "kubectl-etcd:terminal\n";
@@ -44,11 +45,13 @@ const BECOME_ROOT: &str = "m=kubectl-etcd; exec 2>&1; echo $m:login; export LC_A
     *) [ $1 = -S ] || echo \"$v\";; esac";
 
 /// Runs sudo under `script`, which only provides its controlling terminal. The helper's stream stays on
-/// ssh's pipes, where no line discipline can change it.
+/// ssh's pipes, where no line discipline can change it. `BECOME_ROOT` passes those pipes as descriptors 3
+/// and 4, the marker prefix as `$m`, the script as `$h` and the sudo option as `$o`.
 const SUDO_WITH_TERMINAL: &str = "exec <&3 >&4 2>&4 3<&- 4>&-; echo $m:terminal; \
     sudo $o -p $m:password: sh -c \"$h\" || [ $o = -S ] || sudo -n -v";
 
-/// Receives the helper and runs it. Root creates its file where no other user can replace it, and
+/// Prints the architecture, reads the helper's length (`$n`) and then its bytes, and runs it.
+/// Root creates its file where no other user can replace it, and
 /// unlinks it before the first byte is written, so nothing is left however the session ends.
 /// Running a one-line script from the file first rules out full and `noexec` file systems.
 const START_HELPER: &str = "m=kubectl-etcd; cd /; echo $m:root=$(uname -m); read n || exit; \
@@ -65,7 +68,7 @@ const MAX_NOISE_BYTES: usize = 1 << 20;
 /// The time for each stage after connecting. sudo can wait this long for DNS or a directory service.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Held during a prompt, so that only one is shown at a time. It keeps the sudo password.
+/// Held during a prompt, so that only one is shown at a time. Its value is the cached sudo password.
 static TERMINAL: Mutex<Option<String>> = Mutex::const_new(None);
 
 /// Opens one connection to the node. Host key checking is left to the user's ssh configuration.
@@ -123,7 +126,9 @@ async fn connect(
     options: SshOptions,
     give_up: Option<impl Future<Output = String>>,
 ) -> Result<(Child, RemoteShell), LoginError> {
+    // With `-S`, sudo reads a password from stdin. With `-n`, it fails if it needs one.
     let sudo_option = if may_prompt() { "-S" } else { "-n" };
+    // The shell runs the first entry, and receives the others as `$0`, `$1` and `$2`.
     let scripts = [BECOME_ROOT, START_HELPER, sudo_option, SUDO_WITH_TERMINAL];
     let mut command = options.command(destination);
     command
@@ -160,7 +165,7 @@ async fn connect(
     let error = match login {
         Ok(Ok(_)) => return Ok((ssh, shell)),
         Ok(Err(stdout)) => {
-            // A ControlPersist master can keep stderr open after ssh has exited.
+            // Wait for stderr to close, but not for long: a ControlPersist master can keep it open.
             let _ = timeout(Duration::from_secs(1), stderr.wait_for(|_| false)).await;
             // Cloud images answer a login as root with the right user name, on stdout.
             match stdout.trim() {
@@ -263,7 +268,8 @@ impl RemoteShell {
         let _ = timeout(self.timeout, self.stdin.write_all(bytes)).await;
     }
 
-    /// Returns the output up to and including a marker, or as `Err` all output if it ends first.
+    /// Returns the output up to and including a marker. The inner `Err` holds the output if no marker came,
+    /// and the outer one is a timeout.
     async fn read_until(&mut self, markers: &[&str]) -> Result<Result<String, String>, LoginError> {
         let read = async {
             let mut bytes = Vec::new();
@@ -293,7 +299,7 @@ async fn sudo_password(destination: &Destination) -> Result<String, LoginError> 
     if password.is_none() {
         let prompt = format!("[sudo] password for {destination}: ");
         let (sender, answer) = tokio::sync::oneshot::channel();
-        // Not a task of the runtime, which would wait for it after Ctrl-C.
+        // Use a plain thread, because after Ctrl-C the runtime would wait for a blocking task.
         std::thread::spawn(move || {
             let terminal = Term::stderr();
             let shown = terminal.write_str(&prompt);

@@ -57,6 +57,7 @@ impl SshOptions {
     pub fn command(&self, destination: &Destination) -> Command {
         let mut command = Command::new("ssh");
         command
+            // Request no terminal (`-T`), and forward neither X11 (`-x`) nor ports.
             .args(["-T", "-x", "-oClearAllForwardings=yes"])
             .args(["-oServerAliveInterval=10", "-oServerAliveCountMax=3"])
             // This client is killed at the end, so other sessions must not depend on it.

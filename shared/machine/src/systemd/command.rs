@@ -87,15 +87,13 @@ fn exec_start(unit: &Unit, files: &[String]) -> Result<Vec<String>, UnitError> {
     let written =
         split_words(line).ok_or_else(|| exec_start_error("contains unsupported quoting"))?;
     let differs = || exec_start_error("differs from the command that systemd has loaded");
+    // The property looks like `{ path=/bin/etcd ; argv[]=/bin/etcd --name a ; ignore_errors=no ; ... }`.
     let (shown, _) = unit
         .get("ExecStart")
         .rsplit_once(" ; ignore_errors=")
         .ok_or_else(differs)?;
-    let mut parts = shown
-        .split_once(" ; argv[]=")
-        .ok_or_else(differs)?
-        .1
-        .split(' ');
+    let (_, argv) = shown.split_once(" ; argv[]=").ok_or_else(differs)?;
+    let mut parts = argv.split(' ');
     let mut words = Vec::new();
     for word in written {
         let loaded = parts
@@ -103,8 +101,8 @@ fn exec_start(unit: &Unit, files: &[String]) -> Result<Vec<String>, UnitError> {
             .take(word.split(' ').count())
             .collect::<Vec<_>>()
             .join(" ");
-        // A word must change if, and only if, it has a specifier.
-        if word.contains('%') == (loaded == word) {
+        let (has_specifier, has_changed) = (word.contains('%'), loaded != word);
+        if has_specifier != has_changed {
             return Err(differs());
         }
         words.push(loaded);
@@ -120,7 +118,7 @@ fn without_shell(words: Vec<String>, environment: &[String]) -> Result<Vec<Strin
         }
         _ => return Ok(words),
     };
-    // This is Go's default, so the command does the same without it.
+    // This GOMAXPROCS is Go's default, so the command does the same without it.
     let script = script
         .trim_start_matches("GOMAXPROCS=$(nproc) ")
         .trim_start_matches("exec ");

@@ -11,6 +11,7 @@ use crate::Machine;
 
 /// Programs that only change how the command after them is scheduled.
 const LAUNCHERS: [&str; 5] = ["nice", "ionice", "chrt", "taskset", "numactl"];
+const ELF_MAGIC: &[u8] = b"\x7fELF";
 
 /// The command line, environment and settings with which a unit would start etcd.
 #[derive(Clone)]
@@ -30,7 +31,7 @@ pub struct EtcdService {
 impl EtcdService {
     /// Lists the units that have etcd in their name or in their command.
     pub async fn candidates(machine: &dyn Machine) -> Vec<Unit> {
-        // A pattern matches only the units that systemd has loaded, which a stopped one may not be.
+        // Search the unit files too, because systemctl's patterns miss a stopped unit that is not loaded.
         let search = [
             "grep",
             "-rlE",
@@ -40,6 +41,7 @@ impl EtcdService {
         ];
         let output = machine.run(&search).await.unwrap_or_default();
         let files = String::from_utf8_lossy(&output.stdout);
+        // A template such as `etcd@.service` becomes a pattern for its instances.
         let names: Vec<_> = files
             .lines()
             .map(|path| file_name(path).replace("@.", "@*."))
@@ -53,6 +55,7 @@ impl EtcdService {
     pub async fn load(machine: &dyn Machine, unit: &Unit) -> Result<Self, UnitError> {
         let UnitCommand { words, environment } = UnitCommand::load(machine, unit).await?;
         let first = words.first().map_or("", |word| file_name(word));
+        // etcd must be the first word, unless the command starts with a launcher.
         let position = words.iter().position(|word| file_name(word) == "etcd");
         let position = position.filter(|index| *index == 0 || LAUNCHERS.contains(&first));
         let Some((launcher, [binary, arguments @ ..])) =
@@ -72,8 +75,8 @@ impl EtcdService {
         }
         // When kubespray runs etcd in Docker, /usr/local/bin/etcd is a script.
         let setting = format!("ExecStart={binary}");
-        match machine.read_range(binary, 0, 4).await {
-            Ok(magic) if magic == b"\x7fELF" => {}
+        match machine.read_range(binary, 0, ELF_MAGIC.len() as u64).await {
+            Ok(magic) if magic == ELF_MAGIC => {}
             Ok(_) => {
                 return Err(UnitError::new(
                     setting,
@@ -88,6 +91,7 @@ impl EtcdService {
         );
         // etcd ignores empty variables.
         config.flags.retain(|_, value| !value.is_empty());
+        // A leading `!` or `-` means that the directory may be missing.
         let working_directory = unit
             .get("WorkingDirectory")
             .trim_start_matches(['!', '-'])

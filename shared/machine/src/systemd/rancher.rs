@@ -28,8 +28,10 @@ const VARIABLES: [(&str, &str); 7] = [
 
 /// The configuration file that Rancher writes on the nodes that it provisions.
 const RANCHER_CONFIG: &str = "50-rancher.yaml";
+const RKE2_JOIN_PORT: u16 = 9345;
+const K3S_DEFAULT_JOIN_PORT: u16 = 6443;
 
-/// Where a setting is made. A greater source overrides a lesser one.
+/// Where a setting is made. A later variant overrides an earlier one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SettingSource {
     Environment,
@@ -90,6 +92,7 @@ impl RancherServer {
                     server.set(key, value, SettingSource::Environment);
                 }
             }
+            // Read `--key=value`, `--key value` and a boolean `--key`.
             let mut words = words.iter().map(String::as_str).peekable();
             while let Some(flag) = words.find(|word| word.starts_with('-')) {
                 let (key, value) = flag.split_once('=').unwrap_or_else(|| {
@@ -156,6 +159,7 @@ impl RancherServer {
     }
 
     fn set(&mut self, key: &str, value: &str, source: SettingSource) {
+        // Expand the short flags.
         let key = match key {
             "s" => "server",
             "t" => "token",
@@ -209,14 +213,14 @@ impl RancherServer {
     /// The port on which servers accept a join.
     pub fn join_port(&self) -> u16 {
         if self.distribution == Distribution::Rke2 {
-            return 9345;
+            return RKE2_JOIN_PORT;
         }
         let configured = self
             .get("supervisor-port")
             .or(self.get("https-listen-port"));
         configured
             .and_then(|port| port.parse().ok())
-            .unwrap_or(6443)
+            .unwrap_or(K3S_DEFAULT_JOIN_PORT)
     }
 
     /// The etcd configuration that the server generated last. While `server/db/etcd` is moved aside,
@@ -225,6 +229,7 @@ impl RancherServer {
         let directory = self.data_path("server/db");
         let mut names = machine.list(&directory).await.ok()?;
         names.retain(|name| name.starts_with("etcd.before-") || name.starts_with("etcd-backup-"));
+        // The names are sorted and are tried from the end, so the current directory comes first.
         names.push("etcd".to_owned());
         while let Some(name) = names.pop() {
             let text = machine
@@ -235,7 +240,7 @@ impl RancherServer {
             else {
                 continue;
             };
-            // The advertised peer URL is only needed, and written, for the first start.
+            // The advertised peer URL is written only for the first start. Otherwise, use a listener.
             let mut listeners = config
                 .get("listen-peer-urls")
                 .unwrap_or_default()
@@ -273,6 +278,7 @@ impl RancherServer {
                 String::from_utf8_lossy(&output.stdout).into_owned()
             }
         };
+        // Take the first IP address, whether the text is a list or `ip` output such as `inet 10.0.0.1/24`.
         let mut addresses = addresses.split([',', '"', ' ', '/']);
         if let Some(address) = addresses.find_map(|text| text.parse().ok()) {
             for (flag, port) in [

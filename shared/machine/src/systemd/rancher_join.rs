@@ -56,7 +56,8 @@ impl RancherServer {
 
     fn critical_settings(&self) -> Vec<(&'static str, String)> {
         let node_address = self.list("node-ip").into_iter().next();
-        let (pods, services) = match node_address.is_some_and(|address| address.contains(':')) {
+        let is_ipv6 = node_address.is_some_and(|address| address.contains(':'));
+        let (default_pods, default_services) = match is_ipv6 {
             true => ("fd00:42::/56", "fd00:43::/112"),
             false => ("10.42.0.0/16", "10.43.0.0/16"),
         };
@@ -69,11 +70,11 @@ impl RancherServer {
             };
             Vec::from_iter(list.into_iter().map(|text| normalize(text, None))).join(",")
         };
-        let services = addresses("service-cidr", services);
+        let services = addresses("service-cidr", default_services);
         // By default, the DNS service has the tenth address of each service range.
         let dns = Vec::from_iter(services.split(',').map(|range| normalize(range, Some(10))));
         let mut settings = vec![
-            ("cluster-cidr", addresses("cluster-cidr", pods)),
+            ("cluster-cidr", addresses("cluster-cidr", default_pods)),
             ("service-cidr", services),
             ("cluster-dns", addresses("cluster-dns", &dns.join(","))),
         ];
@@ -104,6 +105,7 @@ impl RancherServer {
             .value_from_files(key)
             .into_iter()
             .chain(flags.map(|(value, _)| value));
+        // A value is either separated by commas or a JSON array.
         let entries = values.flat_map(|value| value.split(['[', ']', '"', ',', ' ']));
         entries.filter(|entry| !entry.is_empty()).collect()
     }
@@ -118,6 +120,7 @@ fn is_true(value: &str) -> bool {
 }
 
 /// Returns the canonical form of an address or range. With `index`, returns that address of the range.
+/// For example, `10.43.1.2/16` becomes `10.43.0.0/16`, or `10.43.0.10` with index 10. Invalid text is kept.
 fn normalize(text: &str, index: Option<u32>) -> String {
     let parsed = || {
         let Some((address, prefix)) = text.split_once('/') else {

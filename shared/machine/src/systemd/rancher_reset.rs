@@ -17,29 +17,30 @@ impl RancherServer {
     /// and variables, which can set the data directory and the node's address.
     pub fn reset_command(&self) -> ResetCommand {
         let mut omitted = Vec::new();
-        let mut printable = |name: &str, value: &str| {
+        let mut if_public = |name: &str, value: &str| {
             let is_secret = is_credential(name) || holds_credential(name, value);
             if is_secret && !is_join_token(name) {
                 omitted.push(name.to_owned());
             }
             (!is_secret).then(|| format!("{name}={value}"))
         };
+        // The reset fails while `server` is set, so that flag and its variable (`K3S_URL`) are left out.
         let mut words: Vec<String> = self
             .variables
             .iter()
             .filter_map(|pair| pair.split_once('='))
             .filter(|(name, _)| setting_name(name) != "url")
-            .filter_map(|(name, value)| printable(name, value))
+            .filter_map(|(name, value)| if_public(name, value))
             .collect();
         if !words.is_empty() {
             words.insert(0, "env".to_owned());
         }
-        // The reset fails while `server` is set. An empty flag overrides the configuration files.
+        // The empty `--server=` overrides the configuration files.
         words.extend([&self.binary, "server", "--cluster-reset", "--server="].map(str::to_owned));
         let flags = self.settings.iter();
         let flags =
             flags.filter(|(key, _, source)| *source == SettingSource::Flag && key != "server");
-        words.extend(flags.filter_map(|(key, value, _)| printable(&format!("--{key}"), value)));
+        words.extend(flags.filter_map(|(key, value, _)| if_public(&format!("--{key}"), value)));
         ResetCommand { words, omitted }
     }
 }
@@ -64,6 +65,6 @@ pub(super) fn is_credential(name: &str) -> bool {
 /// Whether the value has a URL with a user, or passes a possible secret on to another component.
 fn holds_credential(name: &str, value: &str) -> bool {
     let words = ["token", "secret", "password"];
-    value.contains('@')
-        || name.ends_with("-arg") && words.iter().any(|word| value.to_lowercase().contains(word))
+    let mentions_secret = words.iter().any(|word| value.to_lowercase().contains(word));
+    value.contains('@') || (name.ends_with("-arg") && mentions_secret)
 }

@@ -13,6 +13,7 @@ pub(super) fn exec_start_lines(files: &[String]) -> Vec<String> {
                 continue;
             }
             joined.push_str(line);
+            // An odd number of trailing backslashes continues the line.
             if line.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1 {
                 joined.pop();
                 joined.push(' ');
@@ -26,6 +27,7 @@ pub(super) fn exec_start_lines(files: &[String]) -> Vec<String> {
                 .split_once('=')
                 .map(|(key, value)| (key.trim(), value.trim()))
             {
+                // An empty value discards the earlier ones.
                 Some(("ExecStart", "")) if in_service => found.clear(),
                 Some(("ExecStart", value)) if in_service => found.push(value.to_owned()),
                 _ => {}
@@ -64,6 +66,7 @@ pub fn parse_environment_file(text: &str) -> Vec<String> {
     let mut pairs = Vec::new();
     while let Some(first) = chars.find(|c| !c.is_ascii_whitespace()) {
         let is_comment = matches!(first, '#' | ';');
+        // Read a name up to its `=`, or a comment up to the end of its line.
         let mut name = String::from(first);
         name.extend(std::iter::from_fn(|| {
             chars.next_if(|c| *c != '\n' && (is_comment || *c != '='))
@@ -78,21 +81,22 @@ pub fn parse_environment_file(text: &str) -> Vec<String> {
     pairs
 }
 
+/// Reads the value after `=`. Unquoted whitespace at either end is dropped.
 fn read_value(chars: &mut impl Iterator<Item = char>) -> String {
-    let (mut value, mut length) = (String::new(), 0);
+    let (mut value, mut trimmed_length) = (String::new(), 0);
     // Quotes are special only until the first unquoted character.
-    let (mut quote, mut is_bare) = (None, false);
+    let (mut quote, mut seen_unquoted) = (None, false);
     while let Some(c) = chars.next() {
         match (quote, c) {
             (None, '\n') => break,
             (None, ' ' | '\t') => {
-                value.extend(is_bare.then_some(c));
+                value.extend(seen_unquoted.then_some(c));
                 continue;
             }
-            (None, '"' | '\'') if !is_bare => quote = Some(c),
+            (None, '"' | '\'') if !seen_unquoted => quote = Some(c),
             (Some(open), _) if open == c => quote = None,
             (None | Some('"'), '\\') => {
-                is_bare |= quote.is_none();
+                seen_unquoted |= quote.is_none();
                 match chars.next() {
                     None | Some('\n') => {}
                     Some(next) if quote.is_none() || "\\\"$`".contains(next) => value.push(next),
@@ -100,13 +104,13 @@ fn read_value(chars: &mut impl Iterator<Item = char>) -> String {
                 }
             }
             _ => {
-                is_bare |= quote.is_none();
+                seen_unquoted |= quote.is_none();
                 value.push(c);
             }
         }
-        length = value.len();
+        trimmed_length = value.len();
     }
-    value.truncate(length);
+    value.truncate(trimmed_length);
     value
 }
 
@@ -144,6 +148,7 @@ pub(super) fn expand_variables(words: &[String], environment: &[String]) -> Opti
                 text.push_str(value(name)?);
                 rest = after;
             } else {
+                // Both `$$` and a single `$` give one dollar sign.
                 text.push('$');
                 rest = after.strip_prefix('$').unwrap_or(after);
             }

@@ -99,6 +99,7 @@ impl Unit {
             .values("EnvironmentFiles")
             .chain(self.values("EnvironmentFile"));
         values.map(|value| {
+            // A value looks like `/etc/etcd.env (ignore_errors=yes)`.
             let (path, option) = value.rsplit_once(" (").unwrap_or((value, ""));
             (path, option.contains("=yes"))
         })
@@ -131,7 +132,7 @@ impl Unit {
         };
         let status: Option<i64> = self.get("ExecMainStatus").parse().ok();
         // The si_code of waitid(2): 1 is an exit, and 2 and 3 are deaths by a signal.
-        // A signal is reported as container runtimes report it.
+        // Container runtimes report a signal as 128 plus its number, and so does this.
         let exit_code = match self.get("ExecMainCode") {
             "1" => status,
             "2" | "3" => status.map(|signal| 128 + signal),
@@ -152,6 +153,7 @@ impl Unit {
         let restart_count = self.get("NRestarts").parse().ok();
         let started_at = self.time("ExecMainStartTimestamp");
         // systemd forgets when a run ended once it starts the next, which it does within seconds.
+        // While it retries, the latest start therefore serves as the end of the previous run.
         let is_retrying = active == "activating" && restart_count > Some(0);
         ProcessObservation {
             kind: ProcessKind::LocalProcess,

@@ -68,10 +68,8 @@ pub async fn copy_to_aside_dir(
     };
     let mut copied = Vec::new();
     for (stamp, sources) in find_sources(runner, paths, since).await? {
-        if let Some(member) = sources
-            .iter()
-            .find(|source| source.name == names::COPY_SUBDIRECTORIES[0])
-        {
+        let [member_name, _wal_name] = names::COPY_SUBDIRECTORIES;
+        if let Some(member) = sources.iter().find(|source| source.name == member_name) {
             lock_aside_database(runner, &paths.in_member_dir(&member.from, "snap/db")).await?;
         }
         let final_path = aside.copy_path(&stamp);
@@ -147,10 +145,8 @@ pub async fn remove_copied(
                 if stat.kind == Kind::Folder {
                     folders.push(task);
                 } else {
-                    files.push((
-                        stat.path == paths.in_member_dir(&source.from, "snap/db"),
-                        task,
-                    ));
+                    let is_database = stat.path == paths.in_member_dir(&source.from, "snap/db");
+                    files.push((is_database, task));
                 }
             }
         }
@@ -158,7 +154,8 @@ pub async fn remove_copied(
         files.sort_by_key(|(is_database, _)| *is_database);
         let files = files.into_iter().map(|(_, task)| task);
         let tasks: Vec<Task> = files.chain(folders.into_iter().rev()).collect();
-        run_tasks(runner, &tasks, &|_, _| true).await?;
+        let always_continue = |_done, _total| true;
+        run_tasks(runner, &tasks, &always_continue).await?;
     }
     // A removed file uses space until the lock holder closes it.
     runner.stop_lock_holder().await
@@ -265,6 +262,7 @@ async fn list_entries(
 }
 
 /// Appends the tasks that copy a directory to `copy_tasks`, and those that verify it to `verify_tasks`.
+/// The helper's `like` copies a file's attributes, and `same` compares a byte range.
 fn plan_copy(
     from: &str,
     to: &str,
@@ -308,6 +306,7 @@ fn plan_copy(
 
 /// Splits the tasks into requests.
 fn batches(tasks: &[Task]) -> Vec<&[Task]> {
+    // Three extra bytes for each word allow for its terminator and for the `--` between commands.
     let length = |task: &Task| -> usize { task.args.iter().map(|word| word.len() + 3).sum() };
     let mut found = Vec::new();
     let mut rest = tasks;

@@ -35,7 +35,7 @@ pub async fn set_aside(
         };
         let is_taken = !is_absent(&to) || copy.as_ref().is_some_and(|copy| !is_absent(copy));
         if !is_absent(&path) && is_taken {
-            // An interrupted run set the first data aside already; what is there now is newer.
+            // An interrupted run has used this stamp, and new data has appeared since. It gets a new stamp.
             to = names::set_aside_path(&path, &base::stamp::stamp(Timestamp::now()));
         }
         if !is_absent(&path) {

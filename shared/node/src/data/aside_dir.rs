@@ -32,7 +32,8 @@ impl AsideDir {
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
-    /// The helper commands that inspect the directory.
+    /// The helper commands that inspect the directory. `probe` tests that a file there can be given the
+    /// owner of `member`, the directory to be copied.
     pub(super) fn inspection_commands<'a>(&'a self, member: &'a str) -> [Vec<&'a str>; 3] {
         [
             vec!["stat", &self.helper_path],
@@ -120,7 +121,8 @@ const OTHER_DISK_REMEDY: &str = "name a directory on another disk of the node";
 const MISSING_REMEDY: &str =
     "create or mount it on the node; the tool does not create it, in case a mount is missing";
 
-/// Returns the size of the copy and the obstacles to it. Both lists of lines are helper output.
+/// Returns the size of the copy and the obstacles to it. Both lists of lines are helper output, and
+/// `place` names the member in messages.
 pub(super) fn check(
     aside: &AsideDir,
     paths: &DataPaths,
@@ -140,11 +142,8 @@ pub(super) fn check(
             _ => None,
         })
         .filter(|stat| {
-            let rest = |directory: &String| stat.path.strip_prefix(directory.as_str());
-            data_paths
-                .iter()
-                .filter_map(rest)
-                .any(|r| r.starts_with('/'))
+            let mut directories = data_paths.iter();
+            directories.any(|directory| stat.path.starts_with(&format!("{directory}/")))
         })
         .collect();
     let view = AsideView {
@@ -156,7 +155,7 @@ pub(super) fn check(
             .map(|stat| stat.disk_bytes)
             .sum(),
     };
-    let unfit = aside
+    let unfit_dir = aside
         .find_problem(directory_lines, device, view.copy_bytes)
         .map(|(what, remedy)| unfit(place, &aside.node_path, &what, remedy));
     let uncopyable_file = entries.iter().find_map(|stat| uncopyable_reason(stat));
@@ -167,7 +166,7 @@ pub(super) fn check(
             "move it out of the data directory, or omit `--aside-dir` to rename the data in place"
                 .to_owned(),
     });
-    (view, unfit.into_iter().chain(uncopyable_file).collect())
+    (view, unfit_dir.into_iter().chain(uncopyable_file).collect())
 }
 
 /// Builds the obstacle for an unusable `--aside-dir`. `what` completes a sentence about the

@@ -54,6 +54,7 @@ async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), N
             ))))
         }
         _ => {
+            // Stop the holder in any case, and prefer the helper's own error to the general one.
             let failed = ensure_success(runner.description(), output);
             runner.stop_lock_holder().await?;
             failed?;

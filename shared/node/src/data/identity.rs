@@ -11,6 +11,10 @@ use prost::Message as _;
 
 use crate::view::WalIdentity;
 
+const METADATA_KIND: i64 = 1;
+/// In an intact segment, the metadata is one of the first records.
+const MAX_RECORDS: usize = 8;
+
 #[derive(Clone, PartialEq, prost::Message)]
 struct Record {
     #[prost(int64, tag = "1")]
@@ -31,19 +35,18 @@ struct Metadata {
 
 /// Returns `None` if the first bytes of a segment contain no metadata.
 pub fn parse(mut bytes: &[u8]) -> Option<WalIdentity> {
-    // In an intact segment, the metadata is one of the first records.
-    for _ in 0..8 {
+    for _ in 0..MAX_RECORDS {
         let (head, rest) = bytes.split_first_chunk::<8>()?;
         let length_field = u64::from_le_bytes(*head);
         let length = usize::try_from(length_field & ((1 << 56) - 1)).ok()?;
-        // The top bit indicates padding, and the three low bits of that byte give its length.
+        // The top bit indicates padding, and the three low bits of the top byte give its length.
         let padding = if length_field >> 63 == 1 {
-            usize::try_from(length_field >> 56 & 7).ok()?
+            usize::try_from((length_field >> 56) & 0b111).ok()?
         } else {
             0
         };
         let record = Record::decode(rest.get(..length)?).ok()?;
-        if record.kind == 1 {
+        if record.kind == METADATA_KIND {
             let metadata = Metadata::decode(record.data.as_slice()).ok()?;
             return Some(WalIdentity {
                 member: MemberId(metadata.node_id),

@@ -30,37 +30,38 @@ pub async fn inspect(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
 ) -> Result<DataInspection, NodeError> {
-    let (member, wal, parent) = (paths.member_dir(), paths.wal(), paths.wal_parent());
-    let (lock, record) = (
-        paths.in_data_dir(names::LOCK_FILE),
-        paths.in_data_dir(names::RECORD_FILE),
-    );
+    let (member, wal) = (paths.member_dir(), paths.wal());
+    let wal_parent = paths.wal_parent().filter(|path| *path != paths.data_dir);
+    let lock = paths.in_data_dir(names::LOCK_FILE);
+    let record = paths.in_data_dir(names::RECORD_FILE);
     let data_dir = paths.data_dir.as_str();
     let mut commands: Vec<Vec<&str>> = vec![vec!["stat", data_dir], vec!["stat", &member]];
     if let Some(wal) = &paths.wal_dir {
         commands.push(vec!["stat", wal]);
     }
-    if let Some(parent) = parent.as_deref().filter(|parent| *parent != data_dir) {
+    if let Some(parent) = wal_parent.as_deref() {
         commands.push(vec!["stat", parent]);
     }
     commands.push(vec!["space", data_dir]);
     commands.push(vec!["read", &lock, "--if-there"]);
     commands.push(vec!["read", &record, "--if-there"]);
+    // The start of the first WAL segment has the member and cluster IDs.
     commands.push(vec!["head", &wal, ".wal"]);
     commands.push(vec!["tree", data_dir]);
-    // A failed command stops the later ones, so the probes come last.
     if let Some(wal) = &paths.wal_dir
         && !wal.starts_with(&format!("{data_dir}/"))
     {
         commands.push(vec!["tree", wal, "--if-there"]);
     }
+    // `probe` tests writing. It follows the reads of the data, because a failed command stops the later
+    // ones.
     commands.push(vec!["probe", data_dir]);
-    if let Some(parent) = parent.as_deref().filter(|parent| *parent != data_dir) {
+    if let Some(parent) = wal_parent.as_deref() {
         commands.push(vec!["tree", parent, "--flat", "--if-there"]);
         commands.push(vec!["probe", parent]);
         commands.push(vec!["space", parent]);
     }
-    // A directory inside the data directory needs no separate check.
+    // An `--aside-dir` inside the data directory is refused without being inspected.
     let aside = paths.aside_dir.as_ref().filter(|dir| !dir.is_inside_data());
     if let Some(aside) = aside {
         commands.extend(aside.inspection_commands(&member));
@@ -73,7 +74,7 @@ pub async fn inspect(
         .into_iter()
         .partition(|line| aside.is_some_and(|aside| aside.is_inspection_result(line)));
     let mut inspection = interpret_output(&lines, paths, runner.description());
-    // A directory that was moved away is created again in its parent.
+    // A missing data directory reports no size. It will be created again, so measure its parent.
     if inspection.view.total_bytes == 0
         && let Some((parent_dir, _)) = data_dir.rsplit_once('/')
     {
@@ -93,10 +94,10 @@ pub async fn inspect(
         }
     }
     if let Some(aside) = &paths.aside_dir {
-        let aside_check =
+        let (view, obstacles) =
             aside_dir::check(aside, paths, &lines, &aside_lines, runner.description());
-        inspection.view.aside = Some(aside_check.0);
-        inspection.obstacles.extend(aside_check.1);
+        inspection.view.aside = Some(view);
+        inspection.obstacles.extend(obstacles);
     }
     inspection
         .obstacles
@@ -149,8 +150,12 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataIn
             _ => None,
         })
     };
+    let recovery_dir = paths.in_data_dir(crate::RECOVERY_DIRECTORY);
+    let wal_dir = paths.wal_dir.as_deref();
+    let is_certificate = |path: &str| paths.certificates.iter().any(|(_, file)| file == path);
     for line in lines {
         match line {
+            // The WAL's parent is only inspected for its device.
             Outcome::Stat(stat) if Some(&stat.path) == wal_parent.as_ref() => {}
             Outcome::Stat(stat) => {
                 let parent_dir = match &wal_parent {
@@ -181,27 +186,17 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataIn
                 if stat.path.starts_with(&format!("{member}/")) {
                     inspection.view.disk_bytes += stat.disk_bytes;
                 } else if names::is_set_aside_path(&stat.path, &member)
-                    || names::is_set_aside_path(
-                        &stat.path,
-                        &paths.in_data_dir(crate::RECOVERY_DIRECTORY),
-                    )
+                    || names::is_set_aside_path(&stat.path, &recovery_dir)
                 {
                     inspection.view.set_aside.push(stat.path.clone());
                 }
-                if let Some((folder, base)) = paths
-                    .wal_dir
-                    .as_deref()
-                    .and_then(|wal| wal.rsplit_once('/'))
-                    && parent == Some(folder)
-                    && names::is_set_aside_path(name, base)
+                if let Some((wal_folder, wal_name)) = wal_dir.and_then(|wal| wal.rsplit_once('/'))
+                    && parent == Some(wal_folder)
+                    && names::is_set_aside_path(name, wal_name)
                 {
                     inspection.view.set_aside.push(stat.path.clone());
                 }
-                if paths
-                    .wal_dir
-                    .as_ref()
-                    .is_some_and(|wal| stat.path.starts_with(&format!("{wal}/")))
-                {
+                if wal_dir.is_some_and(|wal| stat.path.starts_with(&format!("{wal}/"))) {
                     inspection.view.wal_present = true;
                     inspection.view.disk_bytes += stat.disk_bytes;
                 }
@@ -234,14 +229,8 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataIn
                 tried,
                 errno,
                 ..
-            } if data_dir.is_some()
-                && command != "head"
-                && !paths
-                    .certificates
-                    .iter()
-                    .any(|(_, certificate)| certificate == path) =>
-            {
-                // An unreadable log or certificate does not prevent setting the data aside.
+            } if data_dir.is_some() && command != "head" && !is_certificate(path) => {
+                // An unreadable WAL (`head`) or certificate does not prevent setting the data aside.
                 inspection
                     .obstacles
                     .push(failed_command_obstacle(place, command, path, tried, *errno));

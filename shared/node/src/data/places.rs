@@ -83,12 +83,10 @@ impl DataPaths {
         self.in_data_dir(if self.is_nested { "etcd" } else { "member" })
     }
 
-    /// A path below `member/`, given [`Self::member_dir`] or its name after it was set aside.
+    /// Returns `path` below `member/`. `directory` is [`Self::member_dir`], before or after its renaming.
     pub(super) fn in_member_dir(&self, directory: &str, path: &str) -> String {
-        format!(
-            "{directory}{}/{path}",
-            if self.is_nested { "/member" } else { "" }
-        )
+        let nesting = if self.is_nested { "/member" } else { "" };
+        format!("{directory}{nesting}/{path}")
     }
 
     /// The path of an entry in the data directory.

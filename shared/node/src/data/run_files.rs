@@ -13,6 +13,16 @@ use crate::transport::{HelperRunner, ensure_success};
 use crate::view::LockHolder;
 use crate::{NodeError, RunRecord};
 
+// Linux's error numbers.
+const EEXIST: i32 = 17;
+const ENOSPC: i32 = 28;
+const EDQUOT: i32 = 122;
+
+enum IfExists {
+    Keep,
+    Replace,
+}
+
 /// Writes the lock file in the data directory. The lock file of another run causes a refusal.
 pub async fn write_lock(
     runner: &dyn HelperRunner,
@@ -20,7 +30,7 @@ pub async fn write_lock(
     holder: &LockHolder,
 ) -> Result<(), NodeError> {
     let content = serde_json::to_vec(holder).map_err(|error| unexpected(runner, &error))?;
-    if write(runner, paths, names::LOCK_FILE, &content, true).await? {
+    if write(runner, paths, names::LOCK_FILE, &content, IfExists::Keep).await? {
         return Ok(());
     }
     let path = paths.in_data_dir(names::LOCK_FILE);
@@ -32,7 +42,7 @@ pub async fn write_lock(
     let existing = parse_lock(&bytes);
     if existing.run == holder.run {
         // An earlier process of this run left it. The caller has checked that that process has exited.
-        let written = write(runner, paths, names::LOCK_FILE, &content, false).await;
+        let written = write(runner, paths, names::LOCK_FILE, &content, IfExists::Replace).await;
         return written.map(drop);
     }
     Err(NodeError::Refused(Box::new(Refusal::new(
@@ -81,9 +91,9 @@ pub async fn write_record(
     record: &RunRecord,
 ) -> Result<(), NodeError> {
     let content = serde_json::to_vec(record).map_err(|error| unexpected(runner, &error))?;
-    write(runner, paths, names::RECORD_FILE, &content, false)
-        .await
-        .map(drop)
+    let name = names::RECORD_FILE;
+    write(runner, paths, name, &content, IfExists::Replace).await?;
+    Ok(())
 }
 
 /// Removes the lock file and the run record.
@@ -91,35 +101,32 @@ pub async fn remove_run_files(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
 ) -> Result<(), NodeError> {
-    let (lock, record) = (
-        paths.in_data_dir(names::LOCK_FILE),
-        paths.in_data_dir(names::RECORD_FILE),
-    );
+    let lock = paths.in_data_dir(names::LOCK_FILE);
+    let record = paths.in_data_dir(names::RECORD_FILE);
     let args = ["release", &lock, "--", "release", &record];
     let lines = runner.run(&args, None).await?;
     ensure_success(runner.description(), lines).map(drop)
 }
 
-/// Writes a private file beside the data. Returns false if `must_be_new` is set and the file already exists.
+/// Writes a private file beside the data. Returns false if an existing file was kept.
 async fn write(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
     name: &str,
     content: &[u8],
-    must_be_new: bool,
+    if_exists: IfExists,
 ) -> Result<bool, NodeError> {
     let path = paths.in_data_dir(name);
     let mut args = vec!["write", &path, "--from", HELPER_INPUT, "--mode", "600"];
-    if must_be_new {
+    if matches!(if_exists, IfExists::Keep) {
         args.push("--new");
     }
     let lines = runner.run(&args, Some(content)).await?;
-    // ENOSPC, EDQUOT
     let is_full = |line: &Outcome| {
         matches!(
             line,
             Outcome::Failed {
-                errno: 28 | 122,
+                errno: ENOSPC | EDQUOT,
                 ..
             }
         )
@@ -130,10 +137,9 @@ async fn write(
             path,
         });
     }
-    // EEXIST
-    let exists = lines
-        .iter()
-        .any(|line| matches!(line, Outcome::Failed { errno: 17, tried, .. } if tried == "rename"));
+    let exists = lines.iter().any(
+        |line| matches!(line, Outcome::Failed { errno: EEXIST, tried, .. } if tried == "rename"),
+    );
     if exists {
         return Ok(false);
     }

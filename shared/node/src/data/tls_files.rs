@@ -23,7 +23,7 @@ pub(super) fn required_paths(config: &EtcdConfig) -> Vec<String> {
     let paths: BTreeSet<&str> = client
         .chain(&PEER_SETTINGS)
         .filter_map(|setting| config.get(setting))
-        // A shell or the kubelet expands variables, and `..` can leave a mount.
+        // Skip uncertain paths: a shell or the kubelet expands variables, and `..` can leave a mount.
         .filter(|path| path.starts_with('/') && !path.contains('$') && !path.contains("/../"))
         .collect();
     paths.into_iter().map(str::to_owned).collect()
@@ -59,6 +59,7 @@ fn obstacle(lines: &[Outcome], files: &[String], place: &str) -> Option<Obstacle
     };
     let problem = |file: &String| {
         let mut kinds = path_prefixes(file).map(kind_of);
+        // The first component that is not known to be a directory decides. `None` means that all are.
         match kinds.find(|kind| *kind != Some(Kind::Folder)) {
             Some(Some(Kind::Absent)) => Some(format!("\"{file}\" does not exist")),
             // Docker creates a directory in place of a mounted file that is missing.

@@ -24,10 +24,10 @@ pub fn version_from_log(lines: &[String]) -> Option<Version> {
 
 /// The version in the tag of an image named `etcd`, such as `registry.k8s.io/etcd:3.5.21-0`.
 pub fn version_from_image_tag(image: &str) -> Option<Version> {
-    let (image, _) = image.split_once('@').unwrap_or((image, ""));
+    let (image, _digest) = image.split_once('@').unwrap_or((image, ""));
     let (name, tag) = image.rsplit('/').next()?.split_once(':')?;
     let version = tag.trim_start_matches('v').split('-').next()?;
-    (name == "etcd").then(|| version.parse().ok())?
+    version.parse().ok().filter(|_| name == "etcd")
 }
 
 fn parse_version_output(text: &str) -> Option<Version> {

@@ -51,7 +51,6 @@ pub async fn find(
         })
         .await?;
     let mut found = MemberContainers::default();
-    let mut newest_name: Option<String> = None;
     let mut others = Vec::new();
     for listed in &all {
         let id = listed["Id"].as_str().unwrap_or_default().to_owned();
@@ -75,18 +74,14 @@ pub async fn find(
                 }
             } else if names::is_set_aside_name(listed_name, name) {
                 found.set_aside_names.push(listed_name.to_owned());
-                if newest_name
-                    .as_deref()
-                    .is_none_or(|newest| newest < listed_name)
-                {
-                    newest_name = Some(listed_name.to_owned());
-                }
             } else if listed["Labels"][helper_names::LABEL].is_null() {
+                // Without the label, it is not one of this tool's helper containers.
                 others.push((listed_name.to_owned(), id.clone()));
             }
         }
     }
-    if let Some(newest_name) = newest_name {
+    // The names contain a timestamp, so the greatest is the newest.
+    if let Some(newest_name) = found.set_aside_names.iter().max().cloned() {
         found.newest_set_aside = inspect(engine, &newest_name).await?;
         found.newest_set_aside_name = Some(newest_name);
     }
@@ -118,6 +113,7 @@ async fn inspect(engine: &Engine, id: &str) -> Result<Option<Value>, EngineError
 /// How `other` refers to the container with this name or ID.
 fn reference_kind(other: &Value, name: &str, id: &str) -> Option<&'static str> {
     let host = &other["HostConfig"];
+    // A reference looks like `etcd`, `etcd:ro` or `/etcd:/web/db`.
     let is_target = |value: &str| {
         let value = value
             .split(':')

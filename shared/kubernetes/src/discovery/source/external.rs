@@ -51,10 +51,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
 
 /// Converts `--etcd-servers-overrides=/events#URL;URL` to a value for `--endpoints`.
 fn events_servers(objects: &ApiObjects) -> Option<String> {
-    let pods = objects.api_servers().filter_map(|pod| pod.spec.as_ref());
-    let containers = pods.flat_map(|spec| &spec.containers);
-    let mut words =
-        containers.flat_map(|c| c.command.iter().flatten().chain(c.args.iter().flatten()));
+    let mut words = objects.api_servers().flat_map(command_words);
     words.find_map(|word| {
         let overrides = word.strip_prefix("--etcd-servers-overrides=")?;
         let urls = overrides
@@ -79,10 +76,8 @@ pub(crate) fn api_servers(objects: &ApiObjects) -> Vec<diagnosis::model::ApiServ
 
 /// Parses an API server's `--etcd-servers`, which can be a list and can be repeated.
 fn etcd_servers(pod: &Pod) -> Vec<Endpoint> {
-    let containers = pod.spec.iter().flat_map(|spec| spec.containers.iter());
-    let words: Vec<&String> = containers
-        .flat_map(|c| c.command.iter().flatten().chain(c.args.iter().flatten()))
-        .collect();
+    let words: Vec<&String> = command_words(pod).collect();
+    let default_tls = true;
     let mut endpoints = Vec::new();
     for (index, word) in words.iter().enumerate() {
         let value = match word.strip_prefix("--etcd-servers") {
@@ -91,9 +86,14 @@ fn etcd_servers(pod: &Pod) -> Vec<Endpoint> {
             None => None,
         };
         let urls = value.unwrap_or_default().split(',');
-        endpoints.extend(urls.filter_map(|url| Endpoint::parse(url.trim(), true).ok()));
+        endpoints.extend(urls.filter_map(|url| Endpoint::parse(url.trim(), default_tls).ok()));
     }
     endpoints
+}
+
+fn command_words(pod: &Pod) -> impl Iterator<Item = &String> {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    containers.flat_map(|c| c.command.iter().flatten().chain(c.args.iter().flatten()))
 }
 
 fn is_loopback(host: &str) -> bool {

@@ -45,7 +45,8 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     );
     deployment.endpoints = endpoints;
     if let Some(pod) = deployment.pods.first() {
-        // The certificates contain no node address (kops docs/operations/etcd_administration).
+        // The command uses 127.0.0.1, because the certificates contain no node address
+        // (kops docs/operations/etcd_administration).
         let note = format!(
             "etcdctl and the certificates are only in the etcd-manager pod; check etcd there: `kubectl -n \
              kube-system exec {} -- sh -c 'D=/rootfs/srv/kubernetes/kube-apiserver; [ -d $D ] || \
@@ -58,11 +59,8 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     }
     for (name, port) in OTHER_CLUSTERS {
         let label = format!("etcd-manager-{name}");
-        if objects
-            .pods_with_label("kube-system", "k8s-app", &label)
-            .count()
-            > 0
-        {
+        let mut managers = objects.pods_with_label("kube-system", "k8s-app", &label);
+        if managers.next().is_some() {
             deployment = deployment.with_note(format!(
                 "kops runs a separate etcd for {name} on port {port}; check it with `--endpoints`"
             ));

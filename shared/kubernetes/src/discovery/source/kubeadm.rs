@@ -46,12 +46,10 @@ fn is_main(pod: &EtcdPod, etcd_pods: &[EtcdPod]) -> bool {
         .filter(|other| other.node == pod.node)
         .collect();
     let configs: Vec<&EtcdConfig> = on_node.iter().map(|other| &other.process.config).collect();
+    // No client ports are known, so the target is the etcd with the lowest port that is not for events.
     let is_in_target = in_target_cluster(&configs, &[]);
-    let mut main_pods = on_node
-        .iter()
-        .zip(is_in_target)
-        .filter(|(_, belongs)| *belongs);
-    main_pods.any(|(other, _)| other.name == pod.name)
+    let mut candidates = on_node.iter().zip(is_in_target);
+    candidates.any(|(other, belongs)| belongs && other.name == pod.name)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Handles clusters in which no other source finds etcd, such as those with a managed control plane.
 
 use super::node_service::{control_plane_nodes, default_endpoints};
-use crate::model::objects::{kubelet_version, node_label};
+use crate::model::objects::node_label;
 use crate::model::{ApiObjects, EtcdDeployment, Placement};
 
 /// How to recognise the providers that manage the control plane and give no access to etcd.
@@ -43,6 +43,7 @@ pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
             .iter()
             .any(|node| node_label(node, label).is_some()),
     })?;
+    // A cluster with control-plane nodes runs its own control plane, even if it has a marker.
     control_plane_nodes(objects).is_empty().then_some(provider)
 }
 
@@ -51,9 +52,7 @@ pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let has_label = |label: &str| objects.nodes.iter().any(|n| node_label(n, label).is_some());
     let no_etcd = |what: String, note: String| {
-        let mut deployment = EtcdDeployment::without_pods(what, Placement::Nowhere);
-        deployment.notes.push(note);
-        Some(deployment)
+        Some(EtcdDeployment::without_pods(what, Placement::Nowhere).with_note(note))
     };
     if objects.of_one_namespace {
         return no_etcd(
@@ -92,8 +91,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     }
     let nodes = control_plane_nodes(objects);
     if nodes.is_empty() {
-        let kubelets: Vec<&str> = objects.nodes.iter().map(kubelet_version).collect();
-        let note = if kubelets.is_empty() {
+        let note = if objects.nodes.is_empty() {
             "the cluster has no nodes that could run etcd".to_owned()
         } else {
             "no node runs etcd or the control plane: either the cluster is managed \

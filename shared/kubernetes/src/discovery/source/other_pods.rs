@@ -19,7 +19,7 @@ const CONTROLLERS: &[(&str, &str)] = &[
     // gardener/etcd-druid.
     ("gardener.cloud/role", "Gardener's etcd-druid"),
     ("druid.gardener.cloud/scaleable", "Gardener's etcd-druid"),
-    // kubermatic: the seed's namespace of a user cluster.
+    // kubermatic: a user cluster's namespace in the management (seed) cluster.
     (
         "etcd.kubermatic.k8c.io/tls-peer-enabled",
         "Kubermatic, for a user cluster",
@@ -32,6 +32,7 @@ const CONTROLLERS: &[(&str, &str)] = &[
 /// Finds the pods of a StatefulSet or an operator. Hosted control planes run other clusters' etcd this
 /// way.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
+    // The pods with the same namespace and owner form one etcd cluster.
     let mut groups: BTreeMap<(String, String), Vec<(&Pod, EtcdPod)>> = BTreeMap::new();
     for pod in objects.pods.iter().filter(|pod| !is_api_server(pod)) {
         if let Some(etcd) = etcd_pod(pod) {
@@ -71,12 +72,10 @@ fn is_api_server(pod: &Pod) -> bool {
 }
 
 fn owner(pod: &Pod) -> String {
-    let owners = pod.metadata.owner_references.iter().flatten();
-    let describe = |kind: &str, name: &str| format!("{kind} {name}");
-    owners
-        .map(|owner| describe(&owner.kind, &owner.name))
-        .next()
-        .unwrap_or_else(|| "no controller".to_owned())
+    match pod.metadata.owner_references.iter().flatten().next() {
+        Some(owner) => format!("{} {}", owner.kind, owner.name),
+        None => "no controller".to_owned(),
+    }
 }
 
 fn controller(pod: &Pod) -> Option<&'static str> {
