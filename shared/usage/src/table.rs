@@ -51,7 +51,9 @@ pub(crate) fn table(
         return rows.iter().map(|row| labelled_row(columns, row)).collect();
     }
     let mut widths = Vec::from_iter(columns.iter().enumerate().map(|(index, (title, kind))| {
-        let cell_widths = rows.iter().map(|row| printable(&row[index]).chars().count());
+        let cell_widths = rows
+            .iter()
+            .map(|row| printable(&row[index]).chars().count());
         match (kind, cell_widths.max()) {
             (_, None | Some(0)) => 0,
             (Column::Bar(width), _) => *width,

@@ -251,7 +251,10 @@ pub(crate) async fn append_checksum(path: &Path) -> Result<(), ShownError> {
     let append = |path: &Path| {
         let mut file = fs::File::options().read(true).append(true).open(path)?;
         let mut hasher = Sha256::new();
-        io::copy(&mut BufReader::with_capacity(256 * 1024, &file), &mut hasher)?;
+        io::copy(
+            &mut BufReader::with_capacity(256 * 1024, &file),
+            &mut hasher,
+        )?;
         file.write_all(&hasher.finalize())?;
         file.sync_all()
     };

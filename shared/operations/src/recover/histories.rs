@@ -49,8 +49,9 @@ impl Recovery {
         let histories = view.histories();
         let own_history = self.history_of(&histories, member)?;
         let source_history = self.history_of(&histories, &self.members[source])?;
-        (!std::ptr::eq(own_history, source_history) && source_history.has_all_writes_of(own_history))
-            .then(|| own_history.revision())
+        (!std::ptr::eq(own_history, source_history)
+            && source_history.has_all_writes_of(own_history))
+        .then(|| own_history.revision())
     }
 
     /// Stores the hash results for a resumed run, which cannot get hashes from stopped members.

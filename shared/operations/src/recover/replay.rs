@@ -106,9 +106,13 @@ impl Recovery {
         for directory in ["", "snap", "wal"] {
             workspace.run_helper(&["mkdir", &staged(directory)]).await?;
         }
-        let segments = segments
-            .iter()
-            .map(|segment| (log_owner, format!("wal/{}", segment.name), segment.used_bytes));
+        let segments = segments.iter().map(|segment| {
+            (
+                log_owner,
+                format!("wal/{}", segment.name),
+                segment.used_bytes,
+            )
+        });
         // Each item is the position of the member that has the file, its name, and the most bytes to copy.
         let mut files_to_copy: Vec<_> = segments.collect();
         files_to_copy.extend(

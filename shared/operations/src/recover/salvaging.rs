@@ -37,7 +37,9 @@ impl Recovery {
             replay: Replay::Possible,
             auth_was_off: self.record.choices.auth_was_off,
         };
-        let read = move |on_progress: ProgressCallback<'_>| Ok(Salvage::read(&paths, options, on_progress));
+        let read = move |on_progress: ProgressCallback<'_>| {
+            Ok(Salvage::read(&paths, options, on_progress))
+        };
         self.salvage = Some(match self.run_with_progress(read).await? {
             Ok(salvage) => Ok(salvage),
             Err(error) => Err(refusal_of(error)?),
@@ -184,8 +186,9 @@ impl Recovery {
         if let Some(replayed) = &replayed {
             let local = self.copy_directory.path.join("staged");
             let directory = local.clone();
-            let stage =
-                move |on_progress: ProgressCallback<'_>| Ok((salvage.stage(&directory, on_progress)?, salvage));
+            let stage = move |on_progress: ProgressCallback<'_>| {
+                Ok((salvage.stage(&directory, on_progress)?, salvage))
+            };
             let end;
             (end, salvage) = self.run_with_progress(stage).await?;
             self.upload_staged(&local).await?;

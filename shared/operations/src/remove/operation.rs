@@ -112,7 +112,8 @@ impl Operation for Removal {
         // A list that no quorum confirmed may be older than the removal.
         let is_confirmed =
             self.state.observation.has_current_list() || run.furthest < Some(StepId::Remove);
-        let is_nothing_removed = run.old_id.is_none() || (is_confirmed && !self.removals().is_empty());
+        let is_nothing_removed =
+            run.old_id.is_none() || (is_confirmed && !self.removals().is_empty());
         let sentence = "the member may already be removed, and etcd never accepts its id again";
         let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the removal instead.");
         (!is_nothing_removed || run.furthest >= Some(StepId::SetAside)).then_some(refusal)

@@ -61,7 +61,8 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
     // An empty database is at revision 1, and an unknown revision also passes this comparison. A restored
     // database never counts as empty, because its log does not show what it holds.
     let is_empty = live_revision.max(data.revision) <= Some(1) && !data.is_restored;
-    let cluster_has_its_data = is_empty || (data.is_contained_in_cluster && live_revision <= data.revision);
+    let cluster_has_its_data =
+        is_empty || (data.is_contained_in_cluster && live_revision <= data.revision);
     match data.writes {
         Some(0) if cluster_has_its_data => None,
         // Its files could not be read, but it reported that it has never stored a key.
