@@ -8,6 +8,7 @@ mod candidate;
 mod choices;
 mod decision;
 mod lineage;
+mod logged;
 mod loss;
 mod membership;
 mod restored;
@@ -22,6 +23,7 @@ pub use candidate::{Candidate, Database, Lineage, Log, LogPosition, Presence, Ro
 pub use choices::choices;
 pub use decision::{BaseData, Evidence, Source};
 pub use lineage::writes_lost_by_force;
+pub use logged::logged_members;
 pub use loss::{Loss, Uncertainty};
 pub use survey::{DatabaseFacts, LogFacts, MemberFacts, SalvageFacts, Survey};
 

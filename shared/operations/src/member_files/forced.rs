@@ -3,7 +3,7 @@
 //! Reads the files of a member that has left the cluster, before an operation sets them aside.
 
 use diagnosis::model::{ListedMember, MemberId, Observation};
-use diagnosis::recovery::writes_lost_by_force;
+use diagnosis::recovery::{logged_members, writes_lost_by_force};
 use diagnosis::view::ClusterView;
 use engine::Context;
 use engine::target::ResolvedTarget;
@@ -18,7 +18,10 @@ use crate::nodes::{self, ReachedNode};
 /// that they were not read.
 #[derive(Clone, Debug, Default)]
 pub struct DivergedFileSummary {
+    /// The members in its database or, if none can be read there, those in its log.
     pub members: Vec<ListedMember>,
+    /// Whether its log shows that its cluster never had a second member.
+    pub is_alone_in_log: bool,
     pub revision: Option<i64>,
     pub is_database_sound: bool,
     /// Whether the log lacks the history from an empty database, as it does after a restore.
@@ -47,12 +50,17 @@ pub async fn read_file_summary(
     let identity = files
         .database()
         .and_then(|database| database.identity.as_ref());
+    let stored: Vec<_> = identity
+        .iter()
+        .flat_map(|identity| &identity.members)
+        .map(to_listed_member)
+        .collect();
+    let logged = files
+        .log()
+        .map_or_else(Vec::new, |log| logged_members(&log.history, log.ending));
     Some(DivergedFileSummary {
-        members: identity
-            .iter()
-            .flat_map(|identity| &identity.members)
-            .map(to_listed_member)
-            .collect(),
+        is_alone_in_log: logged.len() == 1,
+        members: if stored.is_empty() { logged } else { stored },
         revision: files.database().and_then(|database| database.revision),
         is_database_sound: files.database().is_some_and(|database| database.is_sound),
         is_restored: files

@@ -43,16 +43,18 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
     let is_alone = matches!(&data.members[..], [only] if only.id == member);
     if is_same_cluster {
         // If the member that founded the cluster is wiped, it founds another with the same ids.
-        let has_split_off = (is_alone && data.is_database_sound)
+        let has_split_off = (is_alone && (data.is_database_sound || data.is_alone_in_log))
             || state.view().responder(&state.target) == Responder::OtherCluster;
         if !has_split_off {
             return None;
         }
-    } else if !is_alone
+    } else if data.members.len() > 1
+        && !data.is_alone_in_log
         && !data.is_restored
         && supersedes(cluster_revision, data.revision.unwrap_or(0))
     {
         // The running cluster comes from a recovery, which already chose not to keep this member's data.
+        // A member whose list is unknown may have run alone since then.
         return None;
     }
     let live_revision = state

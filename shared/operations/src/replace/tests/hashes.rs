@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use diagnosis::model::{HashKv, MemberObservation, Probe, ProbeErrorKind, RefusalId};
+use diagnosis::recovery::REVISION_BUMP;
 
 use super::fixtures::{
     CLUSTER, crash_loop_state, dead, header, healthy, id, listed, options, state,
@@ -140,5 +141,43 @@ fn the_writes_of_a_wiped_member_that_ran_alone_need_consent() {
                 Vec::from_iter(needs_consent.then_some(RefusalId::MoreDataThanHere))
             );
         }
+    }
+}
+
+#[test]
+fn writes_in_the_log_need_consent_without_a_readable_database() {
+    let mut state = crash_loop_state();
+    // The running cluster comes from a recovery.
+    for member in &mut state.observation.members {
+        for read in [&mut member.linearizable_read, &mut member.serializable_read] {
+            if let Probe::Answered { value, .. } = read {
+                value.header.revision += REVISION_BUMP;
+            }
+        }
+        if let Probe::Answered { value, .. } = &mut member.status {
+            value.header.revision += REVISION_BUMP;
+        }
+    }
+    let other = state.node.bootstrap_cluster_id().unwrap();
+    for (cluster, members, needs_consent) in [
+        (CLUSTER, vec![listed(2)], true),
+        (CLUSTER, Vec::new(), false),
+        (other, vec![listed(2)], true),
+        (other, Vec::new(), true),
+        (other, vec![listed(1), listed(2)], false),
+    ] {
+        state.node.data.identity = Some(WalIdentity {
+            member: id(2),
+            cluster,
+        });
+        state.file_summary = Some(DivergedFileSummary {
+            is_alone_in_log: members.len() == 1,
+            members,
+            writes: Some(3),
+            ..DivergedFileSummary::default()
+        });
+        let found = refusals::check(&state, &options());
+        let asks = found.iter().any(|it| it.id == RefusalId::MoreDataThanHere);
+        assert_eq!(asks, needs_consent, "{:?}", state.file_summary);
     }
 }

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a log shows about the members of its cluster, for when the database cannot be read.
+
+use etcd_files::{Ending, WalHistory};
+
+use crate::model::{ListedMember, MemberId};
+
+/// Every member whose address the log records, including those that were removed later. A list of
+/// one means that the cluster never had another, so only a whole log can give it.
+pub fn logged_members(log: &WalHistory, ending: Ending) -> Vec<ListedMember> {
+    let mut members: Vec<ListedMember> = Vec::new();
+    for change in log.member_changes().iter().rev() {
+        let id = MemberId(change.member_id);
+        if !change.peer_urls.is_empty() && members.iter().all(|member| member.id != id) {
+            members.push(ListedMember {
+                id,
+                peer_urls: change.peer_urls.clone(),
+                ..ListedMember::default()
+            });
+        }
+    }
+    let is_whole = log.offset() == 0 && ending.has_all_entries();
+    if members.len() == 1 && !is_whole {
+        members.clear();
+    }
+    members
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_files::{ChangeKind, EntryKind, EntryPosition, LogEntry, MemberChange};
+
+    use super::*;
+
+    fn urls(id: u64) -> Vec<String> {
+        vec![format!("https://10.0.0.{}:2380", id % 10)]
+    }
+
+    /// A log that adds and then removes members. The last digit of an id is the member's node.
+    fn log(term: u64, added: &[u64], removed: &[u64]) -> WalHistory {
+        let added = added
+            .iter()
+            .map(|id| (*id, ChangeKind::AddVoter, urls(*id)));
+        let removed = removed
+            .iter()
+            .map(|id| (*id, ChangeKind::Remove, Vec::new()));
+        let mut log = WalHistory::from_first_segment();
+        for (index, (member_id, kind, peer_urls)) in (1..).zip(added.chain(removed)) {
+            let entry = LogEntry {
+                term,
+                checksum: 0,
+                kind: EntryKind::Generic,
+            };
+            log.add_entry(index, entry);
+            log.add_member_change(MemberChange {
+                position: EntryPosition { term, index },
+                member_id,
+                kind,
+                peer_urls,
+            });
+            log.add_state(term, false, index);
+        }
+        log
+    }
+
+    #[test]
+    fn only_a_whole_log_shows_that_a_member_was_alone() {
+        let count = |added: &[u64], ending| logged_members(&log(1, added, &[]), ending).len();
+        assert_eq!(count(&[11], Ending::Clean), 1);
+        assert_eq!(count(&[11], Ending::Cut), 0);
+        assert_eq!(count(&[11, 12], Ending::Cut), 2);
+    }
+}
