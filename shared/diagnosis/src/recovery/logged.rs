@@ -32,6 +32,8 @@ mod tests {
     use etcd_files::{ChangeKind, EntryKind, EntryPosition, LogEntry, MemberChange};
 
     use super::*;
+    use crate::model::ClusterId;
+    use crate::recovery::{LogFacts, MemberFacts, Presence, Survey};
 
     fn urls(id: u64) -> Vec<String> {
         vec![format!("https://10.0.0.{}:2380", id % 10)]
@@ -70,5 +72,37 @@ mod tests {
         assert_eq!(count(&[11], Ending::Clean), 1);
         assert_eq!(count(&[11], Ending::Cut), 0);
         assert_eq!(count(&[11, 12], Ending::Cut), 2);
+    }
+
+    /// Members without databases. The first digit of an id is the member's cluster.
+    fn survey<'a>(logs: &[(u64, &'a WalHistory)]) -> Survey<'a> {
+        let members = logs.iter().map(|&(id, history)| MemberFacts {
+            peer_urls: urls(id),
+            presence: Presence::Down,
+            has_files: true,
+            log: Some(LogFacts {
+                owner: MemberId(id),
+                cluster_id: ClusterId(id / 10),
+                history,
+                ending: Ending::Clean,
+                replayable_from: Some(0),
+                has_full_history: true,
+            }),
+            ..MemberFacts::default()
+        });
+        Survey {
+            members: members.collect(),
+            ..Survey::default()
+        }
+    }
+
+    #[test]
+    fn a_log_shows_for_which_node_its_cluster_was_made() {
+        let cluster = log(1, &[11, 13], &[]);
+        for (founder, is_related) in [(23, true), (29, false)] {
+            let alone = log(1, &[founder], &[]);
+            let survey = survey(&[(11, &cluster), (23, &alone)]);
+            assert_eq!(survey.are_clusters_related(), is_related);
+        }
     }
 }

@@ -6,6 +6,7 @@ use etcd_files::EntryKind;
 
 use super::candidate::{Candidate, Lineage};
 use super::lineage::have_conflicting_revisions;
+use super::logged::logged_members;
 use super::survey::{MemberFacts, Survey};
 use crate::view::list_matches_nodes;
 
@@ -33,7 +34,11 @@ impl Survey<'_> {
                 .iter()
                 .flat_map(|at| self.members[*at].peer_urls.clone())
                 .collect();
-            let list = member.database.as_ref().map(|database| &database.members);
+            let stored = member.database.as_ref().map(|database| &database.members);
+            let logged = member
+                .log
+                .map(|log| logged_members(log.history, log.ending));
+            let list = stored.filter(|list| !list.is_empty()).or(logged.as_ref());
             let changes = member
                 .history()
                 .into_iter()
