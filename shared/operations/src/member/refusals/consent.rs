@@ -102,6 +102,14 @@ pub(super) fn with_choices(
     if refusal.id == RefusalId::HeldByAService {
         return refusal.with_commands([consent_command]);
     }
+    // The flag does not override `not-the-member`, so the command with it would be refused.
+    let mismatch = super::target::check(state, &state.candidate(options));
+    if mismatch.is_some_and(|other| other.id == RefusalId::NotTheMember) {
+        let remedy = "Clients may have been told that those writes succeeded. Before you rename that data, check whether a recovery can keep it:".to_owned();
+        let flags = format!(" --dry-run --source {name}");
+        let command = state.view().recover_command_with(&flags);
+        return Refusal { remedy, ..refusal }.with_commands([command]);
+    }
     let recover = state
         .view()
         .recover_command_with(&format!(" --source {name}"));

@@ -181,3 +181,23 @@ fn writes_in_the_log_need_consent_without_a_readable_database() {
         assert_eq!(asks, needs_consent, "{:?}", state.file_summary);
     }
 }
+
+#[test]
+fn consent_is_not_offered_for_data_that_is_refused_anyway() {
+    let mut state = crash_loop_state();
+    state.node.data.identity = Some(WalIdentity {
+        member: id(2),
+        cluster: diagnosis::model::ClusterId(0xc2),
+    });
+    for (members, is_offered) in [(Vec::new(), false), (vec![listed(1), listed(2)], true)] {
+        state.file_summary = Some(DivergedFileSummary {
+            members,
+            writes: Some(9),
+            ..DivergedFileSummary::default()
+        });
+        let found = refusals::check(&state, &options());
+        let mut commands = found.iter().flat_map(|refusal| &refusal.commands);
+        let has_flag = commands.any(|it| it.contains("--even-if-more-data"));
+        assert_eq!(has_flag, is_offered, "{found:?}");
+    }
+}
