@@ -33,7 +33,7 @@ mod tests {
 
     use super::*;
     use crate::model::ClusterId;
-    use crate::recovery::{LogFacts, MemberFacts, Presence, Survey};
+    use crate::recovery::{DatabaseFacts, LogFacts, MemberFacts, Presence, Role, Survey};
 
     fn urls(id: u64) -> Vec<String> {
         vec![format!("https://10.0.0.{}:2380", id % 10)]
@@ -103,6 +103,28 @@ mod tests {
             let alone = log(1, &[founder], &[]);
             let survey = survey(&[(11, &cluster), (23, &alone)]);
             assert_eq!(survey.are_clusters_related(), is_related);
+        }
+    }
+
+    #[test]
+    fn a_log_shows_who_joins_a_member_that_was_restored_alone() {
+        let restored = log(1, &[31], &[]);
+        let old = log(2, &[22, 23], &[23]);
+        let wiped = log(1, &[11, 12, 13], &[]);
+        for was_started in [true, false] {
+            let mut survey = survey(&[(31, &restored), (22, &old), (13, &wiped)]);
+            survey.requested_source = Some(0);
+            survey.members[0].database = Some(DatabaseFacts {
+                is_sound: true,
+                members: logged_members(&restored, Ending::Clean),
+                ..DatabaseFacts::default()
+            });
+            if !was_started {
+                survey.members[2].log = None;
+            }
+            let candidates = survey.evidence().candidates;
+            assert_eq!(candidates[1].role_after_recovery(), Role::Voter);
+            assert_eq!(candidates[2].role_after_recovery(), Role::Removed);
         }
     }
 }

@@ -227,6 +227,23 @@ impl<'s> Membership<'s> {
         })
     }
 
+    /// Whether it has no sound database, but its log made it a voter and no database records its
+    /// removal by a quorum.
+    pub(super) fn votes_in_own_log(&self, member: &MemberFacts<'_>) -> bool {
+        let (Some(log), None) = (member.log, member.sound_database()) else {
+            return false;
+        };
+        let members = self.survey.members.iter();
+        let mut databases = members.filter_map(MemberFacts::sound_database);
+        let is_removed =
+            databases.any(|db| db.removed.contains(&log.owner)) && !self.was_forced_out(log.owner);
+        !is_removed
+            && log.history.member_changes().iter().any(|change| {
+                (change.kind, change.member_id) == (ChangeKind::AddVoter, log.owner.0)
+                    && change.position.index <= log.history.commit().index
+            })
+    }
+
     fn was_forced_out(&self, id: MemberId) -> bool {
         let logs = self.survey.members.iter().filter_map(MemberFacts::history);
         let mut changes = logs.flat_map(WalHistory::member_changes);

@@ -22,9 +22,14 @@ impl Survey<'_> {
             .chain(added.iter().map(|change| MemberId(change.member_id)))
             .chain(node.wal_member_id());
         let (removed, others): (Vec<_>, Vec<_>) = ids.partition(|id| self.was_removed(*id));
-        // A restore with an outdated `--initial-cluster` lists the node again, under a new id.
+        // A restore with an outdated `--initial-cluster` lists the node again, under a new id. So
+        // does a start with empty data, which has joined nothing until it hears from a leader.
+        let is_blank = !node.has_writes_outside(None)
+            && node
+                .history()
+                .is_some_and(|log| log.end().term == BOOTSTRAP_TERM);
         let is_only_configured = |id: &MemberId| {
-            node.wal_member_id() != Some(*id)
+            (is_blank || node.wal_member_id() != Some(*id))
                 && logs.clone().all(|log| log.first_start_term(id.0).is_none())
                 && added
                     .iter()
