@@ -186,6 +186,9 @@ fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> 
 }
 
 fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
+    if let Some(summary) = &roster.split {
+        return (Verdict::Degraded, summary.clone());
+    }
     if let Some(names) = names_in_state(roster, |state| state == SavedState::Conflicting) {
         return (
             Verdict::Unknown,

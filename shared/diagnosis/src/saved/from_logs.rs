@@ -54,6 +54,22 @@ fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
     lost_peers(log).any(|(id, _)| peer.id.is_none_or(|peer| peer == id.0))
 }
 
+/// Whether `log` shows a leader and a member list without `peer`, while `peer` still tries to reach it.
+fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
+    let lists = |log: &MemberLog, id: Option<u64>| id.is_some_and(|id| log.voters.contains(&id));
+    // Otherwise one log may be from before an ordinary change of the members.
+    let are_concurrent = |loss: &Finding| {
+        is_after(end_time(peer), log.leader_seen_at, SignedDuration::ZERO)
+            && [loss.first.time, peer.leader_seen_at]
+                .into_iter()
+                .any(|time| is_after(end_time(log), time, MAX_LOG_SKEW))
+    };
+    lists(log, log.id)
+        && lists(peer, peer.id)
+        && !lists(log, peer.id)
+        && lost_peers(peer).any(|(id, loss)| log.id == Some(id.0) && are_concurrent(loss))
+}
+
 /// Prefers the name that etcd logged, unless it is etcd's default. The file name is the last resort.
 pub(super) fn member_name(log: &MemberLog) -> &str {
     let name = log
@@ -110,11 +126,30 @@ impl Roster {
             }
         }
         self.discard_outdated_leaders(&latest);
+        self.detect_split(&latest);
         self.mark_unreachable(&latest);
         self.compare_voters(&latest);
     }
 
-    /// Detects a split by comparing the voters, because `--force-new-cluster` keeps the cluster ID.
+    /// Finds a member that works apart from its former peers. It does not log their loss, so it would
+    /// otherwise be taken for dead.
+    fn detect_split(&mut self, latest: &LatestLogs<'_>) {
+        let mut working = latest.clone();
+        working.retain(|position, _| self.members[*position].state == SavedState::Working);
+        for (position, log) in &working {
+            let Some(peer) = working.values().find(|peer| has_split_from(log, peer)) else {
+                continue;
+            };
+            let (name, peer) = (member_name(log), member_name(peer));
+            let detail = format!("has a leader and a member list without {peer}");
+            self.split = Some(format!(
+                "the cluster appears to have split, as after --force-new-cluster: {name} {detail}, while {peer} also has a leader and cannot reach {name}; both sides may accept writes, so keep every data directory"
+            ));
+            self.members[*position].set_state(SavedState::Conflicting, detail);
+        }
+    }
+
+    /// Marks the members whose voters differ, because `--force-new-cluster` keeps the cluster ID.
     fn compare_voters(&mut self, latest: &LatestLogs<'_>) {
         let voters = BTreeSet::from_iter(self.voters().filter_map(|member| member.id));
         let mut names = Vec::new();

@@ -77,6 +77,8 @@ pub(super) struct Roster {
     pub(super) is_complete: bool,
     /// Reasons not to call the cluster healthy even if every voter is working.
     pub(super) doubts: Vec<String>,
+    /// The summary for a cluster whose logs show two sides, each with a leader.
+    pub(super) split: Option<String>,
 }
 
 impl Roster {

@@ -121,3 +121,28 @@ fn a_forced_member_beside_its_former_peers_is_not_healthy() {
     let report = diagnose_with_appended_line(HEALTHY.logs("@.log"), &[1], &forced);
     assert_unknown(&report, 1, "the cluster has split");
 }
+
+#[test]
+fn a_forced_member_that_its_peers_cannot_reach_is_a_split() {
+    let log = |id: u8, voters: &str, second: u8| {
+        [
+            format!("etcdserver: restarting member {id} in cluster 7a2c"),
+            format!("raft: {id} switched to configuration voters=({voters})"),
+            format!("raft: {id} became leader at term 3"),
+            "embed: ready to serve client requests".to_owned(),
+        ]
+        .map(|line| format!("2026-11-22 07:00:{second}.000000 I | {line}\n"))
+        .concat()
+    };
+    let lost = "2026-11-22 07:00:40.000000 W | rafthttp: health check for peer 1 could not connect: dial tcp 10.0.0.1:2380: connect: connection refused\n";
+    // The earlier log may be from before the other members joined.
+    for (second, is_split) in [(30, true), (10, false)] {
+        let files = vec![
+            file("a.log", log(1, "1", second)),
+            file("b.log", log(2, "1 2 3", 20) + &lost.repeat(3)),
+        ];
+        let cluster = diagnose_files(&files).unwrap().cluster.unwrap();
+        assert_eq!(cluster.verdict, Verdict::Degraded);
+        assert_eq!(cluster.summary.contains("split"), is_split);
+    }
+}
