@@ -198,10 +198,16 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
         );
     }
     if let Some(names) = names_in_state(roster, SavedState::is_failing) {
+        let has_failed = |state: SavedState| state.is_failing() && state != SavedState::Unreachable;
         let summary = match roster.lacks_quorum_without(SavedState::is_failing) {
             true => format!(
                 "the input shows a leader, but too few working members to confirm a quorum; check {names}"
             ),
+            false if names_in_state(roster, has_failed).is_none() => {
+                format!(
+                    "the cluster has a leader, but not every member is reachable; check {names}"
+                )
+            }
             false => {
                 format!("the cluster has a leader, but not every member is working; check {names}")
             }

@@ -146,3 +146,10 @@ fn a_forced_member_that_its_peers_cannot_reach_is_a_split() {
         assert_eq!(cluster.summary.contains("split"), is_split);
     }
 }
+
+#[test]
+fn an_unreachable_member_may_still_be_working() {
+    let report = diagnose_files(&ONE_LOST.logs("@.log")).unwrap();
+    let summary = report.cluster.unwrap().summary;
+    assert!(summary.contains("is reachable; check m3"), "{summary}");
+}
