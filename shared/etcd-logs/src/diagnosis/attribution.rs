@@ -45,7 +45,7 @@ impl LogDiagnosis {
 impl Catalogue {
     /// Diagnoses a log that is the only evidence about its member.
     pub(crate) fn diagnose_saved(&self, scan: &Scan) -> LogDiagnosis {
-        let mut diagnosis = self.diagnose(scan);
+        let mut diagnosis = self.diagnose_selection(scan);
         let (is_working, is_catching_up) = (diagnosis.is_working(scan), diagnosis.is_catching_up());
         let mut blames_peer = false;
         let mut is_damaged = state::verdict(scan) == Verdict::Damaged;

@@ -29,28 +29,52 @@ const EXIT_CAUSE_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 /// A log without a start and with fewer lines than this was cut out of a longer one.
 const EXCERPT_LINES: u64 = 100;
 
+/// A rejected peer retries many times a second, so it soon reaches this count.
+const MIN_PEER_REJECTIONS: u64 = 20;
+/// A longer pause between two rejections is not a peer's retry.
+const MAX_RETRY_GAP: SignedDuration = SignedDuration::from_secs(1);
+
 type SignatureHit<'d> = (&'d Signature, &'d Hit);
 
 impl Catalogue {
     /// Chooses the cause and the verdict. The result depends only on the scan.
     pub fn diagnose(&self, scan: &Scan) -> LogDiagnosis {
+        self.diagnose_discounting(scan, |hit| is_rejected_probe(hit, scan))
+    }
+
+    /// Diagnoses a log that the user chose. An excerpt may hold just one of many rejections.
+    pub(super) fn diagnose_selection(&self, scan: &Scan) -> LogDiagnosis {
+        self.diagnose_discounting(scan, |hit| {
+            !is_excerpt(scan) && is_rejected_probe(hit, scan)
+        })
+    }
+
+    /// A discounted hit is at most a minor finding.
+    fn diagnose_discounting(
+        &self,
+        scan: &Scan,
+        is_discounted: impl Fn(&Hit) -> bool,
+    ) -> LogDiagnosis {
         let (mut current, mut noted, mut earlier) = (Vec::new(), Vec::new(), Vec::new());
         for (signature, hit) in self.with_signatures(&scan.hits) {
             let is_resolved = hit.over && !is_leader_flapping(signature, hit, scan);
             if is_resolved || has_stopped_repeating(signature, hit, scan) {
                 earlier.push((signature, hit));
-            } else if is_minor(signature, hit, scan) && !is_stall_before_exit(hit, scan) {
+            } else if is_discounted(hit)
+                || (is_minor(signature, hit, scan) && !is_stall_before_exit(hit, scan))
+            {
                 noted.push((signature, hit));
             } else {
                 current.push((signature, hit));
             }
         }
 
-        if scan.stats.starts == 0 && scan.stats.recognized_lines < EXCERPT_LINES {
+        if is_excerpt(scan) {
             // An excerpt is too short to show how often something happens, so rare hits can count too.
             let has_no_other_evidence = current.is_empty() && !state::shows_a_working_member(scan);
             current.extend(noted.extract_if(.., |(signature, hit)| {
                 signature.severity > Severity::Info
+                    && !is_discounted(hit)
                     && !is_stale(signature, hit, scan)
                     && (has_no_other_evidence || took_at_least_a_second(hit))
             }));
@@ -122,6 +146,33 @@ impl Catalogue {
             .filter_map(|hit| Some((self.get(&hit.id)?, hit)))
             .collect()
     }
+}
+
+fn is_excerpt(scan: &Scan) -> bool {
+    scan.stats.starts == 0 && scan.stats.recognized_lines < EXCERPT_LINES
+}
+
+/// Whether the rejected connections look like those of a health check, which connects to the peer port to
+/// read its certificate. They are few, or they come at intervals from the member's own node.
+fn is_rejected_probe(hit: &Hit, scan: &Scan) -> bool {
+    let is_rejected_address = hit.id == "tls-san"
+        && hit.captured.contains_key("names")
+        && hit.peers.is_empty()
+        && hit.last.text.contains("rejected connection");
+    if !is_rejected_address {
+        return false;
+    }
+    let own_urls = scan.identity.client_urls.as_deref().unwrap_or_default();
+    let is_from_own_node = !hit.clients.is_empty()
+        && hit
+            .clients
+            .iter()
+            .all(|host| own_urls.contains(&format!("://{host}:")));
+    let has_pauses = hit
+        .recent
+        .windows(2)
+        .any(|pair| pair[1].duration_since(pair[0]) > MAX_RETRY_GAP);
+    hit.count < MIN_PEER_REJECTIONS || (is_from_own_node && has_pauses)
 }
 
 /// Returns the id of the cause. The reason for an exit takes precedence over the lowest rank.

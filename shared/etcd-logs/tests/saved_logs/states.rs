@@ -155,3 +155,28 @@ fn startup_messages_show_the_direction_if_all_times_are_equal() {
     assert_eq!(cause(&diagnose(&log)), "tls-bad-cert");
     assert_eq!(cause(&diagnose(reversed(&log))), "tls-bad-cert");
 }
+
+#[test]
+fn a_rejected_health_check_is_not_a_certificate_problem() {
+    let rejected = |second: i64| {
+        let fields = r#","remote-addr":"10.0.0.2:4120","error":"tls: \"10.0.0.2\" does not match any of DNSNames [\"n1\"]""#;
+        zap(
+            second,
+            "warn",
+            "rejected connection on peer endpoint",
+            fields,
+        )
+    };
+    let periodic: String = (1..40).map(|minute| rejected(minute * 60)).collect();
+    for (own_address, lines, expected) in [
+        ("10.0.0.2", rejected(9), ""),
+        ("10.0.0.2", periodic.clone(), ""),
+        ("10.0.0.2", rejected(9).repeat(40), "tls-san"),
+        ("10.0.0.3", periodic, "tls-san"),
+    ] {
+        let urls = format!(r#","advertise-client-urls":["https://{own_address}:2379"]"#);
+        let log = zap(0, "info", "starting an etcd server", &urls) + &ready(1) + &lines;
+        assert_eq!(cause(&diagnose(&log)), expected, "{log}");
+    }
+    assert_eq!(cause(&diagnose(rejected(9))), "tls-san");
+}

@@ -62,7 +62,6 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .any(|m| m.observed.alarms.value().is_some());
             let relevant = log
                 .all_findings()
-                .filter(|f| !is_rejected_probe(f))
                 .filter(|f| !(has_alarm_list && ALARM_SIGNATURES.contains(&id(f))));
             let crashed = log.all_findings().any(|f| log.is_crash_cause(f));
             for logged in relevant {
@@ -75,15 +74,6 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             }
         }
     }
-}
-
-/// Whether the rejected connections came from an earlier health check, which connects to the peer port to
-/// read its certificate. A real peer retries many times a second, so its count is higher.
-fn is_rejected_probe(logged: &LogFinding) -> bool {
-    const MIN_PEER_REJECTIONS: u64 = 20;
-    logged.id == "tls-san"
-        && logged.captured.contains_key("names")
-        && logged.count < MIN_PEER_REJECTIONS
 }
 
 /// Reports the cause in an unhealthy member's log, with the other messages as consequences.
