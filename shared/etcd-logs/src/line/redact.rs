@@ -16,10 +16,12 @@ const SECRET_NAMES: &[&str] = &[
     "bearer",
     "private-key",
     "access-key",
+    "secret-key",
     // etcd 3.4 logs the token that it rejects.
     "auth token",
     // A token of k3s or RKE2, as a flag or in the form `K10HASH::server:PASSWORD`.
     "--token",
+    "--agent-token",
     "::server",
     "::node",
 ];
@@ -43,23 +45,25 @@ pub fn redact_setting(name: &str, value: &str) -> String {
 /// Makes `text` safe to print. The result is one line of bounded length without passwords or keys, and
 /// without control characters, which a terminal would execute.
 pub fn sanitize(text: &str) -> String {
-    let mut out: String = text
+    let printable: String = text
         .chars()
-        .take(MAX_SHOWN_CHARS)
         .map(|c| match c {
             '\t' | '\n' | '\r' => ' ',
             _ if controls_terminal(c) => char::REPLACEMENT_CHARACTER,
             _ => c,
         })
         .collect();
-    if text.chars().nth(MAX_SHOWN_CHARS).is_some() {
+    // Only the `@` after it identifies a URL's password, so it must be removed before the text is cut.
+    let mut out = hide_user_info(&printable);
+    if let Some((end, _)) = out.char_indices().nth(MAX_SHOWN_CHARS) {
+        out.truncate(end);
         out.push('…');
     }
     if let Some(pem_start) = out.find("-----BEGIN") {
         out.truncate(pem_start);
         out.push_str("[removed]");
     }
-    hide_secret_values(&hide_user_info(&out))
+    hide_secret_values(&out)
 }
 
 /// Removes `user:password@` from URLs.
@@ -123,7 +127,9 @@ fn next_secret(lower: &str, from: usize) -> Option<(usize, usize)> {
         .filter_map(|end| {
             let after = rest.get(end..)?;
             let trimmed = after.trim_start_matches(['\\', '"', '\'']);
-            let trimmed = trimmed.strip_prefix(['=', ':'])?;
+            let trimmed = trimmed
+                .strip_prefix(['=', ':'])
+                .or_else(|| separate_flag_value(rest.get(..end)?, after))?;
             let value = trimmed.trim_start_matches([' ', '\\', '"', '\'']);
             // In an Authorization header, the secret follows the name of the scheme.
             let value = value
@@ -132,6 +138,21 @@ fn next_secret(lower: &str, from: usize) -> Option<(usize, usize)> {
             Some((from + end, from + end + (after.len() - value.len())))
         })
         .min()
+}
+
+/// Returns `after` from the value on, if `before` ends with a flag as in `--password VALUE`.
+fn separate_flag_value<'t>(before: &str, after: &'t str) -> Option<&'t str> {
+    // These continue a sentence about the flag, such as "--token is required".
+    const PROSE: [&str; 6] = ["is ", "to ", "or ", "and ", "must ", "flag "];
+    let value = after
+        .strip_prefix(' ')
+        .or_else(|| after.strip_prefix("\",\""))?
+        .trim_start();
+    let flag = before
+        .rsplit(|c: char| !c.is_ascii_alphanumeric() && c != '-')
+        .next()?;
+    let is_value = !value.starts_with("--") && !PROSE.iter().any(|word| value.starts_with(word));
+    (flag.starts_with("--") && is_value).then_some(value)
 }
 
 #[cfg(test)]
@@ -185,6 +206,27 @@ mod tests {
             ),
         ] {
             assert_eq!(redact_setting(name, value), want, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_url_that_is_cut_does_not_show_its_password() {
+        for padding in 370..MAX_SHOWN_CHARS {
+            let line = "x".repeat(padding) + " https://root:ZZZZZZZZ@host";
+            assert!(!sanitize(&line).contains('Z'), "{padding}");
+        }
+    }
+
+    #[test]
+    fn the_word_after_a_secret_flag_is_removed() {
+        for line in [
+            "k3s --token hunter2 --password 'hunter2' --name m1",
+            r#"["--password","hunter2"]"#,
+            "--token is required",
+            "--password --name m1",
+            "wrong password for root",
+        ] {
+            assert_eq!(sanitize(line), line.replace("hunter2", "[removed]"));
         }
     }
 
