@@ -41,10 +41,12 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
             .next()
             .is_some_and(|next| next.starts_with(&child_prefix))
     };
+    let is_mount_parent = |path: &str| mount_points.iter().any(|dir| is_ancestor(path, dir));
     let has_added_ancestor = |path: &str| {
         let mut parent = path;
         while let Some((above, _)) = parent.rsplit_once('/') {
-            if added.contains(above) {
+            // A mount's parent is not listed, so it cannot stand for its contents.
+            if added.contains(above) && !is_mount_parent(above) {
                 return true;
             }
             parent = above;
@@ -59,11 +61,7 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
         .map(|(_, path)| path)
         .filter(|path| !has_added_ancestor(path))
         // The engine itself creates mount points and their parents.
-        .filter(|path| {
-            !mount_points
-                .iter()
-                .any(|dir| dir == path || is_ancestor(path, dir))
-        })
+        .filter(|path| !mount_points.contains(&path.as_str()) && !is_mount_parent(path))
         .filter(|path| {
             !TRANSIENT_DIRECTORIES
                 .iter()
@@ -92,6 +90,7 @@ mod tests {
             change(1, "/data"),
             change(1, "/mnt"),
             change(1, "/mnt/one"),
+            change(1, "/mnt/data.db"),
             change(0, "/tmp"),
             change(1, "/tmp/x"),
             change(1, "/run"),
@@ -99,7 +98,7 @@ mod tests {
         let container =
             json!({ "Mounts": [{ "Destination": "/data" }, { "Destination": "/mnt/one" }] });
         let found = files_outside_volumes(&changes, &container);
-        assert_eq!(found, ["/var/lib/etcd", "/etc/app.conf"]);
+        assert_eq!(found, ["/var/lib/etcd", "/etc/app.conf", "/mnt/data.db"]);
         assert_eq!(
             files_outside_volumes(&Value::Null, &container),
             Vec::<String>::new()
