@@ -19,7 +19,10 @@ pub fn mask_entry(entry: &str) -> String {
 }
 
 /// Masks the secrets in a command line's `--name=value` and `--name value` arguments.
-pub(super) fn mask_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+pub(super) fn mask_words<'a>(
+    words: impl IntoIterator<Item = &'a str>,
+    depth: usize,
+) -> Vec<String> {
     let mut scanner = ArgumentScanner::default();
     let mask = |word: &str| {
         let is_value = !word.starts_with('-');
@@ -30,7 +33,7 @@ pub(super) fn mask_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<St
             (_, Some((name, value))) if !value.is_empty() && is_secret_word(name) => {
                 format!("{name}={MASK}")
             }
-            _ => mask_nested(word, 0),
+            _ => mask_nested(word, depth),
         };
         scanner.advance(word);
         new
@@ -61,7 +64,7 @@ pub(super) fn mask_json(value: &Value, depth: usize) -> Value {
     match value {
         Value::String(text) => json!(mask_nested(text, depth)),
         Value::Array(list) if list.iter().all(Value::is_string) => {
-            json!(mask_words(list.iter().filter_map(Value::as_str)))
+            json!(mask_words(list.iter().filter_map(Value::as_str), depth))
         }
         Value::Array(list) => list.iter().map(|item| mask_json(item, depth)).collect(),
         Value::Object(map) => Value::Object(mask_map(map, depth)),
@@ -90,6 +93,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn the_depth_limit_applies_to_string_arrays() {
+        assert_eq!(mask_json(&json!(["a"]), 99), json!([MASK]));
+    }
 
     #[test]
     fn masking_depends_on_the_field() {
