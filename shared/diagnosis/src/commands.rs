@@ -247,6 +247,14 @@ impl Commands<'_> {
         })
     }
 
+    /// Returns `None` for a pod, which the kubelet would start again.
+    pub(crate) fn stop_command(&self, process: &ProcessObservation) -> Option<String> {
+        (!process.is_kubelet_managed()).then(|| match process.kind {
+            ProcessKind::LocalProcess => self.systemd(process, "systemctl stop"),
+            _ => self.docker(process, "stop"),
+        })
+    }
+
     pub(crate) fn unpause_command(&self, process: &ProcessObservation) -> Option<String> {
         match process.kind {
             ProcessKind::DockerContainer => Some(self.docker(process, "unpause")),

@@ -41,10 +41,9 @@ pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Ref
         storage.data_dir
     );
     let remedy = "Correct its owner first. The health report prints the command.";
-    Some(
-        Refusal::new(RefusalId::WouldFail, sentence, remedy)
-            .with_commands([view.commands().health_command()]),
-    )
+    let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
+        .with_commands([view.commands().health_command()]);
+    Some(view.with_repair_precaution(member, refusal))
 }
 
 /// Whether a stopped member was denied access to data that its user now owns. Only a start would
@@ -105,11 +104,17 @@ fn would_fail_refusal(
         "member {} fails for a reason that new data does not fix: {description}",
         member.label()
     );
-    let remedy = format!("{remedy} Then make sure that the member is started, and check it again.");
-    Some(
-        Refusal::new(RefusalId::WouldFail, sentence, remedy)
-            .with_commands([view.commands().health_command()]),
-    )
+    let next = match view.repair_precaution(member) {
+        Some(_) => {
+            "Do not start it afterwards. If only the old error in its log remains, override this refusal."
+        }
+        None => "Then make sure that the member is started, and check it again.",
+    };
+    let mut remedy = format!("{remedy} {next}");
+    remedy.extend(view.unread_data_warning(member));
+    let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
+        .with_commands([view.commands().health_command()]);
+    Some(view.with_repair_precaution(member, refusal))
 }
 
 /// Returns the cause if the kubelet or the container runtime does not start etcd, or kills it.

@@ -78,6 +78,7 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     fold_nodes(view, &mut findings);
     sort(&mut findings);
     super::host_faults::correct_owners_first(view, &mut findings);
+    super::host_faults::keep_empty_members_stopped(view, &mut findings);
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
         deduplicate(finding);

@@ -7,7 +7,11 @@ use base::shell::join;
 
 use super::family::disk::SPACE_LOW;
 use super::family::quorum_loss::LOST;
-use crate::model::{FileSystem, Finding, Ownership, ProcessState, Remedy, StorageFacts, Via};
+use super::outage::is_outage_cause;
+use crate::blockers::would_fail;
+use crate::model::{
+    FileSystem, Finding, Ownership, ProcessState, Refusal, Remedy, StorageFacts, Via,
+};
 use crate::view::{ClusterView, MemberView, labels, process_state};
 
 /// At its start, etcd can allocate two log segments of 64 MB.
@@ -23,6 +27,110 @@ const SYSTEM_DIRECTORIES: &[&str] = &[
 impl<'a> MemberView<'a> {
     pub(crate) fn storage(&self) -> Option<&'a StorageFacts> {
         self.host()?.storage.as_ref()
+    }
+}
+
+impl ClusterView<'_> {
+    /// What must precede the repair of a member's node. Without a quorum, the fault may be all that
+    /// keeps a member without data from forming an empty cluster.
+    pub(crate) fn repair_precaution(&self, member: &MemberView<'_>) -> Option<Remedy> {
+        let process = member.observed.process.as_ref()?;
+        let is_joining = member.listed().is_some_and(|entry| !entry.is_started());
+        if self.may_start_members()
+            || !member.has_no_data()
+            || member.observed.answered()
+            || is_joining
+        {
+            return None;
+        }
+        let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
+        let (action, command) = match self.commands().stop_command(process) {
+            None => (
+                "Keep the kubelet from starting it before you change anything else.",
+                None,
+            ),
+            Some(_) if is_stopped => ("Leave it stopped.", None),
+            stop => (
+                "Stop it before you change anything else, and leave it stopped.",
+                stop,
+            ),
+        };
+        let text = format!(
+            "Member {} has no data, and could form an empty cluster if it starts. {action} ",
+            member.label()
+        );
+        Some(Remedy::new(text, command))
+    }
+
+    /// Makes a refusal that advises repairing the member's node safe to follow without a quorum.
+    pub fn with_repair_precaution(&self, member: &MemberView<'_>, mut refusal: Refusal) -> Refusal {
+        if let Some(precaution) = self.repair_precaution(member) {
+            refusal.remedy.insert_str(0, &precaution.text);
+            refusal.commands.splice(..0, precaution.commands);
+        }
+        refusal
+    }
+
+    /// The warning that takes the place of `repair_precaution` if the data directory was not read.
+    pub(crate) fn unread_data_warning(&self, member: &MemberView<'_>) -> Option<String> {
+        (!self.may_start_members() && member.storage().is_none()).then(|| {
+            format!(
+                " If {} has lost its data, stop it before the repair and leave it stopped.",
+                member.label()
+            )
+        })
+    }
+}
+
+/// Puts the precaution for a member without data before all advice that repairs its node.
+pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut [Finding]) {
+    let is_storage_fault = |it: &Finding| it.id == "perm" || it.id == "disk-full";
+    let mut precautions = Vec::new();
+    for member in &view.members {
+        let subject = member.subject();
+        let Some(precaution) = view.repair_precaution(member) else {
+            if findings
+                .iter()
+                .any(|it| it.subject == subject && is_storage_fault(it))
+            {
+                for finding in findings.iter_mut().filter(|it| {
+                    it.id == LOST.id || (it.subject == subject && is_storage_fault(it))
+                }) {
+                    finding.remedy.text.extend(view.unread_data_warning(member));
+                }
+            }
+            continue;
+        };
+        let faults: Vec<_> = findings
+            .iter()
+            .filter(|it| it.subject == subject && (is_storage_fault(it) || is_outage_cause(it)))
+            .map(|it| it.id.clone())
+            .collect();
+        // These procedures start every member that has the fault.
+        for finding in findings
+            .iter_mut()
+            .filter(|it| is_outage_cause(it) && faults.contains(&it.id))
+        {
+            let text = "Correct this fault without starting etcd, and then check the members' files with the dry run.";
+            finding.remedy = Remedy::new(text, [view.recover_dry_run_command()]);
+        }
+        if !faults.is_empty() || would_fail(view, member).is_some() {
+            precautions.push((subject, precaution));
+        }
+    }
+    for (subject, precaution) in precautions.iter().rev() {
+        for finding in findings.iter_mut().filter(|it| {
+            it.subject == *subject
+                || it.id == LOST.id
+                || it.remedy.all_commands().any(|command| is_recovery(command))
+        }) {
+            let remedy = &mut finding.remedy;
+            remedy.text.insert_str(0, &precaution.text);
+            for choice in &mut remedy.choices {
+                choice.commands.splice(..0, precaution.commands.clone());
+            }
+            remedy.commands.splice(..0, precaution.commands.clone());
+        }
     }
 }
 
@@ -240,6 +348,7 @@ fn postpone_recovery(view: &ClusterView<'_>, findings: &mut [Finding]) {
     let names = labels(view.members.iter().filter(|member| {
         let is_denied = |it: &Finding| it.id == "perm" && it.subject == member.subject();
         process_state(member.observed) == Some(ProcessState::Restarting)
+            && !member.has_no_data()
             && (findings.iter().any(is_denied)
                 || member.storage().is_some_and(StorageFacts::is_unwritable))
     }));

@@ -76,7 +76,8 @@ pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Opti
         member.answers_as_listed
             || view.waits_for_quorum(member)
             || (own.any(|cause| cause.id != process::OOM.id || !stays_down)
-                && !member.has_lost_its_data())
+                && !member.has_lost_its_data()
+                && !member.has_no_data())
     };
     // Without a member list, every endpoint counts.
     let mut members = view
@@ -87,7 +88,7 @@ pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Opti
     causes.clone().next().filter(|_| is_outage)
 }
 
-fn is_outage_cause(finding: &Finding) -> bool {
+pub(super) fn is_outage_cause(finding: &Finding) -> bool {
     OUTAGE_CAUSES.contains(&finding.id.as_str()) && finding.rank >= rank::CAUSE
 }
 

@@ -97,8 +97,12 @@ impl Recovery {
             let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
             let on_node = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
             let on_node = on_node.map(|o| Refusal::new(o.refusal, &o.sentence, &o.remedy));
-            // Once this run has stopped a member, its log no longer shows why it is down.
             let observed = view.member_of(&member.record.target);
+            let on_node = on_node.map(|refusal| match observed {
+                Some(observed) => view.with_repair_precaution(observed, refusal),
+                None => refusal,
+            });
+            // Once this run has stopped a member, its log no longer shows why it is down.
             on_node.or_else(|| would_fail(&view, observed.filter(|_| !self.context.has_begun())?))
         };
         let members = self.members.iter().filter(|member| rejoins(member));

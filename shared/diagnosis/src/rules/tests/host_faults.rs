@@ -159,3 +159,32 @@ fn no_recovery_is_advised_while_members_restart_without_access() {
             .all(|it| !it.contains("recover"))
     );
 }
+
+#[test]
+fn without_a_quorum_an_empty_member_is_stopped_before_its_node_is_repaired() {
+    let storage = StorageFacts {
+        is_empty: true,
+        ..owned_by_root("/d")
+    };
+    for error in ["permission denied", "no space left on device"] {
+        for (down, stops) in [(1, false), (3, true)] {
+            let commands = finding(error, &storage, down).remedy.commands;
+            assert_eq!(
+                commands.first().is_some_and(|it| it.contains("stop etcd")),
+                stops
+            );
+        }
+    }
+    let mut observation = cluster(3);
+    for index in 1..=3 {
+        crash_loop(member_mut(&mut observation, index), &[]);
+    }
+    let process = member_mut(&mut observation, 3).process.as_mut().unwrap();
+    process.host.get_or_insert_default().storage = Some(storage);
+    let view = ClusterView::new(&observation);
+    assert!(would_fail(&view, &view.members[2]).unwrap().commands[0].contains("stop etcd"));
+    let commands = findings(observation).remove(0).remedy.commands;
+    assert!(commands[0].contains("stop etcd"));
+    assert!(commands[1].contains("chown"));
+    assert!(commands[2].contains("recover --dry-run"));
+}
