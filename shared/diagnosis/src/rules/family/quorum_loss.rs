@@ -2,8 +2,10 @@
 
 //! Rules for a cluster that serves no linearizable read, because it has no quorum or is too slow.
 
+use crate::blockers::would_fail;
 use crate::model::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, Rule, rank};
+use crate::view::labels;
 
 pub(crate) const FAMILY: Family = Family {
     name: "quorum",
@@ -64,6 +66,18 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         finding = finding.with_evidence(member.label(), reason);
     }
     finding.remedy = view.quorum_remedy();
+    let faulty = labels(view.voters().filter(|it| would_fail(view, it).is_some()));
+    if !faulty.is_empty()
+        && finding
+            .remedy
+            .commands
+            .contains(&view.recover_dry_run_command())
+    {
+        finding.remedy.text += &format!(
+            " New data does not fix the fault of {faulty}, so correct it as this report describes. \
+             Until then, the dry run only shows the state of the files and refuses (would-fail)."
+        );
+    }
     findings.push(finding);
 }
 

@@ -188,3 +188,21 @@ fn without_a_quorum_an_empty_member_is_stopped_before_its_node_is_repaired() {
     assert!(commands[1].contains("chown"));
     assert!(commands[2].contains("recover --dry-run"));
 }
+
+#[test]
+fn a_dry_run_that_would_refuse_is_announced() {
+    let mut observation = cluster(3);
+    for index in 1..=3 {
+        crash_loop(member_mut(&mut observation, index), &[]);
+    }
+    assert!(
+        !findings(observation.clone())[0]
+            .remedy
+            .text
+            .contains("would-fail")
+    );
+    let process = member_mut(&mut observation, 3).process.as_mut().unwrap();
+    process.state = ProcessState::Exited;
+    process.host.get_or_insert_default().storage = Some(owned_by_root("/d"));
+    assert!(findings(observation)[0].remedy.text.contains("would-fail"));
+}
