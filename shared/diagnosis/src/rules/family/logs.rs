@@ -118,6 +118,14 @@ fn unhealthy_finding(
     let mut finding = quoting_finding(view, member, log, logged);
     finding.severity = Severity::Degraded;
     finding.rank = rank;
+    // Both sides log a mismatch, and this member's response shows that it has the cluster's id.
+    if logged.id == identity::CLUSTER_ID_MISMATCH.id && member.answers_as_listed {
+        return finding
+            .with_title("the member's log reports a peer with another cluster id")
+            .with_remedy(
+                "Keep this member and its data as they are, and check the other members.",
+            );
+    }
     if logged.id == identity::CLUSTER_ID_MISMATCH.id
         && let Some(why) = identity::explain_from_log(view, member, logged)
     {

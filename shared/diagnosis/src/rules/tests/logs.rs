@@ -475,3 +475,22 @@ fn a_restart_loop_is_reported_only_for_the_member_that_fails() {
     assert!(is_reported(2));
     assert!(!is_reported(1));
 }
+
+#[test]
+fn a_member_with_the_listed_id_is_not_blamed_for_a_mismatch() {
+    let mut observation = cluster(3);
+    let line = format!(
+        "2026-11-22 07:41:44.012345 E | rafthttp: request cluster ID mismatch (got 225272c442d6fd80 want {CLUSTER})"
+    );
+    for index in 2..=3 {
+        crash_loop(member_mut(&mut observation, index), &[]);
+    }
+    let member = member_mut(&mut observation, 1);
+    isolate(member);
+    set_log(member, &[&line, &line, &line]);
+    assert!(
+        findings(observation)
+            .iter()
+            .all(|it| !it.title.contains("has a different cluster id"))
+    );
+}
