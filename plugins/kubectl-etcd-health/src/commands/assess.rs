@@ -55,14 +55,20 @@ pub async fn assess_cluster(
             }
         }
     };
-    // Observe again if a member may have stopped, started or lost its leader during that period.
-    if recheck::is_needed(&observation) {
+    // Observe again if a member may have stopped, started or lost its leader during that period, or if
+    // an election may be in progress.
+    let election_wait = recheck::election_wait(&observation);
+    if election_wait.is_some() || recheck::is_needed(&observation) {
+        tokio::time::sleep(election_wait.unwrap_or_default()).await;
         let options = ObserveOptions {
             without_hash: !is_thorough,
             ..ObserveOptions::default()
         };
         let second_observation = observe(open(settings).await?, &options).await?;
-        observation = recheck::combine(&observation, second_observation);
+        observation = match election_wait {
+            Some(_) => second_observation,
+            None => recheck::combine(&observation, second_observation),
+        };
     }
     // Cache only a member list that a quorum confirmed. If a smaller cluster now answers at the cached
     // addresses, keep the list of the earlier one.

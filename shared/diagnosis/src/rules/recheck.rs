@@ -3,11 +3,51 @@
 //! Decides whether to observe the cluster again. The members' states are read before a measurement
 //! (a few seconds of timed reads and metric samples), and can be out of date at its end.
 
+use std::time::Duration;
+
 use super::ClusterView;
 use super::histogram::{Window, window};
 use super::latency::{ELECTIONS_METRIC, Latency};
 use super::signs::has_known_fault;
-use crate::model::{Metrics, Observation, Probe, ProbeErrorKind};
+use crate::model::{Metrics, Observation, Probe, ProbeErrorKind, ProcessState};
+
+/// etcd's default and highest `--election-timeout`.
+const DEFAULT_ELECTION_MS: u64 = 1000;
+const MAX_ELECTION_MS: u64 = 50_000;
+/// Allows for etcd's startup, and for the timeouts that pass between a probe and the end of a check.
+const START_MARGIN: Duration = Duration::from_secs(15);
+
+/// How long to wait before observing again, if a majority runs but may not have had the time to elect
+/// a leader. A restarted member serves nothing until then, so only its process shows this.
+pub fn election_wait(observation: &Observation) -> Option<Duration> {
+    let view = ClusterView::new(observation);
+    let running = view.voters().filter(|it| {
+        it.answers_as_listed
+            || (it.process_state() == ProcessState::Running && !it.has_lost_its_data())
+    });
+    if view.may_start_members() || running.clone().count() < view.quorum.quorum {
+        return None;
+    }
+    let waits = running.filter_map(|member| {
+        let process = member.observed.process.as_ref()?;
+        let configured = process
+            .config
+            .get("election-timeout")
+            .and_then(|it| it.parse::<u64>().ok());
+        // raft waits for a random time of up to twice the timeout.
+        let election = Duration::from_millis(
+            2 * configured
+                .unwrap_or(DEFAULT_ELECTION_MS)
+                .min(MAX_ELECTION_MS),
+        );
+        let age = view
+            .now()
+            .duration_since(process.started_at?)
+            .unsigned_abs();
+        (age < election + START_MARGIN).then_some(election.saturating_sub(age))
+    });
+    waits.max()
+}
 
 /// Whether a member may have stopped, started or lost its leader during the measurement.
 pub fn is_needed(observation: &Observation) -> bool {
@@ -71,4 +111,34 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
     let note = "the measurement was discarded, because a member failed or restarted; this is the state after it";
     later.access.notes.push(note.to_owned());
     later
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::EtcdConfig;
+    use crate::testing::{cluster, crash_loop, fail_all_probes, member_mut};
+
+    #[test]
+    fn only_a_majority_that_has_just_started_gets_time_for_an_election() {
+        for (down, age, wait) in [
+            (1, 4, Some(6)),
+            (1, 12, Some(0)),
+            (1, 60, None),
+            (2, 4, None),
+        ] {
+            let mut observation = cluster(3);
+            let started = observation.taken_at - Duration::from_secs(age);
+            for member in &mut observation.members {
+                fail_all_probes(member, ProbeErrorKind::HandshakeTimeout);
+                let process = member.process.as_mut().unwrap();
+                process.started_at = Some(started);
+                process.config = EtcdConfig::from_command(["etcd", "--election-timeout=5000"], []);
+            }
+            for index in 1..=down {
+                crash_loop(member_mut(&mut observation, index), &[]);
+            }
+            assert_eq!(election_wait(&observation), wait.map(Duration::from_secs));
+        }
+    }
 }
