@@ -54,6 +54,22 @@ impl<'a> ClusterView<'a> {
         times.is_some_and(|(own, leader)| own > FAST_FSYNC && own / 2 > leader)
     }
 
+    /// Whether the member could overwrite good data, because a leader sends its database to any follower
+    /// that falls behind.
+    fn could_spread_wrong_data(&self, member: &MemberView<'_>) -> bool {
+        self.has_wrong_data(member.id())
+            || self.current_leader().is_some_and(|leader| {
+                let may_be_right = !self.has_wrong_data(leader.id())
+                    || self.majority_data_loss_evidence(leader).is_some();
+                may_be_right && self.data_differs(leader, member)
+            })
+    }
+
+    /// Whether the member is known to harm the cluster if it leads. No operation hands over to it.
+    pub fn is_unsafe_leader(&self, member: &MemberView<'_>) -> bool {
+        self.could_spread_wrong_data(member) || self.lacks_peer_link(member)
+    }
+
     /// Why the member must not lead. etcd drops all writes while it waits for a successor to catch up.
     fn reason_not_to_lead(&self, member: &MemberView<'_>) -> Option<String> {
         let mut alarms = self.alarms().into_iter();
@@ -63,6 +79,10 @@ impl<'a> ClusterView<'a> {
             "is not healthy"
         } else if alarms.any(|it| it.kind == AlarmKind::Corrupt && it.member_id == member.id()) {
             "has a CORRUPT alarm"
+        } else if self.could_spread_wrong_data(member) {
+            "holds different data"
+        } else if self.lacks_peer_link(member) {
+            "has no connection to another follower"
         } else if self.is_behind(member) {
             "has not caught up with the leader"
         } else {
@@ -125,10 +145,29 @@ impl<'a> ClusterView<'a> {
         };
         let (remedy, command) = match self.fastest_successor(|_| true) {
             Some(other) => ("Choose another member.", self.move_leader_to(other)),
+            None if !self.disconnected_followers().is_empty() => {
+                ("Repair the connection between the followers first.", health)
+            }
             None => ("A transfer needs a second healthy voting member.", health),
         };
         let sentence = format!("the leadership cannot be moved, because {reason}");
         Some(Refusal::new(RefusalId::NoSuccessor, sentence, remedy).with_commands([command]))
+    }
+
+    /// Returns the reason not to restart every member in turn, if a new leader could isolate a follower.
+    pub(crate) fn peer_link_refusal(&self) -> Option<Refusal> {
+        let [a, b] = self
+            .disconnected_followers()
+            .first()?
+            .map(MemberView::label);
+        let sentence = format!(
+            "{a} and {b} have no connection to each other, so restarting the leader could isolate one of them"
+        );
+        let remedy = "Repair that first. Check their peer URLs and any firewall between them.";
+        Some(
+            Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy)
+                .with_commands([self.commands().health_command()]),
+        )
     }
 
     /// The fastest suitable follower and the command that makes it lead, unless that would be refused.
@@ -223,6 +262,27 @@ mod tests {
             let (other, command) = view.move_leader_command(|_| true).unwrap();
             assert_eq!((refusal.id, other.id()), (RefusalId::NoSuccessor, id(3)));
             assert_eq!(refusal.commands, [command]);
+        }
+    }
+
+    #[test]
+    fn different_data_prevents_a_transfer_but_a_missing_hash_does_not() {
+        for odd in [1, 2] {
+            let mut observation = cluster(3);
+            if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, odd).hash_kv {
+                value.hash += 1;
+            }
+            let view = ClusterView::new(&observation);
+            for member in view.voters() {
+                assert_eq!(view.is_unsafe_leader(member), member.id() == id(odd));
+            }
+            let refusal = view.leadership_blocker(view.member(id(2))).unwrap();
+            assert_eq!(refusal.id, RefusalId::HashUnequal);
+
+            member_mut(&mut observation, odd).hash_kv =
+                Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
+            let view = ClusterView::new(&observation);
+            assert_eq!(view.leadership_blocker(view.member(id(2))), None);
         }
     }
 

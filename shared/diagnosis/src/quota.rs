@@ -330,6 +330,9 @@ impl ClusterView<'_> {
                 ),
             );
         }
+        if let Some(refusal) = self.peer_link_refusal() {
+            return Some(refusal);
+        }
         let too_small = pending.clone().find_map(|member| {
             let (name, used) = (member.label(), member.database_bytes());
             match member.reported_quota().filter(|quota| *quota > bytes) {

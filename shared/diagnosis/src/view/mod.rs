@@ -11,6 +11,7 @@ pub(crate) mod health;
 mod histories;
 mod identity;
 pub(crate) mod learners;
+mod links;
 pub(crate) mod log_reading;
 mod login;
 mod missing;
@@ -80,6 +81,11 @@ impl<'a> ClusterView<'a> {
             members,
             quorum,
         };
+        // Without one end of each broken link, the rest are fully connected. This is a lower bound.
+        if view.quorum.tolerance > 0 {
+            let broken = view.disconnected_followers().len() as i64;
+            view.quorum.tolerance = (view.quorum.tolerance - broken).max(0);
+        }
         // A slow cluster has no healthy voter but still has a quorum, so its tolerance is not negative.
         if view.is_slow() {
             view.quorum.tolerance = view.quorum.tolerance.max(0);
