@@ -49,12 +49,18 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     // A context needs a run. This one is never written to a journal, so it has the default kind.
     let run = Run::new(Kind::default(), "snapshot");
     let context = environment.context(environment.cluster(), run);
-    let observation = context.cluster.observe_without_hashes().await?;
+    let mut observation = context.cluster.observe_without_hashes().await?;
     if context.cluster.etcdctl().is_some() {
         return Err(ShownError::usage(
             "the etcdctl in a pod cannot send a snapshot to this machine",
         )
         .with_hint("omit `--via api-exec`"));
+    }
+    if ClusterView::new(&observation).revisions_disagree() {
+        observation = context
+            .cluster
+            .observe_members(/* with_hashes */ true)
+            .await?;
     }
     let view = ClusterView::new(&observation);
     check_login(&view, &context)?;
@@ -122,6 +128,9 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         ))
         .caused_by(error)
     })?;
+    if let Some(warning) = view.divergence_warning(source) {
+        context.warn(&warning);
+    }
     let content = saved.report.state.and_then(|state| state.content);
     Ok(Backup {
         schema: "kubectl-etcd/snapshot-report/v1",

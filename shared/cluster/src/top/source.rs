@@ -66,7 +66,7 @@ async fn from_member(
     let access = open(settings.clone()).await?;
     *may_use_metrics &= access.report.via != Via::Local;
     let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
-    let observation = observe(
+    let mut observation = observe(
         access,
         &ObserveOptions {
             without_hash: true,
@@ -74,6 +74,10 @@ async fn from_member(
         },
     )
     .await?;
+    if ClusterView::new(&observation).revisions_disagree() {
+        let access = open(settings.clone()).await?;
+        observation = observe(access, &ObserveOptions::default()).await?;
+    }
     let (endpoint, mut report) = choose_member(&observation)?;
     // etcd can be reached, so a later failure is an error, which the metrics would hide.
     *may_use_metrics = false;
@@ -118,7 +122,7 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
         .min_by_key(|(member, status)| {
             let may_be_stale = member.observed.linearizable_read.value().is_none();
             let is_leader = status.leader == status.header.member_id;
-            (may_be_stale, is_leader)
+            (view.has_wrong_data(member.id()), may_be_stale, is_leader)
         });
     let Some((member, status)) = best else {
         let causes = observation
@@ -169,6 +173,10 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
             .iter()
             .filter(|(applies, _)| *applies)
             .map(|&(_, note)| note.to_owned())
+            .chain(
+                view.divergence_warning(member)
+                    .map(|it| format!("Warning: {it}.")),
+            )
             .collect(),
         ..Report::default()
     };

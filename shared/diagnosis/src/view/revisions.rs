@@ -3,8 +3,8 @@
 //! Whether a member has applied the same entries as the others but reached a lower revision.
 //! HashKV cannot show that, because it is compared at a revision that all members have.
 
-use super::{ClusterView, MemberView};
-use crate::model::{Probe, ProbeErrorKind};
+use super::{ClusterView, MemberView, labels};
+use crate::model::{Probe, ProbeErrorKind, Status};
 
 impl ClusterView<'_> {
     /// The voters whose revision `member` cannot reach by applying the entries that they have.
@@ -30,6 +30,41 @@ impl ClusterView<'_> {
                 .filter(|other| !self.data_differs(one, other));
             agreeing.count() >= self.quorum.quorum
         })
+    }
+
+    /// Whether the statuses suggest different data, so that hashes are worth their cost. This is no proof,
+    /// because a status can count an entry as applied that its revision does not include yet.
+    pub fn revisions_disagree(&self) -> bool {
+        let voters = self.responding_members().filter(|it| it.is_voter());
+        let statuses = Vec::from_iter(voters.filter_map(|it| it.observed.status.value()));
+        statuses.iter().any(|own| {
+            statuses
+                .iter()
+                .any(|theirs| stays_behind(own.header.revision, own, theirs) == Some(true))
+        })
+    }
+
+    /// The warning for a command that reads only `source`, if other members are known to differ from it.
+    pub fn divergence_warning(&self, source: &MemberView<'_>) -> Option<String> {
+        let separate = labels(
+            self.members
+                .iter()
+                .filter(|it| self.runs_separate_cluster(it)),
+        );
+        let different = labels(
+            self.responding_members()
+                .filter(|it| self.data_differs(source, it)),
+        );
+        let problem = match (separate.as_str(), different.as_str()) {
+            ("", "") => return None,
+            ("", names) => format!("the data of {names} differs"),
+            (names, _) => format!("a separate cluster runs on {names}"),
+        };
+        Some(format!(
+            "{} was the only member read, and {problem}. For details, run `{}`",
+            source.label(),
+            self.commands().health_command()
+        ))
     }
 
     /// Whether two members of one cluster are known to hold different data now.
@@ -63,8 +98,41 @@ fn is_behind(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
         Probe::Failed { error } if error.kind == ProbeErrorKind::Compacted => own.header.revision,
         _ => return None,
     };
+    stays_behind(revision, own, theirs)
+}
+
+fn stays_behind(revision: i64, own: &Status, theirs: &Status) -> Option<bool> {
     let pending = i64::try_from(theirs.raft_index.saturating_sub(own.raft_applied_index)).ok()?;
     let has_leader = own.leader.0 != 0;
     let is_same_log = has_leader && own.leader == theirs.leader;
     Some(is_same_log && revision.saturating_add(pending) < theirs.header.revision)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ClusterView, Probe};
+    use crate::testing::{cluster, id, member_mut};
+
+    #[test]
+    fn a_lower_revision_is_reported_unless_lag_explains_it() {
+        for (lag, differs) in [(0, true), (5, false)] {
+            let mut observation = cluster(3);
+            let member = member_mut(&mut observation, 2);
+            if let Probe::Answered { value, .. } = &mut member.status {
+                value.header.revision -= 5;
+                value.raft_applied_index -= lag;
+            }
+            if let Probe::Answered { value, .. } = &mut member.hash_kv {
+                value.header.revision -= 5;
+            }
+            let view = ClusterView::new(&observation);
+            assert_eq!(view.revisions_disagree(), differs);
+            assert_eq!(view.has_wrong_data(id(2)), differs);
+            let warning = view.divergence_warning(view.member(id(3)).unwrap());
+            assert_eq!(
+                warning.is_some_and(|it| it.contains("etcd-n2 differs")),
+                differs
+            );
+        }
+    }
 }
