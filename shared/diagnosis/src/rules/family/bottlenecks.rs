@@ -177,12 +177,10 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
                 .with_severity(severity),
         );
     }
-    // A lack of CPU can explain the slow writes. The wait is summed over all threads, of which only one
-    // syncs, so it must be three times the write time. Stolen CPU time must be half of the write time.
     let share = timing.seconds / latency.seconds;
-    let lacks_cpu = latency.node.is_some_and(|node| {
-        node.cpu_wait_share >= Some(share * 3.0) || node.steal_share >= Some(share / 2.0)
-    });
+    let lacks_cpu = latency
+        .node
+        .is_some_and(|node| cpu_explains_writes(node, share));
     if let Some(starved) = cpu_starvation(latency).filter(|_| lacks_cpu) {
         return expensive_requests(view, latency).or(Some(starved));
     }
@@ -218,6 +216,13 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         Some(_) => "Give etcd a faster disk, or raise the I/O limits of its volume.",
         None => "Add `--ssh USER@HOST` to check the node for other causes. If it has none, give etcd a faster disk.",
     }))
+}
+
+/// Whether a lack of CPU explains slow writes that took `share` of the window. The wait is summed over all
+/// threads, of which only one syncs, so it must be three times the write time. Stolen time is spread over
+/// the window, so it explains only its own share of each write, which must be half.
+fn cpu_explains_writes(node: &NodeLoad, share: f64) -> bool {
+    node.cpu_wait_share >= Some((share * 3.0).max(1.0)) || node.steal_share >= Some(0.5)
 }
 
 /// Returns the program that keeps etcd's disk busy. The kernel does not say to which disk a process
@@ -309,4 +314,23 @@ pub(super) fn describe_exclusions(checks: &[(&str, bool)]) -> String {
         .into_iter()
         .filter_map(list)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{NodeLoad, cpu_explains_writes};
+
+    #[test]
+    fn moderate_steal_time_does_not_explain_slow_writes_however_few() {
+        for (steal, expected) in [(0.26, false), (0.7, true)] {
+            let node = NodeLoad {
+                steal_share: Some(steal),
+                cpu_wait_share: Some(0.46),
+                ..NodeLoad::default()
+            };
+            for share in [0.1, 0.4, 1.0] {
+                assert_eq!(cpu_explains_writes(&node, share), expected);
+            }
+        }
+    }
 }
