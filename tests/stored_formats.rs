@@ -134,3 +134,14 @@ fn the_records_of_a_raised_quota_are_read() {
         parse_whole::<operations::defrag::QuotaRecord>(&read(run.folder.join("quota.json")));
     }
 }
+
+/// First written by commit 809b9b1b. The host name and the address were changed.
+#[test]
+fn the_journal_of_a_leadership_transfer_is_read() {
+    let runs = load_runs(&fixture("../format-move-leader")).unwrap();
+    for line in read(runs[0].folder.join(JOURNAL_FILE)).lines() {
+        parse_whole::<Entry>(line);
+    }
+    assert_eq!(runs[0].operation, engine::Kind::MoveLeader);
+    assert_eq!(runs[0].outcome, Some(Outcome::Moved));
+}
