@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{MemberId, Observation, Probe, Refusal};
+use diagnosis::model::{MemberId, Observation, Probe, ProbeErrorKind, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Outcome, Run};
 use engine::{
@@ -36,6 +36,7 @@ pub struct LeaderMove {
     has_work: bool,
     /// The other run that holds the lock in etcd, if any.
     foreign_lock: Option<LockHolder>,
+    has_hash_timed_out: bool,
 }
 
 impl LeaderMove {
@@ -80,7 +81,7 @@ impl LeaderMove {
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
         let cluster = environment.cluster().without_helper_pod();
-        let observation = cluster.observe_without_hashes().await?;
+        let observation = cluster.observe_fully().await?;
         run.check_cluster(&observation)?;
         Ok(Self::new(environment.context(cluster, run.clone()), observation).await)
     }
@@ -97,6 +98,7 @@ impl LeaderMove {
             previous_leader: leader.map(|leader| leader.label().to_owned()),
             has_work: context.has_begun() || leader.map(MemberView::id) != run.old_id,
             foreign_lock: lock.filter(|holder| holder.run != run.run),
+            has_hash_timed_out: false,
             observation,
             context,
         }
@@ -115,7 +117,7 @@ impl LeaderMove {
     }
 }
 
-/// Observes twice, because a disk may have become slow only recently.
+/// Observes twice, because a disk may have become slow only recently. The second time compares the data.
 async fn observe_twice(cluster: &Cluster) -> Result<Observation, ShownError> {
     let first = cluster.observe_without_hashes().await?;
     if first
@@ -123,10 +125,10 @@ async fn observe_twice(cluster: &Cluster) -> Result<Observation, ShownError> {
         .iter()
         .all(|member| member.metrics.value().is_none())
     {
-        return Ok(first);
+        return cluster.observe_members(/* with_hashes */ true).await;
     }
     tokio::time::sleep(SAMPLE_INTERVAL).await;
-    let mut second = cluster.observe_members(false).await?;
+    let mut second = cluster.observe_members(/* with_hashes */ true).await?;
     for member in &mut second.members {
         let earlier = first.members.iter().find(|other| other.id() == member.id());
         if let Probe::Answered { value, .. } = &mut member.metrics {
@@ -176,6 +178,14 @@ impl Operation for LeaderMove {
                 fsync_seconds(&successor).is_none().then(|| format!("The speed of the disk of {name} could not be measured."))
             }
         });
+        let uncompared = view.compare_hashes(|_| true).missing;
+        let uncompared = uncompared
+            .iter()
+            .filter(|_| self.has_work)
+            .map(|(member, why)| {
+                format!("The data of {} was not compared: {why}.", member.label())
+            });
+        let notes = Vec::from_iter(note.into_iter().chain(uncompared));
         Summary {
             schema: "kubectl-etcd/move-leader-plan/v1",
             cluster_id: self.observation.cluster_id,
@@ -189,7 +199,7 @@ impl Operation for LeaderMove {
                 rows: view.voters().map(row).collect(),
             },
             details: json!({ "leader": self.previous_leader, "successor": self.successor().map(|member| member.label()), "members": members }),
-            notes: Vec::from_iter(note),
+            notes,
             refusals,
             ..Summary::default()
         }
@@ -260,9 +270,21 @@ impl ClusterOperation for LeaderMove {
             .collect()
     }
 
-    /// Never asks for hashes. They read the whole database, which would add load to a slow cluster.
-    async fn observe(&mut self, _with_hashes: bool) -> Result<(), Failure> {
-        self.observation = self.context.observe(false).await?;
+    /// After a hash has timed out, more would only add load to a slow cluster. They are then requested
+    /// only if the data differed, because that refusal would otherwise be lost.
+    async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
+        self.has_hash_timed_out |= self
+            .observation
+            .members
+            .iter()
+            .filter_map(|member| member.hash_kv.error())
+            .any(|error| error.kind == ProbeErrorKind::NoAnswer);
+        let differs = self
+            .refusals()
+            .iter()
+            .any(|it| it.id == RefusalId::HashUnequal);
+        let with_hashes = with_hashes && (differs || !self.has_hash_timed_out);
+        self.observation = self.context.observe(with_hashes).await?;
         Ok(())
     }
 }

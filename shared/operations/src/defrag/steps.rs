@@ -78,6 +78,10 @@ impl Step<Defrag> for TransferLeadership {
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
+        // During the alarm, a run continues although a member's data differs. That member must not lead.
+        if defrag.view().has_nospace_alarm() && defrag.view().observation.hash_revision.is_none() {
+            defrag.observation = defrag.context.observe(/* with_hashes */ true).await?;
+        }
         let view = defrag.view();
         let leader = self.0.from.and_then(|id| view.member(id));
         if let Some((leader, successor)) = leader.zip(self.0.successor(defrag)) {

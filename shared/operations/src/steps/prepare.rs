@@ -94,7 +94,9 @@ impl MoveLeader {
     /// Returns the most advanced healthy voter that can take over the leadership.
     pub fn successor<'a>(&self, operation: &'a impl ClusterOperation) -> Option<MemberView<'a>> {
         let candidate = operation.candidate();
-        let others = candidate.survivors().filter(|m| Some(m.id()) != self.from);
+        let others = candidate
+            .survivors()
+            .filter(|m| Some(m.id()) != self.from && !candidate.view.is_unsafe_leader(m));
         let progress = |m: &&MemberView<'_>| {
             let status = m.observed.status.value();
             status.map(|status| (status.raft_applied_index, status.raft_index))
