@@ -71,8 +71,9 @@ pub async fn assess_cluster(
         };
     }
     // Cache only a member list that a quorum confirmed. If a smaller cluster now answers at the cached
-    // addresses, keep the list of the earlier one.
+    // addresses, keep the list of the earlier one. During a recovery, the list is incomplete.
     if observation.has_current_list()
+        && observation.unfinished_recovery().is_none()
         && observation.access.replaced_cluster_note().is_none()
         && let Some(cache) = TopologyCache::in_home()
     {

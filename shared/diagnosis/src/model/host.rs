@@ -25,6 +25,9 @@ pub struct HostFacts {
     /// Only read for a process that is down or has logged an error about its files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageFacts>,
+    /// The id of the recovery whose lock is in the data directory of a running member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_run: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

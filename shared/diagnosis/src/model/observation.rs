@@ -125,6 +125,14 @@ impl Observation {
             .filter_map(|m| m.listed.as_ref().map(|l| (l, m)))
     }
 
+    /// The id of a recovery that still locks a listed member, so that others may have yet to join.
+    pub fn unfinished_recovery(&self) -> Option<&str> {
+        self.listed().find_map(|(_, member)| {
+            let host = member.process.as_ref()?.host.as_ref()?;
+            host.recovery_run.as_deref()
+        })
+    }
+
     /// Whether a quorum confirmed the member list. Otherwise it may be outdated, and must not justify a
     /// removal or replacement.
     pub fn has_current_list(&self) -> bool {

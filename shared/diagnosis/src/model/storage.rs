@@ -56,6 +56,9 @@ pub struct DiskEntry {
 }
 
 impl StorageFacts {
+    /// The file in a data directory that names the run which is changing the member.
+    pub const LOCK_FILE: &str = ".kubectl-etcd-replace.lock";
+
     /// Whether etcd's user cannot write to the data directory, as after a restore by root.
     pub fn is_unwritable(&self) -> bool {
         let obstacle = self.ownership.as_ref().and_then(|it| it.obstacle.as_ref());

@@ -391,6 +391,22 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
     let finding = rule
         .finding(Subject::Cluster, cause)
         .with_evidence("member list", pluralize(voters as u64, "voter"));
+    if let Some(run) = view.observation.unfinished_recovery()
+        && view.quorum_holds()
+    {
+        let resume = format!("kubectl etcd-replace resume {}", base::shell::quote(run));
+        return Some(
+            finding
+                .with_severity(Severity::Warning)
+                .with_title("a recovery is not finished, so members may be missing")
+                .with_evidence("data directory", format!("locked by run {run}"))
+                .with_remedy(
+                    "Unless the recovery is still running, resume it on the machine that started it. \
+                     That joins the other nodes. Do not start them with their old data.",
+                )
+                .with_command(view.commands().with_access_flags(&resume)),
+        );
+    }
     Some(match voters > MAX_VOTERS {
         true => finding,
         false => view.explain_missing_voters(finding),

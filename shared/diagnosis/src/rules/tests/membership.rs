@@ -382,3 +382,18 @@ fn a_stopped_container_beside_a_member_is_not_reported() {
     });
     assert_eq!(assess(observation).verdict, Verdict::Healthy);
 }
+
+#[test]
+fn the_first_member_of_an_unfinished_recovery_is_not_a_healthy_cluster() {
+    let run = "20261228T113844Z-recovery-12310";
+    let mut observation = cluster(1);
+    let process = member_mut(&mut observation, 1).process.as_mut().unwrap();
+    process.host.get_or_insert_default().recovery_run = Some(run.to_owned());
+    let assessment = assess(observation);
+    assert_eq!(assessment.verdict, Verdict::Warning);
+    let mut commands = assessment
+        .findings
+        .iter()
+        .flat_map(|it| &it.remedy.commands);
+    assert!(commands.any(|it| it.contains(&format!("resume {run}"))));
+}

@@ -104,6 +104,31 @@ pub(super) async fn read(
     Some(facts)
 }
 
+/// Returns the id of the recovery that has locked the data directory of a running member.
+pub(super) async fn recovery_run(
+    machine: &Arc<dyn Machine>,
+    process: &ProcessObservation,
+) -> Option<String> {
+    if process.state != ProcessState::Running {
+        return None;
+    }
+    let configured = process.config.get("data-dir")?;
+    let data_dir = match process.kind {
+        ProcessKind::DockerContainer => container_context(machine, process)
+            .await?
+            .host_path(configured)?,
+        // Every check pays for this read, so the mounts of a pod or a unit are not looked up.
+        ProcessKind::Pod | ProcessKind::LocalProcess => configured.to_owned(),
+    };
+    let path = format!("{data_dir}/{}", StorageFacts::LOCK_FILE);
+    let text = machine.as_ref().read_text(&path).await.ok()?;
+    let lock: Value = serde_json::from_str(&text).ok()?;
+    // The id of a recovery has the form `STAMP-recovery-NUMBER`.
+    let run = lock["run"].as_str()?;
+    let (stamp, number) = run.split_once("-recovery-")?;
+    (base::stamp::is_stamp(stamp) && number.parse::<u64>().is_ok()).then(|| run.to_owned())
+}
+
 async fn is_absent(machine: &dyn Machine, path: &str) -> bool {
     machine
         .metadata(path)

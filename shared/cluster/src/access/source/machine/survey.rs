@@ -48,6 +48,10 @@ pub async fn survey(
         if let Ok(Some(storage_facts)) = tokio::time::timeout(call_timeout, read).await {
             process.host.get_or_insert_default().storage = Some(storage_facts);
         }
+        let read = storage::recovery_run(machine, process);
+        if let Ok(Some(run)) = tokio::time::timeout(call_timeout, read).await {
+            process.host.get_or_insert_default().recovery_run = Some(run);
+        }
     });
     futures_util::future::join_all(reads).await;
     survey
