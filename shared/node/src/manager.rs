@@ -44,6 +44,14 @@ pub trait MemberManager {
     /// there are no files to handle, as for data in a container's own layer.
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError>;
 
+    /// Whether no process is using the database that the member would open at its next start.
+    async fn is_database_unused(&self) -> Result<bool, NodeError> {
+        match self.member_data(DataAccess::OwnFiles).await? {
+            Some(files) => data::is_database_unused(&*files.runner, &files.paths).await,
+            None => Ok(false),
+        }
+    }
+
     /// Writes the lock file in the data directory. Fails if another run holds it.
     async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
         match self.member_data(DataAccess::Lock).await? {
@@ -172,7 +180,7 @@ pub struct MemberData<'a> {
 pub enum DataAccess {
     /// Write the lock file, which is the first change of a run.
     Lock,
-    /// Write the run record or remove a leftover. etcd may be running.
+    /// Write the run record, remove a leftover or test the database lock. etcd may be running.
     OwnFiles,
     /// Rename the data. etcd must be stopped.
     SetAside,

@@ -19,6 +19,24 @@ pub async fn lock_database(runner: &dyn HelperRunner, paths: &DataPaths) -> Resu
     acquire_lock(runner, &paths.database()).await
 }
 
+/// Whether the database is missing or unlocked, so that no running etcd can be using it.
+pub async fn is_database_unused(
+    runner: &dyn HelperRunner,
+    paths: &DataPaths,
+) -> Result<bool, NodeError> {
+    let database = paths.database();
+    let lines = runner.run(&["lock", &database, "--test"], None).await?;
+    match lines.first() {
+        Some(Outcome::Lock { .. }) => Ok(true),
+        Some(Outcome::Failed {
+            held_by_another: true,
+            ..
+        }) => Ok(false),
+        _ if is_missing(runner, &database).await? => Ok(true),
+        _ => ensure_success(runner.description(), lines).map(|_| false),
+    }
+}
+
 /// Locks a database that was set aside. The current holder is ended first, because it may have locked a
 /// different file.
 pub(super) async fn lock_aside_database(
@@ -29,11 +47,15 @@ pub(super) async fn lock_aside_database(
     acquire_lock(runner, database).await
 }
 
-async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
+async fn is_missing(runner: &dyn HelperRunner, database: &str) -> Result<bool, NodeError> {
     let lines = runner.run(&["stat", database], None).await?;
     let is_absent =
         |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
-    if lines.iter().any(is_absent) {
+    Ok(lines.iter().any(is_absent))
+}
+
+async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
+    if is_missing(runner, database).await? {
         return Ok(());
     }
     let output = runner.start_lock_holder(&["lock", database]).await?;
@@ -93,8 +115,11 @@ mod tests {
         };
         let database = folder.path().join("member/snap/db");
         fs::create_dir_all(database.parent().unwrap()).unwrap();
+        assert!(is_database_unused(&runner, &paths).await.unwrap());
         let held = File::create(&database).unwrap();
+        assert!(is_database_unused(&runner, &paths).await.unwrap());
         held.try_lock().unwrap();
+        assert!(!is_database_unused(&runner, &paths).await.unwrap());
         let refused = lock_database(&runner, &paths).await.unwrap_err();
         assert!(refused.to_string().ends_with("(data-in-use)"), "{refused}");
         held.unlock().unwrap();

@@ -141,6 +141,18 @@ impl Defrag {
             .obstacles
             .iter()
             .filter(|obstacle| !DATA_MOVE_OBSTACLES.contains(&obstacle.refusal));
+        // A restored snapshot can have the same ids, so only etcd's lock shows which files it uses.
+        // This precedes the obstacles, because some of them advise a manual restart.
+        if node.manager.is_database_unused().await? {
+            let sentence = format!(
+                "{} cannot be restarted safely: it is not using the database in \"{}\"",
+                voter.target.name, node_view.data.data_dir
+            );
+            let remedy = "Do not restart it. If its data was deleted or moved while it was running, \
+                          save a snapshot, and replace the member with `--even-if-healthy`.";
+            let refusal = Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy);
+            return refuse(refusal.with_commands([self.context.options.health_command()]));
+        }
         // Prefer an obstacle that also rules out a manual restart (`false` is the smaller key).
         if let Some(obstacle) =
             obstacles.min_by_key(|obstacle| MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal))
