@@ -224,6 +224,15 @@ impl ClusterView<'_> {
                     .with_commands(health()),
             );
         }
+        let displaced = labels(self.voters().filter(|it| it.displaced_database().is_some()));
+        if !displaced.is_empty() {
+            let sentence =
+                format!("the data of {displaced} was deleted or moved while etcd was running");
+            let remedy = "Do not restart any member. Save a snapshot, and replace each affected member first.";
+            blockers.push(
+                Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy).with_commands(health()),
+            );
+        }
         blockers.extend(self.full_learner_refusal());
         // During the alarm, a member that differs can only be replaced after the defragmentation.
         if !self.has_nospace_alarm() {

@@ -23,6 +23,10 @@ fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     {
         return None;
     }
+    // Such a member only works until its next start.
+    if member.displaced_database().is_some() {
+        return None;
+    }
     // If the survivors differ too, the right data is unknown. `cluster::hashes_differ` refuses that case.
     if view.has_diverged() && candidate.data_mismatch_refusal().is_some() {
         return None;

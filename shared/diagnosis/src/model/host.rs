@@ -25,6 +25,9 @@ pub struct HostFacts {
     /// Only read for a process that is down or has logged an error about its files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageFacts>,
+    /// The kernel's path for the database that etcd has open, if it was deleted or renamed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub displaced_database: Option<String>,
     /// The id of the recovery whose lock is in the data directory of a running member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_run: Option<String>,

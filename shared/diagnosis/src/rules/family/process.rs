@@ -11,6 +11,7 @@ pub(crate) const FAMILY: Family = Family {
     name: "process",
     rules: &[
         PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, DB_LOCKED, UNLISTED, AMBIGUOUS,
+        DISPLACED,
     ],
     check,
 };
@@ -90,6 +91,18 @@ pub(super) const DB_LOCKED: Rule = Rule {
     remedy: "Find that process with `fuser -v DATA_DIR/member/snap/db` on the node, and stop it.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
+const DISPLACED: Rule = Rule {
+    id: "data-displaced",
+    title: "the data was deleted or moved while etcd was running",
+    severity: Severity::Degraded,
+    rank: rank::CAUSE + 10,
+    condition: "the database that the process has open is no longer in its data directory",
+    authority: "kernel",
+    meaning: "etcd still uses the files that it opened. Its next start would use whatever is in \
+              the data directory, without the writes that it has acknowledged.",
+    remedy: "Do not restart it. Save a snapshot, and then replace one member at a time.",
+    reference: "docs/reference/maintenance.md",
+};
 const RESTARTED: Rule = Rule {
     id: "process-restarts",
     title: "etcd restarted repeatedly",
@@ -140,6 +153,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         findings.extend(state_finding(view, member, process));
         findings.extend(out_of_memory(view, member, process));
         findings.extend(frequent_restarts(view, member, process));
+        findings.extend(displaced_data(view, member, process));
     }
 }
 
@@ -161,6 +175,37 @@ impl ClusterView<'_> {
             _ => None,
         }
     }
+}
+
+impl<'a> MemberView<'a> {
+    /// The database that the member has open, if that is no longer in its data directory.
+    pub(crate) fn displaced_database(&self) -> Option<&'a str> {
+        self.host()?.displaced_database.as_deref()
+    }
+}
+
+fn displaced_data(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    process: &ProcessObservation,
+) -> Option<Finding> {
+    let evidence = format!("it has {:?} open", member.displaced_database()?);
+    let finding = DISPLACED
+        .finding(
+            member.subject(),
+            "it would start again without its current data",
+        )
+        .with_evidence(evidence_source(process), evidence)
+        .with_remedy("Then replace one member at a time.");
+    let mut finding = view.advise_replacement(finding, member);
+    let remedy = &mut finding.remedy;
+    remedy
+        .text
+        .insert_str(0, "Do not restart it. Save a snapshot now. ");
+    remedy
+        .commands
+        .insert(0, view.commands().snapshot_command());
+    Some(finding)
 }
 
 fn state_finding(

@@ -272,3 +272,20 @@ fn different_data_blocks_unless_the_alarm_blocks_its_repair() {
     raise_alarm(&mut observation, AlarmKind::NoSpace);
     assert_eq!(blockers(&observation), []);
 }
+
+#[test]
+fn a_member_with_a_deleted_database_is_replaced_and_not_restarted() {
+    let mut observation = cluster(3);
+    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
+    process.host.get_or_insert_default().displaced_database =
+        Some("/var/lib/etcd/member/snap/db (deleted)".to_owned());
+    assert_eq!(blockers(&observation), [RefusalId::MemberUnhealthy]);
+    let found = findings(observation);
+    let finding = found.iter().find(|it| it.id == "data-displaced").unwrap();
+    let commands = &finding.remedy.commands;
+    assert!(
+        commands[0].contains("etcd-replace snapshot"),
+        "{commands:?}"
+    );
+    assert!(commands[1].contains("etcd-replace node"), "{commands:?}");
+}

@@ -60,6 +60,7 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
         unit: installation.unit.clone(),
         kubelet: None,
         storage: None,
+        displaced_database: None,
         recovery_run: None,
     })
 }

@@ -9,6 +9,7 @@ mod host;
 mod kubelet;
 pub mod logs;
 pub mod manifest_folder;
+mod open_database;
 mod process;
 mod storage;
 mod survey;

@@ -29,7 +29,7 @@ pub async fn running_servers(machine: &dyn Machine) -> io::Result<Vec<RunningSer
     Ok(servers.into_iter().flatten().collect())
 }
 
-async fn read_server(machine: &dyn Machine, pid: u32) -> Option<RunningServer> {
+pub(super) async fn read_server(machine: &dyn Machine, pid: u32) -> Option<RunningServer> {
     let [stat, cgroup, root] = ["stat", "cgroup", "root"].map(|name| format!("/proc/{pid}/{name}"));
     let (command, environment, stat, cgroup) = tokio::join!(
         machine.process_strings(pid, "cmdline"),

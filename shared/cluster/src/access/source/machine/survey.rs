@@ -13,7 +13,7 @@ use machine::Machine;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use super::{evidence, host, kubelet, manifest_folder, storage};
+use super::{evidence, host, kubelet, manifest_folder, open_database, storage};
 use crate::access::nodes::{Installation, SourceResult};
 use crate::access::source::docker;
 use crate::access::source::docker::{DiscoveryOptions, EngineTarget};
@@ -36,12 +36,22 @@ pub async fn survey(
     options: DiscoveryOptions,
     call_timeout: Duration,
 ) -> Survey {
-    let (mut survey, host) = tokio::join!(
+    let (mut survey, host, displaced) = tokio::join!(
         find_processes(machine, installation, given_tls, options, call_timeout),
         async { host::read(machine.as_ref(), installation?).await },
+        tokio::time::timeout(
+            call_timeout,
+            Box::pin(open_database::find_displaced(machine.as_ref()))
+        ),
     );
     if let Some((installation, host)) = installation.zip(host) {
         attach_host_facts(machine, installation, &host, &mut survey).await;
+    }
+    let displaced = displaced.unwrap_or_default();
+    for process in &mut survey.processes {
+        if let Some(database) = displaced.iter().find(|it| it.belongs_to(process)) {
+            process.host.get_or_insert_default().displaced_database = Some(database.path.clone());
+        }
     }
     let reads = survey.processes.iter_mut().map(async |process| {
         let read = storage::read(machine, installation, process);

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds etcd processes whose database was deleted or renamed while they had it open. Such a
+//! database is *displaced*: the member works, but it would start again with other data or none.
+
+use std::time::Duration;
+
+use diagnosis::model::{EtcdConfig, ProcessObservation, ProcessState};
+use futures_util::future::join_all;
+use machine::Machine;
+use node_helper::{Kind, Outcome};
+
+use super::process::read_server;
+
+/// The kernel appends this to the path of a file that was deleted.
+const DELETED: &str = " (deleted)";
+/// etcd renames a snapshot from the leader over its database, and maps it directly afterwards.
+const SWAP_TIME: Duration = Duration::from_millis(500);
+
+pub(super) struct Displaced {
+    config: EtcdConfig,
+    pub path: String,
+}
+
+impl Displaced {
+    pub fn belongs_to(&self, process: &ProcessObservation) -> bool {
+        process.state == ProcessState::Running
+            && ["name", "data-dir", "initial-advertise-peer-urls"]
+                .iter()
+                .all(|flag| self.config.get(flag) == process.config.get(flag))
+    }
+}
+
+/// Checks every etcd process. Whatever cannot be read counts as being in place.
+pub(super) async fn find_displaced(machine: &dyn Machine) -> Vec<Displaced> {
+    let ids = machine.process_ids(&["etcd"]).await.unwrap_or_default();
+    let found = join_all(ids.into_iter().map(|pid| check_process(machine, pid))).await;
+    found.into_iter().flatten().collect()
+}
+
+async fn check_process(machine: &dyn Machine, pid: u32) -> Option<Displaced> {
+    let file = format!("/proc/{pid}/maps");
+    let (server, maps) = tokio::join!(read_server(machine, pid), machine.read_text(&file));
+    let (config, maps) = (server?.config, maps.ok()?);
+    let path = mapped_database(&maps)?.to_owned();
+    if !path.ends_with(DELETED) && !was_renamed(machine, pid, &config, &path).await? {
+        return None;
+    }
+    tokio::time::sleep(SWAP_TIME).await;
+    let maps = machine.read_text(&file).await.ok()?;
+    let is_lasting = mapped_database(&maps) == Some(path.as_str())
+        && (path.ends_with(DELETED) || was_renamed(machine, pid, &config, &path).await?);
+    is_lasting.then_some(Displaced { config, path })
+}
+
+/// Returns the database in `/proc/PID/maps`. After a snapshot from the leader, the deleted one stays
+/// mapped beside the new one until its readers finish. A defragmentation unmaps it before the swap.
+fn mapped_database(maps: &str) -> Option<&str> {
+    maps.lines()
+        .filter_map(|line| line.get(line.find('/')?..))
+        .filter(|path| path.trim_end_matches(DELETED).ends_with("/snap/db"))
+        .min_by_key(|path| path.ends_with(DELETED))
+}
+
+/// Whether the configured path no longer leads to the mapped file, not even through a link.
+async fn was_renamed(
+    machine: &dyn Machine,
+    pid: u32,
+    config: &EtcdConfig,
+    mapped: &str,
+) -> Option<bool> {
+    let directory = config.get("data-dir").filter(|it| it.starts_with('/'))?;
+    let configured = format!("{}/member/snap/db", directory.trim_end_matches('/'));
+    if configured == mapped {
+        return Some(false);
+    }
+    let (on_node, open, expected) = tokio::join!(
+        identify(machine, mapped.to_owned()),
+        identify(machine, format!("/proc/{pid}/root{mapped}")),
+        identify(machine, format!("/proc/{pid}/root{configured}")),
+    );
+    let (on_node, open, expected) = (on_node?, open?, expected?);
+    // An absolute link is resolved from the node's root, so etcd must see the same paths as the node.
+    let is_comparable = open.0 == Kind::File && on_node == open;
+    Some(is_comparable && matches!(expected.0, Kind::File | Kind::Absent) && expected != open)
+}
+
+/// Returns the kind and the inode of a file.
+async fn identify(machine: &dyn Machine, path: String) -> Option<(Kind, u64)> {
+    let output = machine.run_helper(&["stat", &path], &[]).await.ok()?;
+    let lines = node_helper::parse(&String::from_utf8_lossy(&output.stdout)).ok()?;
+    lines.into_iter().find_map(|line| match line {
+        Outcome::Stat(stat) => Some((stat.kind, stat.inode)),
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::mapped_database;
+
+    #[test]
+    fn a_deleted_database_only_counts_without_a_successor() {
+        let (live, deleted) = ("/a b/member/snap/db", "/a b/member/snap/db (deleted)");
+        let (copy, program) = ("/a b/member/snap/db.tmp.1", "/usr/bin/etcd (deleted)");
+        for (paths, expected) in [
+            ([program, deleted], Some(deleted)),
+            ([deleted, live], Some(live)),
+            ([copy, live], Some(live)),
+            ([program, copy], None),
+        ] {
+            let lines = paths.map(|path| format!("7f00-7f80 r--s 00000000 fe:01 42    {path}\n"));
+            assert_eq!(mapped_database(&lines.concat()), expected);
+        }
+    }
+}
