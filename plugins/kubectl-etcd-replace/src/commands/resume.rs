@@ -24,6 +24,9 @@ pub struct ResumeArgs {
     /// In a recovery or a removal, continue without this member, whose machine is gone for good (can be repeated)
     #[arg(long, value_name = "NAME")]
     pub destroyed: Vec<String>,
+    /// Has no effect, because the run was confirmed when it began
+    #[arg(long, short = 'y', hide = true)]
+    pub yes: bool,
     #[command(flatten)]
     pub replace: ReplaceArgs,
 }
