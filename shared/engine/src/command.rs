@@ -8,6 +8,7 @@ use base::error::{Kind, ShownError};
 use base::human::human_time;
 use cli::output::Style;
 use cli::system::{may_prompt, shutdown_signal};
+use diagnosis::model::RefusalId;
 
 use crate::changes;
 use crate::interrupt::read_line;
@@ -61,9 +62,20 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
         return Ok(exit::DONE);
     }
     let Plan { summary, .. } = &plan;
-    if mode.dry_run
-        || !(mode.yes || confirm(context, &summary.title, &summary.confirmation).await?)
-    {
+    if mode.dry_run {
+        let command = match run.operation {
+            // `plan` is a dry run without the flag.
+            crate::Kind::Node | crate::Kind::Promote => {
+                "the `node` command with the same arguments,"
+            }
+            _ => "the same command",
+        };
+        printer.note(&format!(
+            "This dry run changed nothing. To carry it out, run {command} without `--dry-run`."
+        ));
+        return Ok(exit::PLANNED);
+    }
+    if !(mode.yes || confirm(context, &summary.title, &summary.confirmation).await?) {
         return Ok(exit::PLANNED);
     }
     execute(operation, mode.output).await
@@ -103,7 +115,7 @@ pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8,
 fn report_refusals(operation: &impl Operation, plan: &Plan) -> bool {
     output::print_refusals(operation.context().printer, &plan.summary.refusals);
     if plan.is_refused() {
-        suggest_resume(operation);
+        suggest_resume(operation, /* is_too_late */ false);
     }
     plan.is_refused()
 }
@@ -172,6 +184,7 @@ fn report_halt(operation: &impl Operation, halt: Halt) -> u8 {
     let context = operation.context();
     let is_lock_lost = matches!(halt.failure, Failure::LockLost(_));
     let was_step_refused = matches!(halt.failure, Failure::Refused(_)) && halt.step.is_some();
+    let is_too_late = rules_out_rollback(&halt.failure);
     let code = halt.print(context);
     if was_step_refused {
         context.note(&changes::describe_before_refusal(
@@ -181,7 +194,7 @@ fn report_halt(operation: &impl Operation, halt: Halt) -> u8 {
     }
     if !is_lock_lost {
         // The error about a lost lock has its own advice.
-        suggest_resume(operation);
+        suggest_resume(operation, is_too_late);
     }
     code
 }
@@ -212,7 +225,12 @@ impl Halt {
     }
 }
 
-fn suggest_resume(operation: &impl Operation) {
+/// Some operations only learn that it is too late when they attempt the rollback.
+fn rules_out_rollback(failure: &Failure) -> bool {
+    matches!(failure, Failure::Refused(all) if all.iter().any(|it| it.id == RefusalId::TooLate))
+}
+
+fn suggest_resume(operation: &impl Operation, is_too_late: bool) {
     let context = operation.context();
     let run = context.run();
     if !context.has_begun() || !run.is_unfinished() {
@@ -223,8 +241,22 @@ fn suggest_resume(operation: &impl Operation) {
         run.title(),
         context.resume_command()
     );
-    if operation.can_roll_back() {
+    if !is_too_late && operation.can_roll_back() {
         text += &format!("\nTo roll it back:\n  {}", context.rollback_command());
     }
     context.warn(&text);
+}
+
+#[cfg(test)]
+mod tests {
+    use diagnosis::model::Refusal;
+
+    use super::*;
+
+    #[test]
+    fn a_rollback_that_came_too_late_is_not_suggested_again() {
+        let refused = |id| Failure::Refused(vec![Refusal::new(id, "", "")]);
+        assert!(rules_out_rollback(&refused(RefusalId::TooLate)));
+        assert!(!rules_out_rollback(&refused(RefusalId::NoRoom)));
+    }
 }
