@@ -113,7 +113,7 @@ impl ClusterView<'_> {
             let is_one_running = intact.iter().any(|m| m.answers_as_listed);
             let mut commands = Vec::from_iter(is_one_running.then(|| builder.snapshot_command()));
             if is_one_running {
-                text += " The command before it saves an optional backup.";
+                text += " You can save a snapshot first, as a backup.";
             }
             commands.push(self.recover_dry_run_command());
             return Remedy::new(text, commands);

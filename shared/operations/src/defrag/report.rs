@@ -83,7 +83,7 @@ impl Defrag {
         let has_selection = selected_names(&|_| true).is_some();
         let refusals = self.refusals();
         let notes = [
-            (!self.has_work() && refusals.is_empty()).then(|| "There is nothing worth reclaiming, so nothing is changed.".to_owned()),
+            (!self.has_work() && refusals.is_empty()).then(|| "There is nothing worth reclaiming, so nothing is changed. A member is defragmented if its database takes at least 100 MB and over 45% is free. A tenth is enough if you name the member, or if it has reached 80% of its quota.".to_owned()),
             (has_selection && view.quorum.voters < 3 && self.quota.members.is_empty()).then(|| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
             (has_selection && self.uses_etcdctl()).then(|| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
             selected_names(&|member| member.defrag_may_outlast_probe()).map(|names| format!(

@@ -63,7 +63,7 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
             "Save a snapshot of {} to \"{}\" (about {} MB), and verify its checksum and every page.",
             source.label(),
             path.display(),
-            source.database_bytes() / MB
+            (source.database_bytes() / MB).max(1)
         );
         StepText::new(
             effect,
@@ -200,7 +200,7 @@ pub fn check_space(directory: &Path, needed: u64) -> Result<(), Failure> {
             "{} MB are free in \"{}\", the snapshot takes about {} MB",
             free / MB,
             directory.display(),
-            needed / MB
+            needed.div_ceil(MB)
         ),
         format!(
             "Choose a directory with more space with `--snapshot-dir DIRECTORY`{}.",
