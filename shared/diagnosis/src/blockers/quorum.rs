@@ -16,6 +16,7 @@ pub(super) const CHECKS: &[Check] = &[
     list_not_current,
     single_member,
     quorum_would_be_lost,
+    survivors_disconnected,
     second_voter_would_stall,
     change_rejected,
 ];
@@ -246,6 +247,37 @@ fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let sentence = format!(
         "a quorum needs {needed} healthy members, but the cluster has {healthy} without {name}"
     );
+    Some(
+        Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy)
+            .with_commands(candidate.health_command()),
+    )
+}
+
+/// Refuses if the other voters may be unable to elect a leader, because they only reach the target.
+pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let mut pairs = candidate.view.disconnected_followers();
+    pairs.retain(|pair| {
+        pair.iter().all(|member| {
+            candidate
+                .survivors()
+                .any(|survivor| survivor.id() == member.id())
+        })
+    });
+    let [a, b] = pairs.first()?;
+    let leader_stays = candidate
+        .survivors()
+        .any(|member| member.leader() == Some(member.id()));
+    let connected = candidate.survivors().count().saturating_sub(pairs.len());
+    if leader_stays || connected >= candidate.view.quorum.quorum {
+        return None;
+    }
+    let sentence = format!(
+        "{} and {} have no connection to each other, so there may be no quorum without {}",
+        a.label(),
+        b.label(),
+        candidate.target.name
+    );
+    let remedy = "Repair that first. Check their peer URLs and any firewall between them.";
     Some(
         Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy)
             .with_commands(candidate.health_command()),

@@ -105,6 +105,7 @@ impl Candidate<'_> {
             quorum::list_not_current(self),
             self.managed_membership_refusal(member),
             self.remaining_quorum_refusal(),
+            quorum::survivors_disconnected(self),
             self.running_member_refusal(member, machine),
             cluster::lists_differ(self),
             self.data_mismatch_refusal(),

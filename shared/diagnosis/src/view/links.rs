@@ -45,8 +45,10 @@ fn cannot_reach(from: &MemberView<'_>, to: &MemberView<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::ClusterView;
+    use crate::blockers::Candidate;
     use crate::model::{Probe, RefusalId};
     use crate::testing::{cluster, id, member_mut};
+    use crate::view::Target;
 
     #[test]
     fn followers_need_a_connection_in_one_direction() {
@@ -75,6 +77,14 @@ mod tests {
             assert_eq!(view.leadership_blocker(Some(follower)).is_some(), is_broken);
             let quota = view.quota_blocker(4 << 30).map(|it| it.id);
             assert_eq!(quota == Some(RefusalId::MemberUnhealthy), is_broken);
+            for target in [1, 2] {
+                let entry = view.member(id(target)).unwrap().listed();
+                let blockers = Candidate::new(view.clone(), Target::new(entry, None)).blockers();
+                let loses_quorum = blockers
+                    .iter()
+                    .any(|it| it.id == RefusalId::QuorumWouldBeLost);
+                assert_eq!(loses_quorum, is_broken && target == 1);
+            }
         }
     }
 }
