@@ -249,7 +249,7 @@ impl Screen<'_> {
             |shell_line: &String| format!("{prompt} {}", Style::Heading.paint(shell_line));
         lines.extend(conclusion.commands.iter().map(command));
         if !conclusion.delete.is_empty() {
-            let advice = "If this writer's objects are not needed, save a snapshot, stop it and delete them:";
+            let advice = "If these objects are not needed, save a snapshot, stop their writer and delete them:";
             lines.extend(self.wrap(advice, 2).iter().map(|line| format!("  {line}")));
             lines.extend(conclusion.delete.iter().map(command));
         }

@@ -13,10 +13,12 @@ impl Record<'_> {
         let steps = self.field("steps").unwrap_or_default();
         // Each step is written as `trace[ID] 'NAME' DETAIL (duration: TIME)`.
         let times = steps.split("] '").filter_map(|step| {
-            let (name, rest) = step.split_once('\'')?;
+            let (_, rest) = step
+                .split_once('\'')
+                .filter(|(name, _)| names.iter().any(|wanted| wanted == name))?;
             let (_, rest) = rest.rsplit_once("(duration: ")?;
             let (duration, _) = rest.split_once(')')?;
-            seconds(duration).filter(|_| names.iter().any(|wanted| wanted == name))
+            seconds(duration)
         });
         let spent: f64 = times.sum();
         spent > 0.0

@@ -136,7 +136,8 @@ impl Recovery {
                     "{}. To see what can be rebuilt from the damaged files, add `--salvage`",
                     refusal.remedy
                 );
-                let command = self.rerun_command("recover --dry-run", |flags| flags.salvage = true);
+                let command = self
+                    .rerun_command("recover --dry-run --salvage", |flags| flags.salvage = false);
                 Some(Refusal { remedy, ..refusal }.with_commands([command]))
             }
             (_, blocker) => blocker,
