@@ -10,9 +10,9 @@
 const INITIAL_LIMIT: u64 = 32;
 /// A database of this size cannot produce a harmful response.
 const SMALL_DATABASE_BYTES: u64 = 32 << 20;
-/// Visiting this many keys in the index takes about a millisecond.
-const FEW_KEYS: u64 = 10_000;
-/// The most by which the limit and `pages_back` are multiplied from one request to the next.
+/// Visiting this many keys in the index takes a few milliseconds.
+const FEW_KEYS: u64 = 5000;
+/// The most by which the limit is multiplied from one request to the next.
 const GROWTH_FACTOR: u8 = 4;
 
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +61,7 @@ impl Pager {
             is_small_database,
             next,
             page_first_keys: Vec::new(),
-            pages_back: 2,
+            pages_back: 1,
             keys_left: 0,
         }
     }
@@ -93,21 +93,26 @@ impl Pager {
             keys.first()
                 .map(|(key, _)| crate::keys::truncate_key(key).to_vec()),
         );
-        let start = match (keys.last().filter(|_| in_range > count), page.end) {
+        let (start, mut end) = match (keys.last().filter(|_| in_range > count), page.end) {
             // The range has more keys. Appending a zero byte gives the first possible key after `last`.
-            (Some((last, _)), _) => {
-                self.pages_back = 2;
-                [last, &[0][..]].concat()
+            (Some((last, _)), end) => {
+                self.pages_back = 1;
+                let start = [last, &[0][..]].concat();
+                // Sixteen times the last quarter of this page is about four pages.
+                let (recent_key, _) = keys[keys.len().saturating_sub(1) * 3 / 4];
+                let nearer_end =
+                    extrapolate_end(recent_key, &start, 16).filter(|_| in_range > FEW_KEYS);
+                (start, end.into_iter().chain(nearer_end).min())
             }
-            (None, Some(end)) => {
-                self.pages_back = self.pages_back.saturating_mul(GROWTH_FACTOR.into());
-                end
+            (None, Some(start)) => {
+                self.pages_back = self.pages_back.saturating_mul(2);
+                let earlier = self.page_first_keys.iter().nth_back(self.pages_back - 1);
+                let end = earlier.and_then(|key| extrapolate_end(key, &start, 1));
+                (start, end)
             }
             (None, None) => return,
         };
-        let mut end = self
-            .extrapolate_end(&start)
-            .filter(|_| self.keys_left > FEW_KEYS);
+        end = end.filter(|_| self.keys_left > FEW_KEYS);
         let mut limit = self.limits.keys;
         if !self.is_small_database {
             let mean = keys.iter().map(|it| it.1).sum::<u64>() / count.max(1);
@@ -125,29 +130,29 @@ impl Pager {
         }
         self.next = Some(Page { start, end, limit });
     }
+}
 
-    /// Returns a range end about as far after `start` as `start` is after the first key of an earlier
-    /// page. For example, `pod-a7` and `pod-d2` are three letters apart, which is rounded up to give `pod-h`.
-    fn extrapolate_end(&self, start: &[u8]) -> Option<Vec<u8>> {
-        let earlier =
-            &self.page_first_keys[self.page_first_keys.len().checked_sub(self.pages_back)?];
-        let common_prefix_bytes = earlier
-            .iter()
-            .zip(start)
-            .take_while(|(a, b)| a == b)
-            .count();
-        // Keep a UTF-8 key valid by using only ASCII, because it may become an argument of etcdctl.
-        let highest = if str::from_utf8(start).is_ok() {
-            0x7f
-        } else {
-            0xff
-        };
-        let index = start
-            .iter()
-            .take(common_prefix_bytes + 1)
-            .rposition(|byte| *byte < highest)?;
-        let step = start[index].saturating_sub(earlier.get(index).copied().unwrap_or(0));
-        let byte = (start[index] + 1).saturating_add(step).min(highest);
-        Some([&start[..index], &[byte]].concat())
-    }
+/// Returns a range end about `factor` times as far after `start` as `start` is after `earlier`.
+/// For example, `pod-a7` and `pod-d2` are three letters apart, which is rounded up to give `pod-h`.
+fn extrapolate_end(earlier: &[u8], start: &[u8], factor: u8) -> Option<Vec<u8>> {
+    let common_prefix_bytes = earlier
+        .iter()
+        .zip(start)
+        .take_while(|(a, b)| a == b)
+        .count();
+    // Keep a UTF-8 key valid by using only ASCII, because it may become an argument of etcdctl.
+    let highest = if str::from_utf8(start).is_ok() {
+        0x7f
+    } else {
+        0xff
+    };
+    let index = start
+        .iter()
+        .take(common_prefix_bytes + 1)
+        .rposition(|byte| *byte < highest)?;
+    let step = start[index].saturating_sub(earlier.get(index).copied().unwrap_or(0));
+    let byte = (start[index] + 1)
+        .saturating_add(step.saturating_mul(factor))
+        .min(highest);
+    Some([&start[..index], &[byte]].concat())
 }
