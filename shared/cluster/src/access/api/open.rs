@@ -228,16 +228,19 @@ async fn read_certificate<'a>(
     pods: &'a [EtcdPod],
 ) -> Result<(TlsMaterial, &'a EtcdPod), String> {
     let deadline = settings.command_timeout + settings.dial_timeout;
+    let first_answer = &tokio::sync::Notify::new();
     let mut reads: FuturesUnordered<_> = pods
         .iter()
         .filter(|pod| pod.is_running())
         .enumerate()
         .map(|(index, pod)| async move {
             if index > 0 {
-                // Give the first pod time to answer.
-                tokio::time::sleep(Duration::from_millis(300)).await;
+                // If the first pod has no shell, the other execs are not needed.
+                let _ = tokio::time::timeout(Duration::from_secs(1), first_answer.notified()).await;
             }
-            (certificates::read(target, pod, deadline).await, pod)
+            let answer = certificates::read(target, pod, deadline).await;
+            first_answer.notify_waiters();
+            (answer, pod)
         })
         .collect();
     let (mut candidates, mut source_pods, mut first_error) = (Vec::new(), Vec::new(), None);
