@@ -326,6 +326,8 @@ impl Step<LeaderMove> for HandOver {
         let leader = view
             .current_leader()
             .ok_or_else(|| context.no_survivor_error())?;
+        let from = leader.id();
+        let voters = Vec::from_iter(operation.candidate().survivors().map(MemberView::id));
         let client = MaintenanceClient::connect(context, leader.endpoint()).await?;
         let cause = match tokio::time::timeout(REQUEST_TIMEOUT, client.move_leader(self.to)).await {
             Ok(Ok(())) => {
@@ -347,10 +349,60 @@ impl Step<LeaderMove> for HandOver {
             context.options.health_command()
         ));
         // Only the members' own view decides, because the response can be lost.
-        engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
+        let confirmed = engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
             operation.observe(false).await?;
-            Ok((!self.is_done(operation)).then(|| problem.clone()))
+            let is_followed = self.isolated_voter(operation, &voters).is_none();
+            Ok((!self.is_done(operation) || !is_followed).then(|| problem.clone()))
         })
-        .await
+        .await;
+        match self.isolated_voter(operation, &voters) {
+            Some(name) if self.is_done(operation) => hand_back(operation, from, name).await,
+            _ => confirmed,
+        }
     }
+}
+
+impl HandOver {
+    /// The first of `voters` that responds but does not follow the new leader. etcd can report a link
+    /// between two followers as connected although it drops every packet.
+    fn isolated_voter<'a>(
+        &self,
+        operation: &'a LeaderMove,
+        voters: &[MemberId],
+    ) -> Option<&'a str> {
+        let view = operation.view();
+        let mut members = voters.iter().filter_map(|id| view.member(*id));
+        members
+            .find(|member| {
+                member.observed.status.value().is_some() && member.leader() != Some(self.to)
+            })
+            .map(|member| member.label())
+    }
+}
+
+/// Returns the leadership to `previous`, which the isolated member could reach, and ends the run.
+async fn hand_back(
+    operation: &LeaderMove,
+    previous: MemberId,
+    isolated: &str,
+) -> Result<(), Failure> {
+    let context = &operation.context;
+    context.check_before_change().await?;
+    let leader = operation
+        .successor()
+        .ok_or_else(|| context.no_survivor_error())?;
+    let client = MaintenanceClient::connect(context, leader.endpoint()).await?;
+    let result = match tokio::time::timeout(REQUEST_TIMEOUT, client.move_leader(previous)).await {
+        Ok(Ok(())) => "so the leadership was moved back",
+        _ => "and moving the leadership back was not confirmed",
+    };
+    let sentence = format!(
+        "{isolated} did not follow {} as the leader, {result}",
+        leader.label()
+    );
+    let remedy = "Check the peer URLs of both members, and any firewall between them.";
+    engine::refuse(
+        Refusal::new(RefusalId::NoSuccessor, sentence, remedy)
+            .with_commands([context.options.health_command()]),
+    )
 }
