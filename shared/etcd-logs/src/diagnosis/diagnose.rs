@@ -155,8 +155,14 @@ fn is_excerpt(scan: &Scan) -> bool {
 /// Whether the rejected connections look like those of a health check, which connects to the peer port to
 /// read its certificate. They are few, or they come at intervals from the member's own node.
 fn is_rejected_probe(hit: &Hit, scan: &Scan) -> bool {
-    let is_rejected_address = hit.id == "tls-san"
-        && hit.captured.contains_key("names")
+    // etcd 3.4 escapes the quotes in this error, and a failed reverse lookup can be appended to it.
+    // It then matches other signatures.
+    let is_general_match = matches!(&*hit.id, "tls-bad-cert" | "net-dns")
+        && [&hit.first, &hit.last]
+            .iter()
+            .all(|line| line.text.contains("does not match any of DNSNames"));
+    let is_rejected_address = (is_general_match
+        || hit.id == "tls-san" && hit.captured.contains_key("names"))
         && hit.peers.is_empty()
         && hit.last.text.contains("rejected connection");
     if !is_rejected_address {

@@ -200,7 +200,7 @@ fn a_rejected_address_is_a_cause_only_if_it_keeps_connecting() {
         let member = member_mut(&mut observation, 2);
         fail_all_probes(member, ProbeErrorKind::NoAnswer);
         set_log(member, &vec![line; lines]);
-        assert_eq!(findings(observation)[0].id == "tls-san", is_cause);
+        assert_eq!(findings(observation)[0].id == "tls-bad-cert", is_cause);
     }
 }
 
