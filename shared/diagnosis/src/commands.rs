@@ -247,6 +247,10 @@ impl Commands<'_> {
         })
     }
 
+    pub(crate) fn resume_command(&self, run: &str) -> String {
+        self.with_access_flags(&format!("kubectl etcd-replace resume {}", quote(run)))
+    }
+
     /// Returns `None` for a pod, which the kubelet would start again.
     pub(crate) fn stop_command(&self, process: &ProcessObservation) -> Option<String> {
         (!process.is_kubelet_managed()).then(|| match process.kind {

@@ -17,6 +17,7 @@ pub(super) const CHECKS: &[Check] = &[
     single_member,
     quorum_would_be_lost,
     survivors_disconnected,
+    survivors_displaced,
     second_voter_would_stall,
     change_rejected,
 ];
@@ -278,6 +279,33 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
         candidate.target.name
     );
     let remedy = "Repair that first. Check their peer URLs and any firewall between them.";
+    Some(
+        Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy)
+            .with_commands(candidate.health_command()),
+    )
+}
+
+/// Refuses to give up a working member's files while other voters run on deleted or moved ones.
+pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let target = candidate.view.member_of(&candidate.target)?;
+    let displaced = labels(
+        candidate
+            .survivors()
+            .filter(|member| member.displaced_database().is_some()),
+    );
+    if displaced.is_empty()
+        || !target.is_voter()
+        || !target.health.is_healthy()
+        || target.displaced_database().is_some()
+        || candidate.view.has_wrong_data(target.id())
+    {
+        return None;
+    }
+    let sentence = format!(
+        "the data of {displaced} was deleted or moved while etcd was running, so the cluster depends on the files of {}",
+        target.label()
+    );
+    let remedy = format!("Replace {displaced} first.");
     Some(
         Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy)
             .with_commands(candidate.health_command()),

@@ -106,6 +106,7 @@ impl Candidate<'_> {
             self.managed_membership_refusal(member),
             self.remaining_quorum_refusal(),
             quorum::survivors_disconnected(self),
+            quorum::survivors_displaced(self),
             self.running_member_refusal(member, machine),
             cluster::lists_differ(self),
             self.data_mismatch_refusal(),

@@ -28,7 +28,7 @@ pub struct HostFacts {
     /// The kernel's path for the database that etcd has open, if it was deleted or renamed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub displaced_database: Option<String>,
-    /// The id of the recovery whose lock is in the data directory of a running member.
+    /// The id of the recovery whose lock is in the data directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_run: Option<String>,
 }

@@ -331,7 +331,7 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
         finding.evidence.extend(repair.evidence);
         let remedy = &mut finding.remedy;
         remedy.text += &format!(
-            " First give the data directory of {} to user {}.",
+            " The commands also give the data directory of {} to user {}.",
             member.label(),
             ownership.user
         );

@@ -84,7 +84,12 @@ impl<'a> ClusterView<'a> {
         // Without one end of each broken link, the rest are fully connected. This is a lower bound.
         if view.quorum.tolerance > 0 {
             let broken = view.disconnected_followers().len() as i64;
-            view.quorum.tolerance = (view.quorum.tolerance - broken).max(0);
+            // These voters can exit at any time, and could not start again.
+            let displaced = view
+                .voters()
+                .filter(|voter| voter.displaced_database().is_some())
+                .count() as i64;
+            view.quorum.tolerance = (view.quorum.tolerance - broken - displaced).max(0);
         }
         // A slow cluster has no healthy voter but still has a quorum, so its tolerance is not negative.
         if view.is_slow() {

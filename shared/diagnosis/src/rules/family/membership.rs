@@ -394,7 +394,6 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
     if let Some(run) = view.observation.unfinished_recovery()
         && view.quorum_holds()
     {
-        let resume = format!("kubectl etcd-replace resume {}", base::shell::quote(run));
         return Some(
             finding
                 .with_severity(Severity::Warning)
@@ -404,7 +403,7 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
                     "Unless the recovery is still running, resume it on the machine that started it. \
                      That joins the other nodes. Do not start them with their old data.",
                 )
-                .with_command(view.commands().with_access_flags(&resume)),
+                .with_command(view.commands().resume_command(run)),
         );
     }
     Some(match voters > MAX_VOTERS {

@@ -201,7 +201,7 @@ fn displaced_data(
     let remedy = &mut finding.remedy;
     remedy
         .text
-        .insert_str(0, "Do not restart it. Save a snapshot now. ");
+        .insert_str(0, "Do not restart it. Save a snapshot now. etcd soon exits if its data directory is missing, so rename that back if you can, or else replace that member first. ");
     remedy
         .commands
         .insert(0, view.commands().snapshot_command());

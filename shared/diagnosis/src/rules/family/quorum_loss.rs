@@ -3,7 +3,7 @@
 //! Rules for a cluster that serves no linearizable read, because it has no quorum or is too slow.
 
 use crate::blockers::would_fail;
-use crate::model::{Finding, Severity, Subject};
+use crate::model::{Finding, Remedy, Severity, Subject};
 use crate::rules::{ClusterView, Family, Rule, rank};
 use crate::view::labels;
 
@@ -65,7 +65,13 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let reason = member.health.reason().unwrap_or("healthy");
         finding = finding.with_evidence(member.label(), reason);
     }
-    finding.remedy = view.quorum_remedy();
+    finding.remedy = match view.observation.unfinished_recovery() {
+        Some(run) => Remedy::new(
+            "A recovery has locked the members. Unless it is still running, resume it on the machine that started it. Do not start any member yourself.",
+            [view.commands().resume_command(run)],
+        ),
+        None => view.quorum_remedy(),
+    };
     let faulty = labels(view.voters().filter(|it| would_fail(view, it).is_some()));
     if !faulty.is_empty()
         && finding

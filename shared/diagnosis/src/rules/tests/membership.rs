@@ -389,6 +389,12 @@ fn the_first_member_of_an_unfinished_recovery_is_not_a_healthy_cluster() {
     let mut observation = cluster(1);
     let process = member_mut(&mut observation, 1).process.as_mut().unwrap();
     process.host.get_or_insert_default().recovery_run = Some(run.to_owned());
+    let mut stopped = observation.clone();
+    let member = member_mut(&mut stopped, 1);
+    fail_all_probes(member, crate::model::ProbeErrorKind::Refused);
+    member.process.as_mut().unwrap().state = crate::model::ProcessState::Exited;
+    assert!(assess(stopped).findings[0].remedy.commands[0].contains(&format!("resume {run}")));
+
     let assessment = assess(observation);
     assert_eq!(assessment.verdict, Verdict::Warning);
     let mut commands = assessment

@@ -104,14 +104,11 @@ pub(super) async fn read(
     Some(facts)
 }
 
-/// Returns the id of the recovery that has locked the data directory of a running member.
+/// Returns the id of the recovery that has locked a member's data directory.
 pub(super) async fn recovery_run(
     machine: &Arc<dyn Machine>,
     process: &ProcessObservation,
 ) -> Option<String> {
-    if process.state != ProcessState::Running {
-        return None;
-    }
     let configured = process.config.get("data-dir")?;
     let data_dir = match process.kind {
         ProcessKind::DockerContainer => container_context(machine, process)
