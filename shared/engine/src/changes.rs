@@ -2,8 +2,8 @@
 
 //! Lists what a run had changed when a step was refused, and what was undone.
 
-use crate::StepId;
 use crate::journal::{Outcome, Run};
+use crate::{Kind, StepId};
 
 /// Describes the changes so far. `has_changed` tells whether the refused step may have changed anything.
 pub(crate) fn describe_before_refusal(run: &Run, has_changed: bool) -> String {
@@ -37,6 +37,10 @@ fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option
         Lock if !run.is_unfinished() => "undone",
         // A run ends as `Refused` only after the previous state was restored.
         Stop | Replay | Restore | Swap if run.outcome == Some(Outcome::Refused) => "undone",
+        // The refusal itself says whether the leadership was moved back.
+        MoveLeader if run.operation == Kind::MoveLeader && !run.done.contains(step) => {
+            "not completed"
+        }
         _ => "not undone",
     };
     let state = if run.done.contains(step) {
