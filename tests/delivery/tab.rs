@@ -124,8 +124,8 @@ fn press_tab_everywhere(terminal: &Terminal) {
     // Keys pressed before the shell is ready would interrupt its start.
     terminal.wait("the first prompt", is_at_prompt);
     let begin = || {
-        terminal.press("C-c");
-        terminal.wait("a prompt", is_at_prompt);
+        // A shell can miss Ctrl-C while it is completing a word, but it reads Ctrl-U as a key.
+        terminal.press("C-u");
         terminal.types("clear\n");
         terminal.wait("a prompt", |screen| {
             is_at_prompt(screen) && screen.trim().lines().count() == 1
@@ -146,9 +146,6 @@ fn press_tab_everywhere(terminal: &Terminal) {
         if GOES_ON.iter().any(|(one, _)| one == typed) {
             terminal.types("x");
             line_is(&format!("{want}x"));
-            // fish may miss an interrupt right behind a letter; this it reads as a key.
-            terminal.press("C-u");
-            terminal.wait("an empty line", is_at_prompt);
         }
     }
     for (typed, all) in OFFERED {
