@@ -526,6 +526,7 @@ signatures:
     texts:
       - text: "found invalid file under data directory"
         kind: zap-msg
+        except: [".kubectl-etcd-"]
         in: "etcd 3.4.13 .. etcd 3.7.1"
 
   - id: flags

@@ -87,7 +87,7 @@ impl Recovery {
                 "resume that run or roll it back. If neither is possible, remove the file {LOCK_FILE} from the data directory of each node"
             ),
         );
-        refuse(refusal.with_commands([format!("kubectl etcd-replace resume {}", quote(&lock.run))]))
+        refuse(refusal.with_commands([self.context.options.resume_command(&lock.run)]))
     }
 
     /// Refuses if a member fails because of its node or settings, which a recovery does not change.

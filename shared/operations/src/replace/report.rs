@@ -112,8 +112,9 @@ impl Replacement {
             "kubectl-etcd/replace-report/v1",
             Outcome::Replaced,
         );
-        // These members are still unhealthy, or `--also-remove` has removed them.
-        let healthy = state.survivors();
+        // The broken members are unhealthy or without their files, or `--also-remove` has removed them.
+        let mut healthy = state.survivors();
+        healthy.retain(|member| member.displaced_database().is_none());
         let others = self.others.iter();
         let broken = others.filter(|(id, _)| healthy.iter().all(|member| member.id() != *id));
         let broken: Vec<_> = broken.map(|(_, label)| label.as_str()).collect();

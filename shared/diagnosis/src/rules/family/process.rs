@@ -179,7 +179,7 @@ impl ClusterView<'_> {
 
 impl<'a> MemberView<'a> {
     /// The database that the member has open, if that is no longer in its data directory.
-    pub(crate) fn displaced_database(&self) -> Option<&'a str> {
+    pub fn displaced_database(&self) -> Option<&'a str> {
         self.host()?.displaced_database.as_deref()
     }
 }
