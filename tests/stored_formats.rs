@@ -135,7 +135,8 @@ fn the_records_of_a_raised_quota_are_read() {
     }
 }
 
-/// First written by commit 809b9b1b. The host name and the address were changed.
+/// The journal was first written by commit 809b9b1b, and its host name and address were changed.
+/// The record is from another run.
 #[test]
 fn the_journal_of_a_leadership_transfer_is_read() {
     let runs = load_runs(&fixture("../format-move-leader")).unwrap();
@@ -144,4 +145,6 @@ fn the_journal_of_a_leadership_transfer_is_read() {
     }
     assert_eq!(runs[0].operation, engine::Kind::MoveLeader);
     assert_eq!(runs[0].outcome, Some(Outcome::Moved));
+    let record = read(runs[0].folder.join("transfer.json"));
+    parse_whole::<operations::move_leader::TransferRecord>(&record);
 }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `move-leader` on etcd processes.
+//! `move-leader` on real members.
 
+use engine::journal::{JOURNAL_FILE, load_runs};
 use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
+use lab::{PATIENCE, ServiceLab, Style, until};
 use serde_json::Value;
 
 use crate::data::Data;
@@ -34,4 +36,51 @@ fn the_leadership_moves_only_to_a_healthy_voter() {
         &["moved the leadership"],
     );
     assert_eq!(id(&cluster, 0, "/leader"), ids[2]);
+}
+
+/// The link fails after the transfer here, because the checks can notice an earlier failure.
+#[test]
+fn an_interrupted_transfer_that_isolated_a_voter_is_moved_back() {
+    let lab = ServiceLab::up("move-back", &[Style::Etcdadm; 3]).unwrap();
+    let access = format!("--ssh ubuntu@{}", lab.node(0).address);
+    let user = User::new(access, &lab.directory().join("bin"));
+    user.expect(&user.replace("move-leader n1 --yes"), 0, &[]);
+    for (command, code) in [("resume", 3), ("rollback", 0)] {
+        until("the followers' connection", PATIENCE, || {
+            let output = user.run(&user.replace("move-leader n2 --yes"));
+            (output.code == Some(0)).then_some(()).ok_or(output.stderr)
+        })
+        .unwrap();
+        let run = reopen_last_run(&user);
+        for (node, peer) in [(1, 2), (2, 1)] {
+            let rule = format!("iptables -A INPUT -s {} -j DROP", lab.node(peer).address);
+            lab.shell(node, &rule).unwrap();
+        }
+        until("the isolation of n3", PATIENCE, || {
+            let status = Data(&|| lab.etcdctl(2)).etcdctl(&["endpoint", "status"]);
+            status.contains("no leader").then_some(()).ok_or(status)
+        })
+        .unwrap();
+        let result = "n3 did not follow n2 as the leader, so the leadership was moved back";
+        user.expect(
+            &user.replace(&format!("{command} {run} --yes")),
+            code,
+            &[result],
+        );
+        lab.wait_healthy().unwrap();
+        for node in [1, 2] {
+            lab.shell(node, "iptables -F INPUT").unwrap();
+        }
+    }
+}
+
+/// Shortens the newest journal to what a kill after the transfer leaves, and returns the run's id.
+fn reopen_last_run(user: &User) -> String {
+    let runs = load_runs(&user.file(".local/state/kubectl-etcd/replace")).unwrap();
+    let path = runs[0].folder.join(JOURNAL_FILE);
+    let journal = std::fs::read_to_string(&path).unwrap();
+    let lines = journal.split_inclusive('\n');
+    let before = lines.take_while(|line| !line.contains(r#""done","step":"move-leader""#));
+    std::fs::write(path, String::from_iter(before)).unwrap();
+    runs[0].run.clone()
 }

@@ -1,34 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `move-leader`: transfers the leadership to another voter.
+//! Selects the new leader, and describes the plan and the result.
 
 use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{MemberId, Observation, Probe, ProbeErrorKind, Refusal, RefusalId};
+use diagnosis::model::{Observation, Probe, ProbeErrorKind, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Outcome, Run};
 use engine::{
-    Cluster, Context, Environment, Failure, Kind, Operation, Report, Step, StepId, StepText, Steps,
-    Summary, Table, target,
+    Cluster, Context, Environment, Failure, Kind, Operation, Report, Steps, Summary, Table, target,
 };
 use node::view::LockHolder;
 use serde_json::json;
 
-use crate::calls::MaintenanceClient;
+use super::hand_over::{HandOver, TransferRecord};
 use crate::steps::{ClusterOperation, Lock, Observe};
 
 /// The time between the two samples from which the disks are compared.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
-/// etcd abandons a transfer after one election timeout, but the request would keep waiting.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-const CONFIRMATION_SECONDS: u32 = 15;
 
 /// A leadership transfer. The run's `old_id` is the member that is to lead.
 pub struct LeaderMove {
-    context: Context,
+    pub(super) context: Context,
+    pub(super) record: Option<TransferRecord>,
     observation: Observation,
     /// The leader when this process began.
     previous_leader: Option<String>,
@@ -76,17 +73,17 @@ impl LeaderMove {
             ..Run::new(Kind::MoveLeader, "move-leader")
         };
         let context = environment.context(cluster, environment.resume_or_begin(run)?);
-        Ok(Self::new(context, observation).await)
+        Self::new(context, observation).await
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
         let cluster = environment.cluster().without_helper_pod();
         let observation = cluster.observe_fully().await?;
         run.check_cluster(&observation)?;
-        Ok(Self::new(environment.context(cluster, run.clone()), observation).await)
+        Self::new(environment.context(cluster, run.clone()), observation).await
     }
 
-    async fn new(mut context: Context, observation: Observation) -> Self {
+    async fn new(mut context: Context, observation: Observation) -> Result<Self, ShownError> {
         context.set_peers(&observation, &Target::default());
         let (view, run) = (ClusterView::new(&observation), context.run());
         let leader = view.current_leader();
@@ -94,17 +91,18 @@ impl LeaderMove {
             Some(_) => None,
             None => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
         };
-        Self {
+        Ok(Self {
+            record: TransferRecord::load(&run)?,
             previous_leader: leader.map(|leader| leader.label().to_owned()),
             has_work: context.has_begun() || leader.map(MemberView::id) != run.old_id,
             foreign_lock: lock.filter(|holder| holder.run != run.run),
             has_hash_timed_out: false,
             observation,
             context,
-        }
+        })
     }
 
-    fn view(&self) -> ClusterView<'_> {
+    pub(super) fn view(&self) -> ClusterView<'_> {
         ClusterView::new(&self.observation)
     }
 
@@ -112,7 +110,26 @@ impl LeaderMove {
         self.view().member(self.context.run().old_id?).cloned()
     }
 
-    fn successor_name(&self) -> &str {
+    /// Says why the transfer is unnecessary, or may not help.
+    fn successor_note(&self) -> Option<String> {
+        let (view, successor, name) = (self.view(), self.successor()?, self.successor_name());
+        if !self.has_work {
+            let why = match view.fastest_successor(|_| true) {
+                Some(other) if view.is_slower_than_leader(other) => " and has the fastest disk",
+                _ => "",
+            };
+            return Some(format!("{name} already leads{why}, so nothing is changed."));
+        }
+        if view.is_slower_than_leader(&successor) {
+            return Some(format!(
+                "The disk of {name} is slower than the leader's, so writes may take longer afterwards."
+            ));
+        }
+        let is_unmeasured = view.fsync_time(&successor).is_none();
+        is_unmeasured.then(|| format!("The speed of the disk of {name} could not be measured."))
+    }
+
+    pub(super) fn successor_name(&self) -> &str {
         self.successor().map_or("", |member| member.label())
     }
 }
@@ -167,17 +184,6 @@ impl Operation for LeaderMove {
             .voters()
             .map(|voter| json!({ "name": voter.label(), "id": voter.id(), "fsync_seconds": fsync_seconds(voter) }));
         let members = Vec::from_iter(members);
-        let note = self.successor().and_then(|successor| {
-            if !self.has_work {
-                let is_fastest = view.fastest_successor(|_| true).is_some_and(|follower| view.is_slower_than_leader(follower));
-                let why = if is_fastest { " and has the fastest disk" } else { "" };
-                Some(format!("{name} already leads{why}, so nothing is changed."))
-            } else if view.is_slower_than_leader(&successor) {
-                Some(format!("The disk of {name} is slower than the leader's, so writes may take longer afterwards."))
-            } else {
-                fsync_seconds(&successor).is_none().then(|| format!("The speed of the disk of {name} could not be measured."))
-            }
-        });
         let uncompared = view.compare_hashes(|_| true).missing;
         let uncompared = uncompared
             .iter()
@@ -185,7 +191,7 @@ impl Operation for LeaderMove {
             .map(|(member, why)| {
                 format!("The data of {} was not compared: {why}.", member.label())
             });
-        let notes = Vec::from_iter(note.into_iter().chain(uncompared));
+        let notes = Vec::from_iter(self.successor_note().into_iter().chain(uncompared));
         Summary {
             schema: "kubectl-etcd/move-leader-plan/v1",
             cluster_id: self.observation.cluster_id,
@@ -224,6 +230,12 @@ impl Operation for LeaderMove {
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
+        if let Some(to) = self.context.run().old_id
+            && self.foreign_lock.is_none()
+            && let Some(sentence) = (HandOver { to }).move_back_if_isolated(self).await?
+        {
+            return Ok((Outcome::Withdrawn, format!("the run is closed: {sentence}")));
+        }
         let sentence = "the run is closed, and the leadership stays where it is";
         Ok((Outcome::Withdrawn, sentence.to_owned()))
     }
@@ -241,7 +253,13 @@ impl Operation for LeaderMove {
         let from = previous_leader.map_or_else(String::new, |leader| format!(" from \"{leader}\""));
         let next =
             "A later election can move it again, so also correct the cause if a member is slow.";
+        let view = self.view();
+        let warnings = view.voters().filter_map(|voter| {
+            let reason = voter.health.reason()?;
+            Some(format!("member {} is unhealthy: {reason}", voter.label()))
+        });
         Ok(Report {
+            warnings: warnings.collect(),
             subject: format!("the leadership{from} to \"{name}\""),
             result: "every healthy voter follows it".to_owned(),
             details: json!({ "leader": name, "previous_leader": previous_leader }),
@@ -287,122 +305,4 @@ impl ClusterOperation for LeaderMove {
         self.observation = self.context.observe(with_hashes).await?;
         Ok(())
     }
-}
-
-struct HandOver {
-    to: MemberId,
-}
-
-#[async_trait(?Send)]
-impl Step<LeaderMove> for HandOver {
-    fn id(&self) -> StepId {
-        StepId::MoveLeader
-    }
-
-    fn is_done(&self, operation: &LeaderMove) -> bool {
-        let candidate = operation.candidate();
-        candidate.survivors().any(|voter| voter.id() == self.to)
-            && candidate
-                .survivors()
-                .all(|voter| voter.leader() == Some(self.to))
-    }
-
-    fn describe(&self, operation: &LeaderMove) -> StepText {
-        let (view, name) = (operation.view(), operation.successor_name());
-        let leader = view.current_leader().map(MemberView::id);
-        StepText::new(
-            format!(
-                "Transfer the leadership to {name}. Writes can fail during the transfer. No data changes, so no snapshot is taken."
-            ),
-            [view
-                .commands()
-                .etcdctl(leader, &format!("move-leader {}", self.to))],
-        )
-    }
-
-    async fn run(&self, operation: &mut LeaderMove) -> Result<(), Failure> {
-        operation.recheck().await?;
-        let (context, view) = (&operation.context, operation.view());
-        let leader = view
-            .current_leader()
-            .ok_or_else(|| context.no_survivor_error())?;
-        let from = leader.id();
-        let voters = Vec::from_iter(operation.candidate().survivors().map(MemberView::id));
-        let client = MaintenanceClient::connect(context, leader.endpoint()).await?;
-        let cause = match tokio::time::timeout(REQUEST_TIMEOUT, client.move_leader(self.to)).await {
-            Ok(Ok(())) => {
-                "the transfer was confirmed, but an election may have followed".to_owned()
-            }
-            Ok(Err(error)) if error.message().contains("permission denied") => {
-                return engine::refuse(Refusal::not_permitted(error.message()));
-            }
-            Ok(Err(error)) => error.message().to_owned(),
-            Err(_) => "the leader did not confirm the transfer".to_owned(),
-        };
-        let problem = ShownError::failed(format!(
-            "{} has not become the leader",
-            operation.successor_name()
-        ))
-        .caused_by(cause)
-        .with_hint(format!(
-            "Check the cluster:\n  {}",
-            context.options.health_command()
-        ));
-        // Only the members' own view decides, because the response can be lost.
-        let confirmed = engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
-            operation.observe(false).await?;
-            let is_followed = self.isolated_voter(operation, &voters).is_none();
-            Ok((!self.is_done(operation) || !is_followed).then(|| problem.clone()))
-        })
-        .await;
-        match self.isolated_voter(operation, &voters) {
-            Some(name) if self.is_done(operation) => hand_back(operation, from, name).await,
-            _ => confirmed,
-        }
-    }
-}
-
-impl HandOver {
-    /// The first of `voters` that responds but does not follow the new leader. etcd can report a link
-    /// between two followers as connected although it drops every packet.
-    fn isolated_voter<'a>(
-        &self,
-        operation: &'a LeaderMove,
-        voters: &[MemberId],
-    ) -> Option<&'a str> {
-        let view = operation.view();
-        let mut members = voters.iter().filter_map(|id| view.member(*id));
-        members
-            .find(|member| {
-                member.observed.status.value().is_some() && member.leader() != Some(self.to)
-            })
-            .map(|member| member.label())
-    }
-}
-
-/// Returns the leadership to `previous`, which the isolated member could reach, and ends the run.
-async fn hand_back(
-    operation: &LeaderMove,
-    previous: MemberId,
-    isolated: &str,
-) -> Result<(), Failure> {
-    let context = &operation.context;
-    context.check_before_change().await?;
-    let leader = operation
-        .successor()
-        .ok_or_else(|| context.no_survivor_error())?;
-    let client = MaintenanceClient::connect(context, leader.endpoint()).await?;
-    let result = match tokio::time::timeout(REQUEST_TIMEOUT, client.move_leader(previous)).await {
-        Ok(Ok(())) => "so the leadership was moved back",
-        _ => "and moving the leadership back was not confirmed",
-    };
-    let sentence = format!(
-        "{isolated} did not follow {} as the leader, {result}",
-        leader.label()
-    );
-    let remedy = "Check the peer URLs of both members, and any firewall between them.";
-    engine::refuse(
-        Refusal::new(RefusalId::NoSuccessor, sentence, remedy)
-            .with_commands([context.options.health_command()]),
-    )
 }

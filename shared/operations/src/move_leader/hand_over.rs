@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The step that transfers the leadership, and moves it back if that isolates a voter.
+//!
+//! The checks cannot always prevent this, because etcd can report a link between two followers as
+//! connected although it drops every packet.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use diagnosis::model::{MemberId, Refusal, RefusalId};
+use diagnosis::view::MemberView;
+use engine::journal::Run;
+use engine::{Failure, Step, StepId, StepText};
+use serde::{Deserialize, Serialize};
+
+use super::LeaderMove;
+use crate::calls::MaintenanceClient;
+use crate::steps::ClusterOperation as _;
+
+/// etcd abandons a transfer after one election timeout, but the request would keep waiting.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+const CONFIRMATION_SECONDS: u32 = 15;
+
+/// The cluster just before the transfer. It is stored so that a resumed run can still move back.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TransferRecord {
+    leader: MemberId,
+    healthy_voters: Vec<MemberId>,
+}
+
+impl TransferRecord {
+    const FILE: &str = "transfer.json";
+
+    /// Returns `None` if the run has not requested a transfer yet.
+    pub(super) fn load(run: &Run) -> Result<Option<Self>, ShownError> {
+        let is_stored = run.begun_at.is_some() && run.folder.join(Self::FILE).exists();
+        Ok(is_stored.then(|| run.read_json(Self::FILE)).transpose()?)
+    }
+}
+
+pub(super) struct HandOver {
+    pub to: MemberId,
+}
+
+#[async_trait(?Send)]
+impl Step<LeaderMove> for HandOver {
+    fn id(&self) -> StepId {
+        StepId::MoveLeader
+    }
+
+    fn is_done(&self, operation: &LeaderMove) -> bool {
+        self.successor_leads(operation) && self.isolated_voter(operation).is_none()
+    }
+
+    fn describe(&self, operation: &LeaderMove) -> StepText {
+        let (view, name) = (operation.view(), operation.successor_name());
+        let leader = view.current_leader().map(MemberView::id);
+        let arguments = format!("move-leader {}", self.to);
+        let effect = format!(
+            "Transfer the leadership to {name}. Writes can fail during the transfer. No data \
+             changes, so no snapshot is taken."
+        );
+        StepText::new(effect, [view.commands().etcdctl(leader, &arguments)])
+    }
+
+    async fn run(&self, operation: &mut LeaderMove) -> Result<(), Failure> {
+        operation.recheck().await?;
+        let request_error = match self.successor_leads(operation) {
+            true => None,
+            false => {
+                record_cluster(operation)?;
+                request_transfer(operation, self.to).await?
+            }
+        };
+        let name = operation.successor_name();
+        let health = operation.context.options.health_command();
+        let cause = request_error.unwrap_or_else(|| {
+            "the transfer was confirmed, but an election may have followed".to_owned()
+        });
+        let problem = ShownError::failed(format!("{name} has not become the leader"))
+            .caused_by(cause)
+            .with_hint(format!("Check the cluster:\n  {health}"));
+        // Only the members' own view decides, because the response can be lost.
+        let confirmed = engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
+            operation.observe(/* with_hashes */ false).await?;
+            Ok((!self.is_done(operation)).then(|| problem.clone()))
+        })
+        .await;
+        let Some(sentence) = self.move_back_if_isolated(operation).await? else {
+            return confirmed;
+        };
+        let remedy = "Check the peer URLs of both members, and any firewall between them.";
+        let refusal = Refusal::new(RefusalId::NoSuccessor, sentence, remedy);
+        engine::refuse(refusal.with_commands([health]))
+    }
+}
+
+impl HandOver {
+    /// Whether the successor is healthy, and every healthy voter follows it.
+    fn successor_leads(&self, operation: &LeaderMove) -> bool {
+        let candidate = operation.candidate();
+        let healthy = || candidate.survivors();
+        healthy().any(|voter| voter.id() == self.to)
+            && healthy().all(|voter| voter.leader() == Some(self.to))
+    }
+
+    /// The name of a voter that was healthy before, and now responds but does not follow the successor.
+    fn isolated_voter<'a>(&self, operation: &'a LeaderMove) -> Option<&'a str> {
+        let (view, record) = (operation.view(), operation.record.as_ref()?);
+        let isolated = view.voters().find(|voter| {
+            record.healthy_voters.contains(&voter.id())
+                && voter.answers_as_listed
+                && voter.leader() != Some(self.to)
+        });
+        isolated.map(|voter| voter.label())
+    }
+
+    /// Returns a sentence about the result, or `None` if the transfer isolated no voter.
+    pub(super) async fn move_back_if_isolated(
+        &self,
+        operation: &mut LeaderMove,
+    ) -> Result<Option<String>, Failure> {
+        let isolated = self.isolated_voter(operation);
+        let isolated = isolated.filter(|_| self.successor_leads(operation));
+        let (Some(isolated), Some(record)) = (isolated, &operation.record) else {
+            return Ok(None);
+        };
+        let (previous, successor) = (record.leader, operation.successor_name());
+        let problem = format!("{isolated} did not follow {successor} as the leader");
+        // The previous leader may have been wiped or restored while the run was interrupted.
+        operation.observe(/* with_hashes */ true).await?;
+        let view = operation.view();
+        if let Some(blocker) = view.leadership_blocker(view.member(previous)) {
+            return Ok(Some(format!("{problem}, and {}", blocker.sentence)));
+        }
+        Ok(Some(match request_transfer(operation, previous).await? {
+            None => format!("{problem}, so the leadership was moved back"),
+            Some(error) => format!("{problem}, and moving the leadership back failed: {error}"),
+        }))
+    }
+}
+
+fn record_cluster(operation: &mut LeaderMove) -> Result<(), Failure> {
+    let (context, candidate) = (&operation.context, operation.candidate());
+    let leader = candidate.view.current_leader();
+    let record = TransferRecord {
+        leader: leader.ok_or_else(|| context.no_survivor_error())?.id(),
+        healthy_voters: candidate.survivors().map(MemberView::id).collect(),
+    };
+    context
+        .journal()?
+        .save_json(TransferRecord::FILE, &record)?;
+    operation.record = Some(record);
+    Ok(())
+}
+
+/// Asks the current leader to hand over. Returns the reason if it did not confirm that.
+async fn request_transfer(operation: &LeaderMove, to: MemberId) -> Result<Option<String>, Failure> {
+    let (context, view) = (&operation.context, operation.view());
+    let leader = view.current_leader();
+    let leader = leader.ok_or_else(|| context.no_survivor_error())?;
+    context.check_before_change().await?;
+    let client = MaintenanceClient::connect(context, leader.endpoint()).await?;
+    match tokio::time::timeout(REQUEST_TIMEOUT, client.move_leader(to)).await {
+        Ok(Ok(())) => Ok(None),
+        Ok(Err(error)) if error.message().contains("permission denied") => {
+            engine::refuse(Refusal::not_permitted(error.message()))
+        }
+        Ok(Err(error)) => Ok(Some(error.message().to_owned())),
+        Err(_) => Ok(Some("the leader did not confirm the transfer".to_owned())),
+    }
+}
