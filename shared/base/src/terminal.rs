@@ -36,16 +36,11 @@ pub fn printable_json(json: &str) -> String {
 
 /// Like [`printable`], but uses short escapes such as `\n`, and keeps Unicode line separators.
 pub fn visible(text: &str) -> String {
-    text.chars()
-        .flat_map(|c| {
-            let plain = !c.is_control() && !changes_text_direction(c);
-            if plain {
-                vec![c]
-            } else {
-                c.escape_default().collect()
-            }
-        })
-        .collect()
+    let escape = |c: char| match c.is_control() || changes_text_direction(c) {
+        true => c.escape_default().to_string(),
+        false => c.to_string(),
+    };
+    text.chars().map(escape).collect()
 }
 
 /// Formats a value as JSON, and escapes the same characters as [`visible`].

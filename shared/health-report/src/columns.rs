@@ -31,35 +31,28 @@ pub(crate) const WIDE_HEADERS: &[&str] = &[
 
 /// Returns one row for each member, including unreachable ones.
 pub fn rows(assessment: &Assessment, wide: bool) -> Vec<Vec<String>> {
-    let members = assessment
-        .observation
-        .members
-        .iter()
-        .zip(&assessment.members);
-    members
-        .map(|(observed, assessed)| {
-            let mut row = default_cells(observed, assessed);
-            if wide {
-                row.extend(wide_cells(observed));
-            }
-            row
-        })
-        .collect()
+    let members = std::iter::zip(&assessment.observation.members, &assessment.members);
+    let rows = members.map(|(observed, assessed)| {
+        let mut row = default_cells(observed, assessed);
+        if wide {
+            row.extend(wide_cells(observed));
+        }
+        row
+    });
+    rows.collect()
 }
 
 fn default_cells(observed: &MemberObservation, assessed: &MemberAssessment) -> Vec<String> {
     let status = observed.status.value();
+    let unknown = || UNKNOWN.to_owned();
     vec![
         observed.label.clone(),
         status_word(observed, assessed),
         role(observed),
-        status.map_or_else(|| UNKNOWN.to_owned(), |s| s.version.clone()),
-        status.map_or_else(|| UNKNOWN.to_owned(), |s| human_bytes(s.db_size_bytes)),
-        status.map_or_else(|| UNKNOWN.to_owned(), |s| s.raft_index.to_string()),
-        observed
-            .endpoint
-            .clone()
-            .unwrap_or_else(|| UNKNOWN.to_owned()),
+        status.map_or_else(unknown, |s| s.version.clone()),
+        status.map_or_else(unknown, |s| human_bytes(s.db_size_bytes)),
+        status.map_or_else(unknown, |s| s.raft_index.to_string()),
+        observed.endpoint.clone().unwrap_or_else(unknown),
     ]
 }
 
@@ -82,10 +75,8 @@ fn role(observed: &MemberObservation) -> String {
         let is_unknown = observed.cannot_serve_login() && observed.member_list.value().is_none();
         return if is_unknown { UNKNOWN } else { "not listed" }.to_owned();
     };
-    let is_leader = observed
-        .status
-        .value()
-        .is_some_and(|s| s.leader == listed.id);
+    let status = observed.status.value();
+    let is_leader = status.is_some_and(|s| s.leader == listed.id);
     match (is_leader, listed.is_learner, listed.is_started()) {
         (_, true, true) => "learner",
         (_, true, false) => "learner, unstarted",
@@ -100,25 +91,18 @@ fn wide_cells(observed: &MemberObservation) -> Vec<String> {
     let status = observed.status.value();
     let unknown = || UNKNOWN.to_owned();
     let process = observed.process.as_ref();
+    let (hash, node) = (observed.hash_kv.value(), observed.node.as_ref());
+    let linearizable_ms = observed.linearizable_read.took_ms();
+    let read_ms = linearizable_ms.or(observed.serializable_read.took_ms());
     vec![
         observed.id().map_or_else(unknown, |id| id.to_string()),
         status.map_or_else(unknown, |s| s.raft_term.to_string()),
         status.map_or_else(unknown, |s| s.raft_applied_index.to_string()),
         status.map_or_else(unknown, |s| s.header.revision.to_string()),
         status.map_or_else(unknown, |s| human_bytes(s.db_size_in_use_bytes)),
-        observed
-            .hash_kv
-            .value()
-            .map_or_else(unknown, |h| format!("{:08x}", h.hash)),
-        observed
-            .linearizable_read
-            .took_ms()
-            .or_else(|| observed.serializable_read.took_ms())
-            .map_or_else(unknown, |ms| format!("{ms:.1} ms")),
-        observed
-            .node
-            .as_ref()
-            .map_or_else(|| "<none>".to_owned(), |node| node.name.clone()),
+        hash.map_or_else(unknown, |h| format!("{:08x}", h.hash)),
+        read_ms.map_or_else(unknown, |ms| format!("{ms:.1} ms")),
+        node.map_or_else(|| "<none>".to_owned(), |node| node.name.clone()),
         process.map_or_else(unknown, |p| p.state_text.clone()),
         process
             .and_then(|p| p.restart_count)

@@ -11,50 +11,43 @@ use super::table::table;
 /// Kubernetes only numbers (kubernetes pkg/registry/core/componentstatus).
 pub(crate) fn component_status_table(assessment: &Assessment, headers: bool) -> String {
     let names: &[&str] = &["NAME", "STATUS", "MESSAGE", "ERROR"];
-    let rows: Vec<Vec<String>> = assessment
-        .members
-        .iter()
-        .map(|member| {
-            let condition = Condition::for_member(assessment, member);
-            let status = match condition.status {
-                "True" => "Healthy",
-                "False" => "Unhealthy",
-                other => other,
-            };
-            vec![
-                name(member),
-                status.to_owned(),
-                condition.message,
-                condition.error,
-            ]
-        })
-        .collect();
+    let mut rows = Vec::new();
+    for member in &assessment.members {
+        let condition = Condition::for_member(assessment, member);
+        let status = match condition.status {
+            "True" => "Healthy",
+            "False" => "Unhealthy",
+            other => other,
+        };
+        rows.push(vec![
+            name(member),
+            status.to_owned(),
+            condition.message,
+            condition.error,
+        ]);
+    }
     table(headers.then_some(names), &rows)
 }
 
 /// Renders the list that `kubectl get componentstatus -o json` prints.
 pub(crate) fn component_status_list(assessment: &Assessment) -> Value {
-    let items: Vec<Value> = assessment
-        .members
-        .iter()
-        .map(|member| {
-            let condition = Condition::for_member(assessment, member);
-            let mut condition_json = json!({
-                "type": "Healthy",
-                "status": condition.status,
-                "message": condition.message,
-            });
-            if !condition.error.is_empty() {
-                condition_json["error"] = json!(condition.error);
-            }
-            json!({
-                "apiVersion": "v1",
-                "kind": "ComponentStatus",
-                "metadata": { "name": name(member) },
-                "conditions": [condition_json],
-            })
+    let items = Vec::from_iter(assessment.members.iter().map(|member| {
+        let condition = Condition::for_member(assessment, member);
+        let mut condition_json = json!({
+            "type": "Healthy",
+            "status": condition.status,
+            "message": condition.message,
+        });
+        if !condition.error.is_empty() {
+            condition_json["error"] = json!(condition.error);
+        }
+        json!({
+            "apiVersion": "v1",
+            "kind": "ComponentStatus",
+            "metadata": { "name": name(member) },
+            "conditions": [condition_json],
         })
-        .collect();
+    }));
     json!({ "apiVersion": "v1", "kind": "List", "metadata": {}, "items": items })
 }
 

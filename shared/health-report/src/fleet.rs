@@ -4,6 +4,7 @@
 
 use std::fmt::Write as _;
 
+use base::human::pluralize;
 use base::wrap::{TextWidth, one_line};
 use cli::invocation::with_invoked_names;
 use diagnosis::model::{Assessment, Verdict};
@@ -50,12 +51,8 @@ impl FleetReport {
         let counts: Vec<_> = groups
             .map(|group| format!("{} {}", group.len(), group[0].verdict_name()))
             .collect();
-        let noun = if self.0.len() == 1 {
-            "context"
-        } else {
-            "contexts"
-        };
-        format!("{} {noun}: {}", self.0.len(), counts.join(", "))
+        let total = pluralize(self.0.len() as u64, "context");
+        format!("{total}: {}", counts.join(", "))
     }
 
     fn table(&self, options: ReportOptions) -> String {
@@ -68,23 +65,14 @@ impl FleetReport {
         headers.extend(wide.then_some("SUMMARY"));
         let mut out = table(Some(&headers), &rows);
         // The wide table already shows each error in its SUMMARY column.
-        let mut failed = self
-            .0
-            .iter()
-            .filter(|report| !wide && report.error().is_some())
-            .peekable();
-        if failed.peek().is_some() {
+        let failed = Vec::from_iter(self.0.iter().filter(|it| !wide && it.error().is_some()));
+        if !failed.is_empty() {
             out.push_str("\nNot checked:\n");
         }
         for report in failed {
             let text = one_line(&format!("{}: {}", report.context, report.summary()));
-            let _ = writeln!(
-                out,
-                "  {}",
-                TextWidth::new(options.columns)
-                    .wrap(&text, 4)
-                    .join("\n    ")
-            );
+            let lines = TextWidth::new(options.columns).wrap(&text, 4);
+            let _ = writeln!(out, "  {}", lines.join("\n    "));
         }
         // The summary comes last, because the top of a long table scrolls off the screen.
         let _ = writeln!(out, "\n{}", self.summary());
@@ -98,17 +86,11 @@ impl FleetReport {
         }
         for report in &self.0 {
             let (context, summary) = (one_line(&report.context), one_line(report.summary()));
-            let _ = writeln!(
-                out,
-                "Context {context}: {}; {summary}.",
-                report.verdict_name()
-            );
+            let verdict = report.verdict_name();
+            let _ = writeln!(out, "Context {context}: {verdict}; {summary}.");
             if let Some(id) = report.top_finding_id() {
-                let _ = writeln!(
-                    out,
-                    "Top finding: {id}.\nCommand: {}",
-                    with_invoked_names(&report.command)
-                );
+                let command = with_invoked_names(&report.command);
+                let _ = writeln!(out, "Top finding: {id}.\nCommand: {command}");
             }
         }
         out
@@ -129,12 +111,10 @@ impl FleetReport {
             }),
             report: report.assessment(),
         });
+        let worst = self.0.first();
         Document {
             schema: SCHEMA,
-            verdict: self
-                .0
-                .first()
-                .map_or("unknown", ContextReport::verdict_name),
+            verdict: worst.map_or("unknown", ContextReport::verdict_name),
             summary: self.summary(),
             contexts: entries.collect(),
         }

@@ -51,9 +51,8 @@ fn try_encode(reports: &[ContextReport]) -> prometheus::Result<String> {
     )?;
     for report in reports {
         let context = report.context.as_str();
-        checked
-            .with_label_values(&[context])
-            .set(report.checked_at.as_second());
+        let set = |gauge: &IntGaugeVec, value: i64| gauge.with_label_values(&[context]).set(value);
+        set(&checked, report.checked_at.as_second());
         for (verdict, name) in VERDICTS {
             verdicts
                 .with_label_values(&[context, name])
@@ -65,15 +64,9 @@ fn try_encode(reports: &[ContextReport]) -> prometheus::Result<String> {
         // Unreachable members may be healthy, so the counts are omitted if the verdict is unknown.
         if assessment.verdict != Verdict::Unknown {
             let quorum = assessment.quorum;
-            tolerated
-                .with_label_values(&[context])
-                .set(quorum.tolerance);
-            voters
-                .with_label_values(&[context])
-                .set(quorum.voters as i64);
-            healthy
-                .with_label_values(&[context])
-                .set(quorum.healthy_voters as i64);
+            set(&tolerated, quorum.tolerance);
+            set(&voters, quorum.voters as i64);
+            set(&healthy, quorum.healthy_voters as i64);
         }
         for finding in &assessment.findings {
             findings

@@ -45,8 +45,9 @@ impl ReportOptions {
         self.format == OutputFormat::Wide
     }
 
-    /// How many lines of evidence a finding shows, if there is a limit.
-    pub(crate) fn evidence_limit(self) -> Option<usize> {
-        (!self.all_evidence && !self.is_wide()).then_some(3)
+    /// How many lines of evidence a finding shows at most.
+    pub(crate) fn evidence_limit(self) -> usize {
+        let shows_all = self.all_evidence || self.is_wide();
+        if shows_all { usize::MAX } else { 3 }
     }
 }

@@ -16,11 +16,8 @@ pub fn render_plain(assessment: &Assessment, options: ReportOptions) -> String {
     let (wide, headers) = (options.is_wide(), !options.no_headers);
     let mut out = String::new();
     if headers {
-        let _ = writeln!(
-            out,
-            "Verdict: {}. {}.",
-            assessment.verdict, assessment.summary
-        );
+        let (verdict, summary) = (assessment.verdict, &assessment.summary);
+        let _ = writeln!(out, "Verdict: {verdict}. {summary}.");
         let _ = writeln!(out, "{}", access_summary(assessment));
         for note in notes(assessment) {
             let _ = writeln!(out, "Note: {note}.");
@@ -29,10 +26,8 @@ pub fn render_plain(assessment: &Assessment, options: ReportOptions) -> String {
             let _ = writeln!(out, "{sentence}");
         }
     }
-    let names =
-        columns::DEFAULT_HEADERS
-            .iter()
-            .chain(if wide { columns::WIDE_HEADERS } else { &[] });
+    let extra_names = if wide { columns::WIDE_HEADERS } else { &[] };
+    let names = columns::DEFAULT_HEADERS.iter().chain(extra_names);
     let names: Vec<String> = names.map(|name| name.to_lowercase()).collect();
     for row in columns::rows(assessment, wide) {
         let mut cells = row
@@ -76,11 +71,7 @@ fn write_finding(
         finding.title,
         finding.id
     );
-    for evidence in finding
-        .evidence
-        .iter()
-        .take(options.evidence_limit().unwrap_or(usize::MAX))
-    {
+    for evidence in finding.evidence.iter().take(options.evidence_limit()) {
         let text = evidence.text.trim_end();
         let _ = writeln!(out, "Evidence, from {}: {text}", evidence.source);
     }
@@ -93,17 +84,11 @@ fn write_finding(
         let _ = writeln!(out, "Follow only one of these choices.");
     }
     for (letter, choice) in ('A'..).zip(choices) {
-        let _ = writeln!(
-            out,
-            "Choice {letter}: {}",
-            with_invoked_names(&choice.text())
-        );
+        let text = choice.text();
+        let _ = writeln!(out, "Choice {letter}: {}", with_invoked_names(&text));
         for command in &choice.commands {
-            let _ = writeln!(
-                out,
-                "Command for choice {letter}: {}",
-                with_invoked_names(command)
-            );
+            let command = with_invoked_names(command);
+            let _ = writeln!(out, "Command for choice {letter}: {command}");
         }
     }
     if choices.is_empty() {

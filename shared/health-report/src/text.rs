@@ -53,22 +53,16 @@ pub fn render_text(assessment: &Assessment, options: ReportOptions) -> String {
     };
     if !minor.is_empty() {
         let ids: BTreeSet<_> = minor.iter().map(|finding| finding.id.as_str()).collect();
-        write_dim(
-            &mut out,
-            &format!("Informational findings: {}", Vec::from_iter(ids).join(", ")),
-            text_width,
-        );
+        let text = format!("Informational findings: {}", Vec::from_iter(ids).join(", "));
+        write_dim(&mut out, &text, text_width);
     }
     let more = if wide {
         ""
     } else {
         "For all details, add `-o wide`. "
     };
-    write_dim(
-        &mut out,
-        &format!("{more}For background on a finding, run:"),
-        text_width,
-    );
+    let hint = format!("{more}For background on a finding, run:");
+    write_dim(&mut out, &hint, text_width);
     let explain = format!("  kubectl etcd-health explain {}", top.id);
     let _ = writeln!(out, "{}", Style::Dim.paint(with_invoked_names(&explain)));
     out
@@ -142,11 +136,8 @@ pub(super) fn access_summary(assessment: &Assessment) -> String {
         observation.access.source
     )];
     if let Some(kubernetes) = &observation.kubernetes {
-        let context = kubernetes
-            .context
-            .as_deref()
-            .map(|c| format!(" for context {c}"))
-            .unwrap_or_default();
+        let context = kubernetes.context.as_deref();
+        let context = context.map_or_else(String::new, |name| format!(" for context {name}"));
         facts.push(match &kubernetes.reachable {
             Some(Ok(())) => format!("The API server{context} is reachable"),
             Some(Err(_)) => format!("The API server {} is unreachable", kubernetes.server),
@@ -213,10 +204,8 @@ fn title(number: usize, subject: &str, finding: &Finding, text_width: TextWidth)
     let single_line = format!("{number}. {severity}  {title}  [{id}]");
     let severity = style.paint(severity);
     if text_width.fits(single_line.chars().count()) {
-        format!(
-            "{number}. {severity}  {}  [{id}]\n",
-            Style::Heading.paint(title)
-        )
+        let title = Style::Heading.paint(title);
+        format!("{number}. {severity}  {title}  [{id}]\n")
     } else {
         let mut out = format!("{number}. {severity}  [{id}]\n");
         for line in text_width.wrap(&title, 3) {
@@ -232,29 +221,17 @@ fn finding_body(finding: &Finding, options: ReportOptions) -> String {
     if finding.cause != finding.title {
         write_labelled(&mut out, "cause", &finding.cause, text_width);
     }
-    for line in evidence_lines(
-        finding,
-        options.evidence_limit().unwrap_or(usize::MAX),
-        text_width,
-    ) {
+    for line in evidence_lines(finding, options.evidence_limit(), text_width) {
         let _ = writeln!(out, "{}{line}", Style::Dim.paint(GUTTER));
     }
-    write_labelled(
-        &mut out,
-        "fix",
-        &with_invoked_names(&finding.remedy.text),
-        text_width,
-    );
+    let fix = with_invoked_names(&finding.remedy.text);
+    write_labelled(&mut out, "fix", &fix, text_width);
     if finding.remedy.choices.is_empty() {
         write_commands(&mut out, 3, &finding.remedy.commands);
     }
     for (heading, choice) in Choice::with_headings(&finding.remedy.choices) {
-        write_labelled(
-            &mut out,
-            &heading,
-            &with_invoked_names(&choice.text()),
-            text_width,
-        );
+        let text = choice.text();
+        write_labelled(&mut out, &heading, &with_invoked_names(&text), text_width);
         write_commands(&mut out, 5, &choice.commands);
     }
     if options.is_wide() {
@@ -267,12 +244,8 @@ fn finding_body(finding: &Finding, options: ReportOptions) -> String {
 /// Writes the commands without wrapping them, so that they can be copied.
 fn write_commands(out: &mut String, indentation: usize, commands: &[String]) {
     for command in commands {
-        let _ = writeln!(
-            out,
-            "{:indentation$}$ {}",
-            "",
-            Style::Heading.paint(indented(&with_invoked_names(command), indentation + 2))
-        );
+        let command = Style::Heading.paint(indented(&with_invoked_names(command), indentation + 2));
+        let _ = writeln!(out, "{:indentation$}$ {command}", "");
     }
 }
 

@@ -128,22 +128,23 @@ pub fn client_config(material: &TlsMaterial) -> Result<ClientConfig, TlsError> {
 pub fn server_verifier(material: &TlsMaterial) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
     let provider = Arc::new(ring::default_provider());
     Ok(match (&material.ca, material.insecure) {
-        (_, true) => Arc::new(AcceptAny { provider }),
+        (_, true) => Arc::new(Verifier {
+            provider,
+            trust: Trust::AnyCertificate,
+        }),
         (Some(ca), false) => {
             WebPkiServerVerifier::builder_with_provider(Arc::new(root_store(ca)?), provider)
                 .build()
-                .map_err(|error| TlsError::Unusable {
-                    why: error.to_string(),
-                })?
+                .map_err(unusable)?
         }
-        (None, false) => Arc::new(SystemRoots {
+        (None, false) => Arc::new(Verifier {
             provider,
-            verifier: OnceLock::new(),
+            trust: Trust::SystemRoots(OnceLock::new()),
         }),
     })
 }
 
-fn unusable(error: rustls::Error) -> TlsError {
+fn unusable(error: impl fmt::Display) -> TlsError {
     TlsError::Unusable {
         why: error.to_string(),
     }
@@ -203,14 +204,21 @@ fn parse_private_key(pem: &Pem) -> Result<PrivateKeyDer<'static>, TlsError> {
     })
 }
 
-/// Loads the system's CAs on first use. Many runs never need them, and a container may have none.
+/// Verifies a server without a CA file. It always checks that the server has its certificate's key.
 #[derive(Debug)]
-struct SystemRoots {
+struct Verifier {
     provider: Arc<CryptoProvider>,
-    verifier: OnceLock<Result<rustls_platform_verifier::Verifier, rustls::Error>>,
+    trust: Trust,
 }
 
-impl ServerCertVerifier for SystemRoots {
+#[derive(Debug)]
+enum Trust {
+    /// The system's CAs, loaded on first use. Many runs never need them, and a container may have none.
+    SystemRoots(OnceLock<Result<rustls_platform_verifier::Verifier, rustls::Error>>),
+    AnyCertificate,
+}
+
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -220,57 +228,11 @@ impl ServerCertVerifier for SystemRoots {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let load = || rustls_platform_verifier::Verifier::new(Arc::clone(&self.provider));
-        let verifier = self
-            .verifier
-            .get_or_init(load)
-            .as_ref()
-            .map_err(Clone::clone)?;
+        let verifier = match &self.trust {
+            Trust::SystemRoots(cell) => cell.get_or_init(load).as_ref().map_err(Clone::clone)?,
+            Trust::AnyCertificate => return Ok(ServerCertVerified::assertion()),
+        };
         verifier.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        rustls::crypto::verify_tls12_signature(message, cert, dss, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        rustls::crypto::verify_tls13_signature(message, cert, dss, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider
-            .signature_verification_algorithms
-            .supported_schemes()
-    }
-}
-
-/// Accepts any certificate, but still checks that the server has its key.
-#[derive(Debug)]
-struct AcceptAny {
-    provider: Arc<CryptoProvider>,
-}
-
-impl ServerCertVerifier for AcceptAny {
-    fn verify_server_cert(
-        &self,
-        _end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        _now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

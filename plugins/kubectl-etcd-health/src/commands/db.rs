@@ -49,11 +49,11 @@ pub struct DbArgs {
     pub upgrade_to: Option<UpgradeTarget>,
     /// Output format
     #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
-    pub output: DbFormat,
+    pub output: TextOrJson,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum DbFormat {
+pub enum TextOrJson {
     /// Human-readable text
     #[default]
     Text,
@@ -87,12 +87,12 @@ pub fn cmd_db(args: &DbArgs, printer: Printer) -> Result<u8, ShownError> {
     if let Some(target) = args.upgrade_to {
         let upgrade_report =
             upgrade::check_inspected_files(&args.path, args.wal_dir.as_deref(), &report, target);
-        let as_json = args.output == DbFormat::Json;
+        let as_json = args.output == TextOrJson::Json;
         return Ok(upgrade::print(&upgrade_report, as_json, printer));
     }
     match args.output {
-        DbFormat::Text => printer.text(&render(&report)),
-        DbFormat::Json => printer.data(&render_json(&report)),
+        TextOrJson::Text => printer.text(&render(&report)),
+        TextOrJson::Json => printer.data(&render_json(&report)),
     }
     Ok(exit_code(report.verdict))
 }

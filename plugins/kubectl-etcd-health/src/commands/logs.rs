@@ -5,8 +5,10 @@
 use std::path::PathBuf;
 
 use base::error::ShownError;
-use clap::{ValueEnum, ValueHint};
+use clap::ValueHint;
 use cli::output::Printer;
+
+use super::db::TextOrJson;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -39,16 +41,7 @@ pub struct LogsArgs {
     pub files: Vec<PathBuf>,
     /// Output format
     #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
-    pub output: LogFormat,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// Human-readable text
-    #[default]
-    Text,
-    /// JSON
-    Json,
+    pub output: TextOrJson,
 }
 
 /// Diagnoses the cluster and each member. The worst verdict decides the exit code.
@@ -60,8 +53,8 @@ pub fn cmd_logs(args: &LogsArgs, printer: Printer) -> Result<u8, ShownError> {
     spinner.finish_and_clear();
     let report = report?;
     match args.output {
-        LogFormat::Text => printer.text(&report.text()),
-        LogFormat::Json => printer.data(&health_report::pretty_json(&report)),
+        TextOrJson::Text => printer.text(&report.text()),
+        TextOrJson::Json => printer.data(&health_report::pretty_json(&report)),
     }
     Ok(report.exit_code())
 }

@@ -18,7 +18,7 @@ use cluster::top::read_cluster;
 use usage::{Cause, Report};
 
 use super::assess::{remove_helper_pods, runtime};
-use super::db::DbFormat;
+use super::db::TextOrJson;
 use crate::exit;
 
 const EXAMPLES: &str = "\
@@ -52,7 +52,7 @@ pub struct TopArgs {
         value_name = "FORMAT",
         help_heading = "Output"
     )]
-    output: DbFormat,
+    output: TextOrJson,
     /// Repeat after a pause of SECONDS, or longer if the database is large
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, require_equals = true, default_missing_value = "5",
         value_parser = clap::value_parser!(u64).range(1..), help_heading = "Output")]
@@ -105,10 +105,8 @@ fn read_file(path: &Path) -> Result<Report, ShownError> {
             "Run these commands only against the cluster that the file came from.".to_owned(),
         );
     }
-    Ok(Report {
-        source_name,
-        ..report
-    })
+    report.source_name = source_name;
+    Ok(report)
 }
 
 /// Runs once, or until it is cancelled. `last_exit_code` receives the exit code of each round.
@@ -132,9 +130,7 @@ async fn run_rounds(
         let result = read_cluster(settings.clone(), args.sample, &progress).await;
         spinner.finish_and_clear();
         let result = result.map(|report| print(report, &settings.flags, args, printer));
-        let is_usage_error = result
-            .as_ref()
-            .is_err_and(|error| error.kind() == Kind::Usage);
+        let is_usage_error = matches!(&result, Err(error) if error.kind() == Kind::Usage);
         let Some(seconds) = args.watch.filter(|_| !is_usage_error) else {
             return result;
         };
@@ -148,7 +144,7 @@ async fn run_rounds(
 /// Prints the report with the access `flags` added to its commands, and returns the exit code.
 fn print(mut report: Report, flags: &[String], args: &TopArgs, printer: Printer) -> u8 {
     report.add_flags(flags);
-    if args.output == DbFormat::Json {
+    if args.output == TextOrJson::Json {
         printer.data(&report.to_json());
     } else {
         let text = usage::render(&report, printer.stdout_columns(), printer.is_plain());
@@ -157,10 +153,8 @@ fn print(mut report: Report, flags: &[String], args: &TopArgs, printer: Printer)
             Some(_) => "\n",
             None => "",
         };
-        printer.data(&format!(
-            "{clear_or_separator}{}",
-            with_invoked_names(&text)
-        ));
+        let text = with_invoked_names(&text);
+        printer.data(&format!("{clear_or_separator}{text}"));
     }
     match report.conclusion.kind {
         Cause::NothingUnusual => exit::HEALTHY,

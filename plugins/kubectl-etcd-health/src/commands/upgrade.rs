@@ -25,20 +25,16 @@ pub async fn check_running_cluster(
     target: UpgradeTarget,
     printer: Printer,
 ) -> Result<u8, ShownError> {
-    if !matches!(
-        args.output,
-        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json
-    ) {
+    use OutputFormat::{Json, Table, Wide};
+    if !matches!(args.output, Table | Wide | Json) {
         return Err(
             ShownError::usage("`--upgrade-to` does not support this output format")
                 .with_hint("use `-o json`, or omit `-o`"),
         );
     }
-    let report = check_cluster(
-        &assess_cluster(args, settings(&args.access)?, /* is_thorough */ true).await?,
-        target,
-    );
-    Ok(print(&report, args.output == OutputFormat::Json, printer))
+    let assessment = assess_cluster(args, settings(&args.access)?, /* is_thorough */ true).await?;
+    let report = check_cluster(&assessment, target);
+    Ok(print(&report, args.output == Json, printer))
 }
 
 /// Checks the files that the `db` command has inspected.
@@ -48,13 +44,8 @@ pub fn check_inspected_files(
     files: &FilesReport,
     target: UpgradeTarget,
 ) -> UpgradeReport {
-    let state = files
-        .database
-        .as_ref()
-        .and_then(|database| database.state.as_ref());
-    let identity = state
-        .map(|state| state.identity.clone())
-        .unwrap_or_default();
+    let state = files.database.as_ref().and_then(|it| it.state.as_ref());
+    let identity = state.map(|it| it.identity.clone()).unwrap_or_default();
     let data = DataDirectory {
         path: files.path.clone(),
         is_damaged: files.verdict == Verdict::Damaged,
@@ -97,13 +88,9 @@ pub fn print(report: &UpgradeReport, as_json: bool, printer: Printer) -> u8 {
         ("not checked", &report.not_checked),
     ] {
         for item in items {
-            let _ = writeln!(
-                out,
-                "\n{kind}: {}\n  {}",
-                printable(&item.title),
-                // Each later step of the remedy starts a new line.
-                item.remedy.replace(". Then", ".\n  Then")
-            );
+            // Each later step of the remedy starts a new line.
+            let remedy = item.remedy.replace(". Then", ".\n  Then");
+            let _ = writeln!(out, "\n{kind}: {}\n  {remedy}", printable(&item.title));
             if let Some(command) = &item.command {
                 let _ = writeln!(out, "    {}", printable(command));
             }

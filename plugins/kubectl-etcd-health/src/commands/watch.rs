@@ -86,13 +86,9 @@ fn facts(assessment: &Assessment) -> BTreeSet<String> {
 }
 
 /// Lists the facts that appeared or disappeared, one on each line.
-fn changes(previous_facts: &BTreeSet<String>, current_facts: &BTreeSet<String>) -> String {
-    let disappeared = previous_facts
-        .difference(current_facts)
-        .map(|fact| format!("- {fact}"));
-    let appeared = current_facts
-        .difference(previous_facts)
-        .map(|fact| format!("+ {fact}"));
+fn changes(previous: &BTreeSet<String>, current: &BTreeSet<String>) -> String {
+    let disappeared = previous.difference(current).map(|fact| format!("- {fact}"));
+    let appeared = current.difference(previous).map(|fact| format!("+ {fact}"));
     let lines: Vec<String> = disappeared
         .chain(appeared)
         .map(|line| Style::Heading.paint(line))

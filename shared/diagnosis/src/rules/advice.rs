@@ -23,19 +23,19 @@ impl<'a> ClusterView<'a> {
         mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        if member.listed().is_none()
+        let is_unrelated = member.listed().is_none()
             && !self.is_former_member(member)
             && !self.runs_separate_cluster(member)
-            && self.reason_to_join(member).is_none()
-        {
+            && self.reason_to_join(member).is_none();
+        if is_unrelated {
             return finding
                 .with_remedy("Do not replace it: nothing shows that it belonged to this cluster.");
         }
-        if member.listed().is_some()
+        let may_be_running = member.listed().is_some()
             && member.health.is_unknown()
             && !self.node_fails_with(member)
-            && !self.logs_another_cluster(member)
-        {
+            && !self.logs_another_cluster(member);
+        if may_be_running {
             return finding.with_remedy(
                 "Do not replace it yet: it is unreachable and may still be running. Check its \
                  node first.",
@@ -55,12 +55,7 @@ impl<'a> ClusterView<'a> {
                         .with_remedy(format!("Do not replace it yet: {}.", blocker.sentence));
                 }
                 _ => {
-                    let Refusal {
-                        id,
-                        sentence,
-                        remedy,
-                        ..
-                    } = &blocker;
+                    let (id, sentence, remedy) = (blocker.id, &blocker.sentence, &blocker.remedy);
                     let text = format!("Do not replace it yet: {sentence} ({id}). {remedy}");
                     return finding.with_remedy(text).with_commands(blocker.commands);
                 }
@@ -90,6 +85,11 @@ impl<'a> ClusterView<'a> {
             }
             finding.remedy.text += &format!(" {SSH_USER_HINT}");
         }
+        self.offer_retirement(finding, member)
+    }
+
+    /// Adds the alternative to a replacement, if the member has already been removed.
+    fn offer_retirement(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
         if member.listed().is_some() || !member.was_removed() {
             return finding;
         }
@@ -214,16 +214,11 @@ impl<'a> ClusterView<'a> {
 
     /// Whether the access in use cannot reach the member's node.
     pub(super) fn needs_ssh(&self, member: &MemberView<'_>) -> bool {
+        let distribution = self.observation.distribution();
         match self.observation.access.via {
             Via::Ssh | Via::Docker => false,
             Via::Local => member.observed.process.is_none(),
-            _ if self
-                .observation
-                .distribution()
-                .is_some_and(Distribution::joins_automatically) =>
-            {
-                true
-            }
+            _ if distribution.is_some_and(Distribution::joins_automatically) => true,
             _ => member.observed.process.is_none() || self.node_fails_with(member),
         }
     }

@@ -33,16 +33,13 @@ pub fn assess(observation: Observation) -> Assessment {
             top_finding: top_finding(&findings, member),
         })
         .collect();
+    let healthy = members.iter().filter(|m| m.health.is_healthy());
     Assessment {
         schema: REPORT_SCHEMA.to_owned(),
         verdict,
         summary,
         quorum,
-        healthy_members: members
-            .iter()
-            .filter(|m| m.health.is_healthy())
-            .filter_map(|m| m.id)
-            .collect(),
+        healthy_members: healthy.filter_map(|m| m.id).collect(),
         members,
         findings,
         skipped_checks,

@@ -82,11 +82,9 @@ pub(super) fn from_log(
         .last
         .time
         .map(|time| format!(", most recently at {}", human_time(time)));
+    let cause = format!("{what}{}", when.unwrap_or_default());
     let mut finding = SLOW_EARLIER
-        .finding(
-            member.subject(),
-            format!("{what}{}", when.unwrap_or_default()),
-        )
+        .finding(member.subject(), cause)
         .with_evidence(member.log()?.evidence_source(found), &found.last.text);
     finding.echoes.push(found.into());
     (!is_current).then_some(finding)
@@ -99,11 +97,8 @@ pub(super) fn check_each_period(
     rules: impl Fn(&Metrics) -> Vec<Finding>,
 ) -> Vec<Finding> {
     let mut findings = rules(metrics);
-    let measured = member
-        .observed
-        .measurement
-        .as_ref()
-        .filter(|it| it.has_metrics);
+    let measurement = member.observed.measurement.as_ref();
+    let measured = measurement.filter(|it| it.has_metrics);
     let is_old =
         matches!(window(metrics), Window::Seconds(seconds) if seconds > CURRENT_SAMPLE_SECONDS);
     for finding in &mut findings {
@@ -128,11 +123,8 @@ pub(super) fn check_each_period(
             before: metrics.earlier.clone(),
             ..Metrics::default()
         };
-        findings.extend(
-            rules(&period)
-                .iter()
-                .filter_map(|it| as_past_finding(it, &period)),
-        );
+        let past = rules(&period);
+        findings.extend(past.iter().filter_map(|it| as_past_finding(it, &period)));
     }
     findings
 }
@@ -142,15 +134,12 @@ fn as_past_finding(finding: &Finding, period: &Metrics) -> Option<Finding> {
         past_tense_text(finding.id.as_str()).filter(|_| finding.severity > Severity::Info)?;
     let (from, to) = (period.before.as_ref()?.taken_at?, period.now.taken_at?);
     let cause = format!("{what} between {} and {}", human_time(from), human_time(to));
+    let evidence = finding.evidence.iter().map(|it| Evidence {
+        text: it.text.replace("over the last", "in"),
+        ..it.clone()
+    });
     Some(Finding {
-        evidence: finding
-            .evidence
-            .iter()
-            .map(|it| Evidence {
-                text: it.text.replace("over the last", "in"),
-                ..it.clone()
-            })
-            .collect(),
+        evidence: evidence.collect(),
         echoes: vec![finding.id.clone()],
         ..SLOW_EARLIER.finding(finding.subject.clone(), cause)
     })

@@ -132,16 +132,11 @@ fn fold_consequences(findings: &mut Vec<Finding>) {
             continue;
         };
         let mut cause_finding = findings.remove(cause_index);
-        let mut rest = Vec::with_capacity(findings.len());
-        for finding in findings.drain(..) {
-            if finding.id == *consequence && finding.severity <= cause_finding.severity {
-                absorb(&mut cause_finding, finding);
-            } else {
-                rest.push(finding);
-            }
+        let severity = cause_finding.severity;
+        for finding in findings.extract_if(.., |f| f.id == *consequence && f.severity <= severity) {
+            absorb(&mut cause_finding, finding);
         }
-        rest.push(cause_finding);
-        *findings = rest;
+        findings.push(cause_finding);
         sort(findings);
     }
 }
@@ -200,8 +195,7 @@ fn deduplicate(finding: &mut Finding) {
     finding.evidence.truncate(MAX_EVIDENCE);
     finding.echoes.sort();
     finding.echoes.dedup();
-    let own = finding.id.clone();
-    finding.echoes.retain(|e| *e != own);
+    finding.echoes.retain(|e| *e != finding.id);
 }
 
 /// Worst first; among equals the better explanation, then cluster before members before nodes.

@@ -28,11 +28,8 @@ impl Window {
 /// Returns the earlier sample and its age, if it comes from the same process.
 fn earlier_sample(metrics: &Metrics) -> Option<(&MetricSample, f64)> {
     let before = metrics.before.as_ref()?;
-    let seconds = metrics
-        .now
-        .taken_at?
-        .duration_since(before.taken_at?)
-        .as_secs_f64();
+    let (start, end) = (before.taken_at?, metrics.now.taken_at?);
+    let seconds = end.duration_since(start).as_secs_f64();
     let same_process =
         (metrics.now.process_start_seconds - before.process_start_seconds).abs() < 1.0;
     (same_process && seconds > 0.0).then_some((before, seconds))
@@ -131,23 +128,13 @@ fn buckets(metrics: &Metrics, name: &str) -> Buckets {
     let before = earlier_sample(metrics).map(|(before, _)| before);
     let mut found: Buckets = BTreeMap::new();
     for (series, now) in &metrics.now.values {
-        let Some(inner) = series
-            .strip_prefix(&prefix)
-            .and_then(|s| s.strip_suffix('}'))
-        else {
+        let rest = series.strip_prefix(&prefix);
+        let Some((labels, bound)) = rest.and_then(|it| split_bound(it.strip_suffix('}')?)) else {
             continue;
         };
-        let Some((labels, bound)) = split_bound(inner) else {
-            continue;
-        };
-        let earlier = before
-            .and_then(|b| b.values.get(series))
-            .copied()
-            .unwrap_or(0.0);
-        found
-            .entry(labels)
-            .or_default()
-            .push((bound, (now - earlier).max(0.0)));
+        let earlier = before.and_then(|b| b.values.get(series)).unwrap_or(&0.0);
+        let count = (now - earlier).max(0.0);
+        found.entry(labels).or_default().push((bound, count));
     }
     found
 }
@@ -157,10 +144,7 @@ fn split_bound(labels: &str) -> Option<(String, f64)> {
     let mut bound = None;
     let mut rest = Vec::new();
     for label in labels.split(',') {
-        match label
-            .strip_prefix("le=\"")
-            .and_then(|l| l.strip_suffix('"'))
-        {
+        match label_value(label, "le") {
             Some("+Inf") => bound = Some(f64::INFINITY),
             Some(value) => bound = Some(value.parse().ok()?),
             None if label.is_empty() => {}

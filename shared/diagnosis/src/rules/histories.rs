@@ -47,9 +47,7 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
             only.names()
         );
     } else if finding.id != addresses::RESTORED.id {
-        consistency::HASH_MISMATCH
-            .title
-            .clone_into(&mut finding.title);
+        finding.title = consistency::HASH_MISMATCH.title.to_owned();
         let groups: Vec<_> = histories.iter().map(History::names).collect();
         finding.cause = format!(
             "no majority of one working cluster agrees on the data ({}), as after separate \
@@ -67,11 +65,9 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
         finding = finding.with_evidence(format!("status of {}", history.names()), revision);
     }
     // Withdraw any advice to replace a member, which would discard its history without saying so.
-    for other in findings.iter_mut().filter(|f| {
-        f.remedy
-            .all_commands()
-            .any(|c| c.contains("etcd-replace node"))
-    }) {
+    let is_replacement = |command: &String| command.contains("etcd-replace node");
+    let replaces = |f: &Finding| f.remedy.all_commands().any(is_replacement);
+    for other in findings.iter_mut().filter(|f| replaces(f)) {
         other.remedy = Remedy::new("Choose which data to keep first.", []);
     }
     let finding = view.advise_histories(finding);
@@ -93,13 +89,9 @@ impl ClusterView<'_> {
     /// Offers a recovery from each history.
     pub(super) fn advise_histories(&self, mut finding: Finding) -> Finding {
         let histories = self.histories();
-        let answering = self
-            .members
-            .iter()
-            .filter(|m| m.observed.answered())
-            .count();
+        let answering = self.members.iter().filter(|m| m.observed.answered());
         if self.silent_related_members().next().is_some()
-            || self.members_to_reunite().len() > answering
+            || self.members_to_reunite().len() > answering.count()
         {
             let text = format!(
                 "{CHOOSE_DATA_TEXT} A member that does not answer may have the newest data. The dry run reads \

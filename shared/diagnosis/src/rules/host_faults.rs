@@ -10,7 +10,7 @@ use super::family::quorum_loss::LOST;
 use super::outage::is_outage_cause;
 use crate::blockers::would_fail;
 use crate::model::{
-    FileSystem, Finding, Ownership, ProcessState, Refusal, Remedy, StorageFacts, Via,
+    FileSystem, Finding, Ownership, ProcessState, Refusal, Remedy, StorageFacts, Subject, Via,
 };
 use crate::view::{ClusterView, MemberView, labels, process_state};
 
@@ -88,14 +88,11 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
     let mut precautions = Vec::new();
     for member in &view.members {
         let subject = member.subject();
+        let is_own_storage_fault = |it: &Finding| it.subject == subject && is_storage_fault(it);
         let Some(precaution) = view.repair_precaution(member) else {
-            if findings
-                .iter()
-                .any(|it| it.subject == subject && is_storage_fault(it))
-            {
-                for finding in findings.iter_mut().filter(|it| {
-                    it.id == LOST.id || (it.subject == subject && is_storage_fault(it))
-                }) {
+            if findings.iter().any(is_own_storage_fault) {
+                let needs_warning = |it: &Finding| it.id == LOST.id || is_own_storage_fault(it);
+                for finding in findings.iter_mut().filter(|it| needs_warning(it)) {
                     finding.remedy.text.extend(view.unread_data_warning(member));
                 }
             }
@@ -119,17 +116,9 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
         }
     }
     for (subject, precaution) in precautions.iter().rev() {
-        for finding in findings.iter_mut().filter(|it| {
-            it.subject == *subject
-                || it.id == LOST.id
-                || it.remedy.all_commands().any(|command| is_recovery(command))
-        }) {
-            let remedy = &mut finding.remedy;
-            remedy.text.insert_str(0, &precaution.text);
-            for choice in &mut remedy.choices {
-                choice.commands.splice(..0, precaution.commands.clone());
-            }
-            remedy.commands.splice(..0, precaution.commands.clone());
+        for finding in findings.iter_mut().filter(|it| may_repair(it, subject)) {
+            finding.remedy.text.insert_str(0, &precaution.text);
+            prepend_commands(&mut finding.remedy, &precaution.commands);
         }
     }
 }
@@ -140,19 +129,16 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     let storage = member.storage();
     let ownership = storage.and_then(|it| Some((it.data_dir.as_str(), it.ownership.as_ref()?)));
     let file_system = storage.and_then(|it| it.file_system.as_ref());
+    let reads_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Local);
     let log_evidence_count = finding.evidence.len();
     let mut finding = match (finding.id.as_str(), ownership, file_system) {
         ("perm", Some((directory, found)), _) => {
             advise_ownership(view, member, finding, directory, found)
         }
         ("disk-full", _, Some(found)) => advise_freeing_space(view, member, finding, found),
-        ("perm" | "disk-full", ..)
-            if !matches!(view.observation.access.via, Via::Ssh | Via::Local) =>
-        {
-            return finding.with_evidence(
-                "node",
-                "the owner and the disk usage are only read with `--ssh`",
-            );
+        ("perm" | "disk-full", ..) if !reads_nodes => {
+            let note = "the owner and the disk usage are only read with `--ssh`";
+            return finding.with_evidence("node", note);
         }
         _ => return finding,
     };
@@ -161,12 +147,9 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     finding.evidence.rotate_left(log_evidence_count);
 
     // Without a quorum, only the next check can tell whether a start is safe.
-    let process = member
-        .observed
-        .process
-        .as_ref()
-        .filter(|_| view.may_start_members());
-    let start = process.and_then(|process| view.commands().start_command(process));
+    let process = member.observed.process.as_ref();
+    let startable = process.filter(|_| view.may_start_members());
+    let start = startable.and_then(|process| view.commands().start_command(process));
     finding.with_command(start.unwrap_or_else(|| view.commands().health_command()))
 }
 
@@ -180,15 +163,11 @@ fn advise_ownership(
     let user = ownership.user.as_str();
     let parent = ownership.closed_parent.as_ref();
     let Some(file) = parent.or(ownership.obstacle.as_ref()) else {
-        return finding
-            .with_evidence(
-                "node",
-                format!("etcd runs as user {user}, who owns {directory:?} and its data"),
-            )
-            .with_remedy(
-                "The owner and the mode are correct now. If the member still fails, check the \
-                 path in its log, ACLs, and the SELinux label.",
-            );
+        let facts = format!("etcd runs as user {user}, who owns {directory:?} and its data");
+        return finding.with_evidence("node", facts).with_remedy(
+            "The owner and the mode are correct now. If the member still fails, check the \
+             path in its log, ACLs, and the SELinux label.",
+        );
     };
     let facts = format!(
         "etcd runs as user {user}, and {:?} has the owner {} and the mode {:04o}",
@@ -203,11 +182,8 @@ fn advise_ownership(
         ));
     }
     let trees: Vec<_> = ownership.trees.iter().map(String::as_str).collect();
-    if let Some(shared) = trees
-        .iter()
-        .chain([&directory])
-        .find(|it| SYSTEM_DIRECTORIES.contains(it))
-    {
+    let mut paths = trees.iter().chain([&directory]);
+    if let Some(shared) = paths.find(|it| SYSTEM_DIRECTORIES.contains(it)) {
         return finding.with_remedy(format!(
             "Other programs also use {shared}. Give etcd a directory of its own first."
         ));
@@ -218,24 +194,16 @@ fn advise_ownership(
     let commands = changes.flat_map(|[program, value]| {
         let recursive =
             (!trees.is_empty()).then(|| join([&[program, "-R", value][..], &trees].concat()));
-        [join([program, value, directory])]
-            .into_iter()
-            .chain(recursive)
+        std::iter::once(join([program, value, directory])).chain(recursive)
     });
     let chown_parent = parent.map(|it| join(["chown", user, it.path.as_str()]));
-    let script = chown_parent
-        .into_iter()
-        .chain(commands)
-        .collect::<Vec<_>>()
-        .join(" && ");
+    let script = Vec::from_iter(chown_parent.into_iter().chain(commands)).join(" && ");
+    let command = join(["sh", "-c", &script]);
     finding
         .with_remedy(format!(
             "Give the data to user {user}. With SELinux, also run `restorecon -R` on the directory."
         ))
-        .with_command(
-            view.commands()
-                .on_member(member.observed, &join(["sh", "-c", &script])),
-        )
+        .with_command(view.commands().on_member(member.observed, &command))
 }
 
 fn advise_freeing_space(
@@ -257,10 +225,7 @@ fn advise_freeing_space(
     let mut finding = finding.with_evidence("file system", usage);
     let list_largest = |unit| {
         let command = join(["du", "-xa", unit, &file_system.mount_point]);
-        format!(
-            "{} | sort -rh | head -n 20",
-            view.commands().on_member(member.observed, &command)
-        )
+        view.commands().on_member(member.observed, &command) + " | sort -rh | head -n 20"
     };
     if file_system.is_out_of_inodes {
         let text = "Find the directory with the most files, and move or delete those that you do not need. \
@@ -300,10 +265,8 @@ pub(super) fn full_disk_warning(
 ) -> Option<Finding> {
     let system = member.storage()?.file_system.as_ref()?;
     let is_full = system.is_out_of_inodes || system.free_bytes < GROWTH_BYTES;
-    let finding = SPACE_LOW.finding(
-        member.subject(),
-        "etcd fails as soon as its database or its log must grow",
-    );
+    let cause = "etcd fails as soon as its database or its log must grow";
+    let finding = SPACE_LOW.finding(member.subject(), cause);
     is_full.then(|| advise_freeing_space(view, member, finding, system))
 }
 
@@ -315,18 +278,15 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
         let Some(storage) = member.storage().filter(|it| it.is_unwritable()) else {
             continue;
         };
-        let first = findings.iter_mut().find(|it| {
-            it.subject == member.subject()
-                || it.id == LOST.id
-                || it.remedy.all_commands().any(|command| is_recovery(command))
-        });
+        let subject = member.subject();
+        let first = findings.iter_mut().find(|it| may_repair(it, &subject));
         // `advise` has already added these commands to a `perm` finding.
         let first = first.filter(|it| it.id != "perm");
         let Some((finding, ownership)) = first.zip(storage.ownership.as_ref()) else {
             continue;
         };
         // This finding only collects the evidence and commands, so its rule and cause do not matter.
-        let blank = LOST.finding(member.subject(), "");
+        let blank = LOST.finding(subject, "");
         let repair = advise_ownership(view, member, blank, &storage.data_dir, ownership);
         finding.evidence.extend(repair.evidence);
         let remedy = &mut finding.remedy;
@@ -335,10 +295,7 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
             member.label(),
             ownership.user
         );
-        for choice in &mut remedy.choices {
-            choice.commands.splice(..0, repair.remedy.commands.clone());
-        }
-        remedy.commands.splice(..0, repair.remedy.commands);
+        prepend_commands(remedy, &repair.remedy.commands);
     }
 }
 
@@ -362,6 +319,18 @@ fn postpone_recovery(view: &ClusterView<'_>, findings: &mut [Finding]) {
     }
 }
 
-fn is_recovery(command: &str) -> bool {
-    command.starts_with("kubectl etcd-replace recover")
+/// Whether the finding's advice may repair this member, alone or with the whole cluster.
+fn may_repair(finding: &Finding, member: &Subject) -> bool {
+    let mut commands = finding.remedy.all_commands();
+    finding.subject == *member
+        || finding.id == LOST.id
+        || commands.any(|command| command.starts_with("kubectl etcd-replace recover"))
+}
+
+/// Inserts commands that run first, whichever choice is made.
+fn prepend_commands(remedy: &mut Remedy, commands: &[String]) {
+    for choice in &mut remedy.choices {
+        choice.commands.splice(..0, commands.iter().cloned());
+    }
+    remedy.commands.splice(..0, commands.iter().cloned());
 }

@@ -5,7 +5,7 @@
 use base::shell::quote;
 
 use crate::model::{Choice, Finding, ProcessState};
-use crate::view::{ClusterView, InitialPeers, MemberView, bootstrap_ids};
+use crate::view::{ClusterView, InitialPeers, MemberView, bootstrap_ids, parse_initial_cluster};
 
 /// The log signatures of a join with wrong `--initial-*` settings. They occur only without a raft log.
 const JOIN_ERRORS: &[&str] = &[
@@ -73,13 +73,10 @@ impl ClusterView<'_> {
         config.get("advertise-client-urls")?;
         let advertised = config.urls("initial-advertise-peer-urls");
         if !advertised.iter().any(|url| entry.peer_urls.contains(url)) {
-            return Some(format!(
-                "initial-advertise-peer-urls={}",
-                entry.peer_urls.join(",")
-            ));
+            let urls = entry.peer_urls.join(",");
+            return Some(format!("initial-advertise-peer-urls={urls}"));
         }
-        let named =
-            crate::view::parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
+        let named = parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
         let own = named.iter().find(|(_, urls)| **urls == entry.peer_urls);
         let name = own.map_or("NAME", |(name, _)| name);
         let has_unique_name = config
@@ -91,10 +88,8 @@ impl ClusterView<'_> {
     /// Returns why a stopped, unlisted process can safely join, or `None` if it may hold another
     /// cluster's data.
     pub(super) fn reason_to_join(&self, member: &MemberView<'_>) -> Option<&'static str> {
-        let (config, cluster) = (
-            &member.observed.process.as_ref()?.config,
-            self.observation.cluster_id?,
-        );
+        let config = &member.observed.process.as_ref()?.config;
+        let cluster = self.observation.cluster_id?;
         if !member.is_down() || !self.quorum_holds() {
             return None;
         }
@@ -127,10 +122,8 @@ impl ClusterView<'_> {
             let label = format!(
                 "If {name} should be a member and {host} is still its address, include its node in the check."
             );
-            choices.push(Choice::new(
-                label,
-                self.command_including_node(&missing, "kubectl etcd-health"),
-            ));
+            let command = self.command_including_node(&missing, "kubectl etcd-health");
+            choices.push(Choice::new(label, command));
         }
         if choices.is_empty() {
             return finding;

@@ -37,11 +37,8 @@ pub(super) struct Latency<'v, 'a> {
 impl<'v, 'a> Latency<'v, 'a> {
     pub fn from_member(member: &'v MemberView<'a>) -> Option<Self> {
         let measurement = member.observed.measurement.as_ref()?;
-        let metrics = member
-            .observed
-            .metrics
-            .value()
-            .filter(|_| measurement.has_metrics);
+        let sampled = member.observed.metrics.value();
+        let metrics = sampled.filter(|_| measurement.has_metrics);
         let (metrics, seconds) = match metrics.map(window) {
             Some(Window::Seconds(seconds)) => (metrics, seconds),
             _ => (None, measurement.seconds),
@@ -86,11 +83,8 @@ impl<'v, 'a> Latency<'v, 'a> {
     /// How long each linearizable read took, minus the network time. The fastest serializable read serves
     /// as an estimate of that time.
     fn read_delays(&self) -> impl Iterator<Item = f64> {
-        let transport = self
-            .reads
-            .iter()
-            .map(|read| read.serializable_seconds)
-            .fold(f64::MAX, f64::min);
+        let serializable = self.reads.iter().map(|read| read.serializable_seconds);
+        let transport = serializable.fold(f64::MAX, f64::min);
         self.reads
             .iter()
             .map(move |read| (read.linearizable_seconds - transport).max(0.0))
@@ -104,18 +98,12 @@ impl<'v, 'a> Latency<'v, 'a> {
     /// Whether reads waited for raft for half of the time. Only the linearizable read of each pair needs
     /// raft, so the difference excludes the connection to the member.
     pub fn waits_for_raft(&self) -> bool {
-        self.was_slow_half_the_time(
-            self.reads
-                .iter()
-                .map(|it| it.linearizable_seconds - it.serializable_seconds),
-        )
+        self.was_slow_half_the_time(self.reads.iter().map(raft_wait_seconds))
     }
 
     /// Whether the member's last read had waited for a second when the measurement ended.
     pub fn is_still_waiting(&self) -> bool {
-        self.reads
-            .last()
-            .is_some_and(|it| it.linearizable_seconds - it.serializable_seconds >= 1.0)
+        self.reads.last().map(raft_wait_seconds) >= Some(1.0)
     }
 
     /// Whether the member was slow for so much of the time that this is a finding even without a
@@ -168,6 +156,10 @@ impl<'v, 'a> Latency<'v, 'a> {
             .reduce(|a, b| format!("{a}, {b}"));
         known.unwrap_or_else(|| "nothing could be measured".to_owned())
     }
+}
+
+fn raft_wait_seconds(read: &ReadTimes) -> f64 {
+    read.linearizable_seconds - read.serializable_seconds
 }
 
 /// The findings in a member's log, including minor ones, whose last line is at most this old.

@@ -30,20 +30,13 @@ pub fn election_wait(observation: &Observation) -> Option<Duration> {
     }
     let waits = running.filter_map(|member| {
         let process = member.observed.process.as_ref()?;
-        let configured = process
-            .config
-            .get("election-timeout")
-            .and_then(|it| it.parse::<u64>().ok());
+        let flag = process.config.get("election-timeout");
+        let configured_ms = flag.and_then(|it| it.parse::<u64>().ok());
+        let timeout_ms = configured_ms.unwrap_or(DEFAULT_ELECTION_MS);
         // raft waits for a random time of up to twice the timeout.
-        let election = Duration::from_millis(
-            2 * configured
-                .unwrap_or(DEFAULT_ELECTION_MS)
-                .min(MAX_ELECTION_MS),
-        );
-        let age = view
-            .now()
-            .duration_since(process.started_at?)
-            .unsigned_abs();
+        let election = Duration::from_millis(2 * timeout_ms.min(MAX_ELECTION_MS));
+        let started_at = process.started_at?;
+        let age = view.now().duration_since(started_at).unsigned_abs();
         (age < election + START_MARGIN).then_some(election.saturating_sub(age))
     });
     waits.max()
@@ -63,11 +56,8 @@ fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
     let differs = |name: &str| {
         metrics.before.as_ref().and_then(|it| it.values.get(name)) != metrics.now.values.get(name)
     };
-    let mut peers = metrics
-        .now
-        .values
-        .keys()
-        .filter(|it| it.starts_with("etcd_network_active_peers"));
+    let series = metrics.now.values.keys();
+    let mut peers = series.filter(|it| it.starts_with("etcd_network_active_peers"));
     // Only its peers can show that a silent member has returned.
     let has_silent_member = view.listed().any(|(_, it)| !it.observed.answered());
     differs(ELECTIONS_METRIC)
@@ -96,10 +86,9 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
             };
             let is_same_process = window(value) != Window::Lifetime;
             is_valid &= is_same_process;
-            member
-                .measurement
-                .iter_mut()
-                .for_each(|it| it.has_metrics = true);
+            if let Some(measurement) = &mut member.measurement {
+                measurement.has_metrics = true;
+            }
         }
         let error = old.status.error();
         let was_listening = error.is_none_or(|it| it.kind != ProbeErrorKind::Refused);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use crate::model::{Choice, Evidence, Finding, FindingId, Remedy, Severity, Subject};
+use crate::view::MemberView;
 
 /// The levels of [`Finding::rank`]. An offset, as in `CAUSE + 2`, orders the rules within a level.
 /// A member's findings are merged into the one with the highest rank. Those below [`rank::SYMPTOM`]
@@ -75,6 +76,16 @@ impl Finding {
         self
     }
 
+    /// Adds evidence whose source is a member, as in "status of etcd-n2".
+    pub(super) fn with_member_evidence(
+        self,
+        source: &str,
+        member: &MemberView<'_>,
+        text: impl Into<String>,
+    ) -> Self {
+        self.with_evidence(format!("{source} of {}", member.label()), text)
+    }
+
     /// Adds one piece of evidence for each group of members that report the same value.
     pub(crate) fn with_grouped_evidence<K: Display>(
         self,
@@ -82,15 +93,18 @@ impl Finding {
         groups: BTreeMap<K, Vec<&str>>,
     ) -> Self {
         groups.into_iter().fold(self, |finding, (value, members)| {
-            finding.with_evidence(
-                format!("{source} of {}", members.join(", ")),
-                value.to_string(),
-            )
+            let source = format!("{source} of {}", members.join(", "));
+            finding.with_evidence(source, value.to_string())
         })
     }
 
     pub(crate) fn with_severity(mut self, severity: Severity) -> Self {
         self.severity = severity;
+        self
+    }
+
+    pub(super) fn with_rank(mut self, rank: u8) -> Self {
+        self.rank = rank;
         self
     }
 

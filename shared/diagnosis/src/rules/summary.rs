@@ -3,9 +3,10 @@
 //! Writes the one-sentence summary at the top of a health report.
 
 use crate::model::{Finding, Severity, Verdict};
+use crate::view::labels;
 
 use super::family::identity;
-use super::{ClusterView, MemberView, grouped, outage};
+use super::{ClusterView, grouped, outage};
 
 /// `findings` must be sorted with the most important first.
 pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Finding]) -> String {
@@ -18,14 +19,10 @@ pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Find
     if let Some(cause) = outage::cause(view, findings).filter(|_| verdict == Verdict::Degraded) {
         return format!("no member could serve this check: {}", cause.title);
     }
+    let (healthy, tolerance) = (all_healthy_text(view), tolerance_text(view));
     match verdict {
-        Verdict::Healthy => format!("{}; {}", all_healthy_text(view), tolerance_text(view)),
-        Verdict::Warning => format!(
-            "{}; {}; {}",
-            all_healthy_text(view),
-            tolerance_text(view),
-            attention_text(findings)
-        ),
+        Verdict::Healthy => format!("{healthy}; {tolerance}"),
+        Verdict::Warning => format!("{healthy}; {tolerance}; {}", attention_text(findings)),
         Verdict::Degraded => degraded_summary(view, findings),
         Verdict::QuorumLost => quorum_lost_summary(view),
         Verdict::Unknown => unknown_summary(view),
@@ -62,35 +59,29 @@ fn degraded_summary(view: &ClusterView<'_>, findings: &[Finding]) -> String {
             "the cluster of {voters} members has a leader but is too slow to serve reads"
         );
     }
-    let down = voters_where(view, |m| !m.health.is_healthy() && !m.health.is_unknown());
-    let unknown = voters_where(view, |m| m.health.is_unknown());
+    let not_healthy = view.voters().filter(|m| !m.health.is_healthy());
+    let (unknown, down): (Vec<_>, Vec<_>) = not_healthy.partition(|m| m.health.is_unknown());
     let mut parts = Vec::new();
     if !down.is_empty() {
-        parts.push(format!(
-            "{} of {voters} members {} down ({})",
-            down.len(),
-            is_are(down.len()),
-            down.join(", ")
-        ));
+        let (count, names) = (down.len(), labels(down));
+        let verb = if count == 1 { "is" } else { "are" };
+        parts.push(format!("{count} of {voters} members {verb} down ({names})"));
     }
     if !unknown.is_empty() {
+        let (count, names) = (unknown.len(), labels(unknown));
         parts.push(format!(
-            "the state of {} of {voters} members is unknown ({})",
-            unknown.len(),
-            unknown.join(", ")
+            "the state of {count} of {voters} members is unknown ({names})"
         ));
     }
+    let tolerance = tolerance_text(view);
     if parts.is_empty() {
         let worst = findings.first().map_or("", |f| f.title.as_str());
-        return format!(
-            "all voting members respond, but {worst}; {}",
-            tolerance_text(view)
-        );
+        return format!("all voting members respond, but {worst}; {tolerance}");
     }
     format!(
         "{}; the cluster has quorum and {}",
         parts.join(" and "),
-        tolerance_text(view).trim_start_matches("the cluster ")
+        tolerance.trim_start_matches("the cluster ")
     )
 }
 
@@ -118,11 +109,8 @@ fn unknown_summary(view: &ClusterView<'_>) -> String {
     if view.login_error().is_some() {
         return "etcd's authentication rejected this check".to_owned();
     }
-    if view
-        .members
-        .iter()
-        .any(|m| m.observed.answered() || m.observed.cannot_serve_login())
-    {
+    let mut members = view.members.iter();
+    if members.any(|m| m.observed.answered() || m.observed.cannot_serve_login()) {
         return "too few members responded to determine whether the cluster has a quorum"
             .to_owned();
     }
@@ -132,19 +120,4 @@ fn unknown_summary(view: &ClusterView<'_>) -> String {
         "endpoints or processes"
     };
     format!("none of the {} {noun} answered", view.members.len())
-}
-
-fn voters_where<'a>(
-    view: &'a ClusterView<'_>,
-    keep: impl Fn(&MemberView<'_>) -> bool,
-) -> Vec<&'a str> {
-    view.members
-        .iter()
-        .filter(|m| m.is_voter() && keep(m))
-        .map(|m| m.label())
-        .collect()
-}
-
-fn is_are(count: usize) -> &'static str {
-    if count == 1 { "is" } else { "are" }
 }

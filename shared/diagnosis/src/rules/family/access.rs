@@ -2,7 +2,7 @@
 
 //! Rules for problems with this tool's access to etcd, such as wrong endpoints or credentials.
 
-use crate::model::{Finding, ListSource, ProbeErrorKind, Severity, Subject, Via};
+use crate::model::{Evidence, Finding, ListSource, ProbeErrorKind, Severity, Subject, Via};
 use crate::rules::advice::SSH_USER_HINT;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::labels;
@@ -140,21 +140,18 @@ const FROM_CACHE: Rule = Rule {
 };
 
 /// Failures that indicate an access problem if no member responds.
-const RULES_BY_ERROR_KIND: &[(&[ProbeErrorKind], &Rule)] = &[
-    (&[ProbeErrorKind::ClientCertificate], &CLIENT_CERT),
-    (&[ProbeErrorKind::UnknownCa], &WRONG_CA),
-    (&[ProbeErrorKind::PlainHttp], &PLAIN_HTTP),
-    (&[ProbeErrorKind::NotEtcd], &NOT_ETCD),
+const RULES_BY_ERROR_KIND: &[(ProbeErrorKind, &Rule)] = &[
+    (ProbeErrorKind::ClientCertificate, &CLIENT_CERT),
+    (ProbeErrorKind::UnknownCa, &WRONG_CA),
+    (ProbeErrorKind::PlainHttp, &PLAIN_HTTP),
+    (ProbeErrorKind::NotEtcd, &NOT_ETCD),
 ];
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let is_cached = matches!(view.observation.list_source, ListSource::Cache);
     if let Some(when) = view.observation.access.from_cache.filter(|_| is_cached) {
-        findings.push(
-            FROM_CACHE
-                .finding(Subject::Access, "no member reported the member list")
-                .with_evidence("cache", format!("member list saved at {when}")),
-        );
+        let finding = FROM_CACHE.finding(Subject::Access, "no member reported the member list");
+        findings.push(finding.with_evidence("cache", format!("member list saved at {when}")));
     }
     findings.extend(rejected_user(view));
     findings.extend(login_timeout(view));
@@ -165,8 +162,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if view.members.is_empty() || view.members.iter().any(|m| m.observed.answered()) {
         return;
     }
-    for (kinds, rule) in RULES_BY_ERROR_KIND {
-        findings.extend(shared_failure(view, kinds, rule));
+    for (kind, rule) in RULES_BY_ERROR_KIND {
+        findings.extend(shared_failure(view, *kind, rule));
     }
     findings.extend(no_endpoint_connects(view));
 }
@@ -212,27 +209,19 @@ fn login_timeout(view: &ClusterView<'_>) -> Option<Finding> {
     Some(finding).filter(|finding| !finding.evidence.is_empty())
 }
 
-/// Returns one finding for all members that fail with one of `kinds`. Only called if no member responds.
-fn shared_failure(
-    view: &ClusterView<'_>,
-    kinds: &[ProbeErrorKind],
-    rule: &Rule,
-) -> Option<Finding> {
-    let failing = failing_with(view, kinds);
+/// Returns one finding for all members that fail with `kind`. Only called if no member responds.
+fn shared_failure(view: &ClusterView<'_>, kind: ProbeErrorKind, rule: &Rule) -> Option<Finding> {
+    let failing = errors_of_kind(view, &[kind]);
     if failing.is_empty() {
         return None;
     }
-    let mut finding = rule.finding(
-        Subject::Access,
-        format!(
-            "{} of {} endpoints fail with this error, and none responds",
-            failing.len(),
-            view.members.len()
-        ),
+    let cause = format!(
+        "{} of {} endpoints fail with this error, and none responds",
+        failing.len(),
+        view.members.len()
     );
-    for (member, message) in failing {
-        finding = finding.with_evidence(member.endpoint(), message);
-    }
+    let mut finding = rule.finding(Subject::Access, cause);
+    finding.evidence = failing;
     if rule.id == CLIENT_CERT.id && view.observation.access.via == Via::Api {
         finding.remedy.text +=
             &format!(" Alternatively, use the nodes' own certificates over ssh. {SSH_USER_HINT}");
@@ -242,48 +231,30 @@ fn shared_failure(
 }
 
 fn no_endpoint_connects(view: &ClusterView<'_>) -> Option<Finding> {
-    let process_seen = view.members.iter().any(|m| m.observed.process.is_some());
-    if process_seen {
+    use ProbeErrorKind::{DialTimeout, Dns, NoRoute, Refused};
+    if view.members.iter().any(|m| m.observed.process.is_some()) {
         return None;
     }
-    let all = view.members.len();
-    let unreachable = failing_with(
-        view,
-        &[
-            ProbeErrorKind::DialTimeout,
-            ProbeErrorKind::NoRoute,
-            ProbeErrorKind::Dns,
-        ],
-    );
-    let refused = failing_with(view, &[ProbeErrorKind::Refused]);
-    let (rule, failing, cause) = if unreachable.len() == all {
-        (
-            &ALL_UNREACHABLE,
-            unreachable,
-            "every connection attempt timed out or had no route",
-        )
-    } else if refused.len() == all {
-        (
-            &ALL_REFUSED,
-            refused,
-            "the hosts are reachable, but nothing listens on these ports",
-        )
-    } else {
-        return None;
+    let failure_of_all = |kinds: &[ProbeErrorKind], rule: &Rule, cause: &str| {
+        let evidence = errors_of_kind(view, kinds);
+        (evidence.len() == view.members.len()).then(|| Finding {
+            evidence,
+            ..rule.finding(Subject::Access, cause)
+        })
     };
-    let mut finding = rule.finding(Subject::Access, cause);
-    for (member, message) in failing {
-        finding = finding.with_evidence(member.endpoint(), message);
-    }
-    Some(finding)
+    let unreachable = "every connection attempt timed out or had no route";
+    let refused = "the hosts are reachable, but nothing listens on these ports";
+    failure_of_all(&[DialTimeout, NoRoute, Dns], &ALL_UNREACHABLE, unreachable)
+        .or_else(|| failure_of_all(&[Refused], &ALL_REFUSED, refused))
 }
 
-fn failing_with<'a>(
-    view: &'a ClusterView<'_>,
-    kinds: &[ProbeErrorKind],
-) -> Vec<(&'a MemberView<'a>, &'a str)> {
-    view.members
-        .iter()
-        .filter_map(|m| m.no_response_error(kinds).map(|e| (m, e.message.as_str())))
-        .collect()
+/// Quotes the error of each endpoint that fails with one of `kinds`.
+fn errors_of_kind(view: &ClusterView<'_>, kinds: &[ProbeErrorKind]) -> Vec<Evidence> {
+    let error_of = |member: &MemberView<'_>| {
+        Some(Evidence {
+            source: member.endpoint().to_owned(),
+            text: member.no_response_error(kinds)?.message.clone(),
+        })
+    };
+    view.members.iter().filter_map(error_of).collect()
 }

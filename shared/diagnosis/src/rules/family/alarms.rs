@@ -72,14 +72,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             _ if member.is_none() && member_id.0 != 0 => OF_REMOVED_MEMBER
                 .finding(subject, "the member that raised it was removed")
                 .with_commands(disarm_command(view).filter(|_| view.data_is_equal())),
-            AlarmKind::NoSpace => advise_nospace(
-                view,
-                NOSPACE.finding(subject, "its database reached the quota"),
-            ),
-            AlarmKind::Corrupt => advise_corrupt(
-                view,
-                CORRUPT.finding(subject, "etcd detected that members hold different data"),
-            ),
+            AlarmKind::NoSpace => nospace_finding(view, subject),
+            AlarmKind::Corrupt => corrupt_finding(view, subject),
         };
         findings.push(
             finding.with_evidence("alarm list", format!("{kind} raised by member {member_id}")),
@@ -87,7 +81,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn advise_nospace(view: &ClusterView<'_>, finding: Finding) -> Finding {
+fn nospace_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {
+    let finding = NOSPACE.finding(subject, "its database reached the quota");
     match view.defrag_blockers().into_iter().next() {
         None => match view.live_data_remedy() {
             Some(remedy) => finding
@@ -115,7 +110,8 @@ fn advise_nospace(view: &ClusterView<'_>, finding: Finding) -> Finding {
     }
 }
 
-fn advise_corrupt(view: &ClusterView<'_>, finding: Finding) -> Finding {
+fn corrupt_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {
+    let finding = CORRUPT.finding(subject, "etcd detected that members hold different data");
     if !view.data_is_equal() {
         return finding.with_command(view.commands().health_command());
     }
@@ -128,8 +124,6 @@ fn advise_corrupt(view: &ClusterView<'_>, finding: Finding) -> Finding {
 
 fn disarm_command(view: &ClusterView<'_>) -> Option<String> {
     let voter = view.responding_members().find(|m| m.is_voter())?;
-    Some(
-        view.commands()
-            .etcdctl_command(voter.observed, "alarm disarm"),
-    )
+    let commands = view.commands();
+    Some(commands.etcdctl_command(voter.observed, "alarm disarm"))
 }

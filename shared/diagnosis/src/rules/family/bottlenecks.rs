@@ -162,8 +162,10 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     } else {
         Severity::Warning
     };
-    let device = latency.node.and_then(|node| node.device.as_ref());
-    let writer = latency.node.and_then(heavy_writer);
+    let node = latency.node;
+    // First look for a cause other than the disk: another writer, then a lack of CPU.
+    let device = node.and_then(|node| node.device.as_ref());
+    let writer = node.and_then(heavy_writer);
     if let (Some(writer), Some(device)) = (writer, device) {
         let cause = format!(
             "{}, and etcd's disk {} receives {}",
@@ -171,46 +173,33 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
             sanitize(&device.name),
             format_throughput(device.written_bytes_per_second)
         );
-        return Some(
-            CONTENDED
-                .finding(latency.member.subject(), cause)
-                .with_severity(severity),
-        );
+        let finding = CONTENDED.finding(latency.member.subject(), cause);
+        return Some(finding.with_severity(severity));
     }
     let share = timing.seconds / latency.seconds;
-    let lacks_cpu = latency
-        .node
-        .is_some_and(|node| cpu_explains_writes(node, share));
+    let lacks_cpu = node.is_some_and(|node| cpu_explains_writes(node, share));
     if let Some(starved) = cpu_starvation(latency).filter(|_| lacks_cpu) {
         return expensive_requests(view, latency).or(Some(starved));
     }
+    // Otherwise blame the disk, and say which other causes were ruled out.
     let mut cause = format!(
         "etcd spent {} of {} {what}",
         format_duration(timing.seconds.min(latency.seconds)),
         format_duration(latency.seconds)
     );
-    cause.extend(
-        device
-            .filter(|_| *rule == disk::SLOW)
-            .map(|device| format!(" to {}", sanitize(&device.name))),
-    );
-    let mut checks = node_checks(latency).to_vec();
-    match writer {
-        Some(writer) => {
-            cause += &format!("; {}, possibly to the same disk", describe_writer(writer))
-        }
-        None => checks.push((
-            "another writer",
-            latency
-                .node
-                .is_some_and(|node| node.written_bytes_per_second.is_some()),
-        )),
+    if let Some(device) = device.filter(|_| *rule == disk::SLOW) {
+        cause += &format!(" to {}", sanitize(&device.name));
     }
+    let mut checks = node_checks(latency).to_vec();
+    if let Some(writer) = writer {
+        cause += &format!("; {}, possibly to the same disk", describe_writer(writer));
+    } else {
+        let is_read = node.is_some_and(|node| node.written_bytes_per_second.is_some());
+        checks.push(("another writer", is_read));
+    }
+    cause += &describe_exclusions(&checks);
     let finding = rule
-        .finding(
-            latency.member.subject(),
-            cause + &describe_exclusions(&checks),
-        )
+        .finding(latency.member.subject(), cause)
         .with_severity(severity);
     Some(finding.with_remedy(match latency.node {
         Some(_) => "Give etcd a faster disk, or raise the I/O limits of its volume.",
@@ -242,11 +231,8 @@ fn heavy_writer(node: &NodeLoad) -> Option<&DiskWriter> {
 }
 
 fn describe_writer(writer: &DiskWriter) -> String {
-    let owner = writer
-        .owner
-        .as_ref()
-        .map(|owner| format!(", {owner}"))
-        .unwrap_or_default();
+    let owner = writer.owner.as_ref();
+    let owner = owner.map_or_else(String::new, |owner| format!(", {owner}"));
     let rate = format_throughput(writer.written_bytes_per_second);
     sanitize(&format!(
         "{} (process {}{owner}) writes {rate}",
@@ -263,11 +249,8 @@ fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Opti
     let is_frequent = slow >= (latency.seconds / 2.0).max(3.0);
     let is_large = sent >= 5.0 * MIB && sent * latency.seconds >= slow * MIB;
     // One large list is normal, and so are slow requests that only waited.
-    let signs = [
-        is_frequent,
-        is_large,
-        trace.is_some_and(|trace| trace.count >= 3),
-    ];
+    let is_traced = trace.is_some_and(|trace| trace.count >= 3);
+    let signs = [is_frequent, is_large, is_traced];
     if signs.iter().filter(|is_present| **is_present).count() < 2 {
         return None;
     }
@@ -283,23 +266,11 @@ fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Opti
 
 /// The causes on a node, each with whether its figures were read.
 pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3] {
+    let has = |is_read: fn(&NodeLoad) -> bool| latency.node.is_some_and(is_read);
     [
-        (
-            "a CPU limit",
-            latency.node.is_some_and(|node| node.cpu_limits.is_some()),
-        ),
-        (
-            "a lack of CPU",
-            latency
-                .node
-                .is_some_and(|node| node.cpu_wait_share.is_some()),
-        ),
-        (
-            "paging",
-            latency
-                .node
-                .is_some_and(|node| node.major_faults_per_second.is_some()),
-        ),
+        ("a CPU limit", has(|node| node.cpu_limits.is_some())),
+        ("a lack of CPU", has(|node| node.cpu_wait_share.is_some())),
+        ("paging", has(|node| node.major_faults_per_second.is_some())),
     ]
 }
 

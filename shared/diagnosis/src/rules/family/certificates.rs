@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{CertificateFacts, Finding, ProcessState, Severity, Subject, TlsObservation};
+use crate::model::{CertificateFacts, Finding, ProcessState, Severity, TlsObservation};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::host;
 
@@ -89,10 +89,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         findings.extend(missing_address(view, port));
         findings.extend(missing_usage(port));
     }
-    findings.extend(
-        view.listed()
-            .filter_map(|(_, member)| missing_address_in_files(view, member)),
-    );
+    for (_, member) in view.listed() {
+        findings.extend(missing_address_in_files(view, member));
+    }
     findings.extend(view.members.iter().filter_map(|it| empty_files(view, it)));
     for kind in ["client", "peer"] {
         foreign_issuers(&ports, kind, findings);
@@ -101,12 +100,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 fn empty_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let paths = Some(&member.host()?.empty_certificates).filter(|it| !it.is_empty())?;
+    let cause = "the file is empty, truncated or not in PEM format";
     let mut finding = EMPTY_FILE
-        .finding(
-            member.subject(),
-            "the file is empty, truncated or not in PEM format",
-        )
-        .with_evidence(format!("files of {}", member.label()), paths.join(", "))
+        .finding(member.subject(), cause)
+        .with_member_evidence("files", member, paths.join(", "))
         .with_command(view.commands().health_command());
     // The file is ranked as a cause only for a process that runs but does not answer. If the process has
     // stopped, its log shows whether the file is the reason.
@@ -138,15 +135,8 @@ fn ports<'a>(view: &'a ClusterView<'_>) -> Vec<Port<'a>> {
 
 impl Port<'_> {
     fn source(&self) -> String {
-        format!(
-            "certificate on the {} port of {}",
-            self.kind,
-            self.member.label()
-        )
-    }
-
-    fn subject(&self) -> Subject {
-        self.member.subject()
+        let name = self.member.label();
+        format!("certificate on the {} port of {name}", self.kind)
     }
 
     fn leaf(&self) -> Option<&CertificateFacts> {
@@ -168,21 +158,16 @@ fn missing_address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
     }
     let mut valid_names: Vec<&str> = leaf.ip_addresses.iter().map(String::as_str).collect();
     valid_names.extend(leaf.dns_names.iter().map(String::as_str));
-    Some(
-        MISSING_ADDRESS
-            .finding(
-                port.subject(),
-                format!(
-                    "its certificate has no subject alternative name {}",
-                    missing.join(", ")
-                ),
-            )
-            .with_evidence(
-                port.source(),
-                format!("valid for {}", valid_names.join(", ")),
-            )
-            .with_commands(view.add_configured_addresses(port.member)),
-    )
+    let cause = format!(
+        "its certificate has no subject alternative name {}",
+        missing.join(", ")
+    );
+    let evidence = format!("valid for {}", valid_names.join(", "));
+    let finding = MISSING_ADDRESS
+        .finding(port.member.subject(), cause)
+        .with_evidence(port.source(), evidence)
+        .with_commands(view.add_configured_addresses(port.member));
+    Some(finding)
 }
 
 /// Checks the addresses in the certificate files of a member whose ports show no certificate.
@@ -215,14 +200,9 @@ fn missing_usage(port: &Port<'_>) -> Option<Finding> {
     if missing.is_empty() {
         return None;
     }
-    Some(
-        MISSING_USAGE
-            .finding(
-                port.subject(),
-                format!("its extended key usage lacks {}", missing.join(" and ")),
-            )
-            .with_evidence(port.source(), &leaf.subject),
-    )
+    let cause = format!("its extended key usage lacks {}", missing.join(" and "));
+    let finding = MISSING_USAGE.finding(port.member.subject(), cause);
+    Some(finding.with_evidence(port.source(), &leaf.subject))
 }
 
 /// Reports the certificates that fail verification and come from another CA than the other members'.
@@ -246,28 +226,20 @@ fn foreign_issuers(ports: &[Port<'_>], kind: &str, findings: &mut Vec<Finding>) 
             && port.tls.verified.is_err();
         // Two CAs can have the same name, in which case only the failed verification shows the
         // difference.
-        let unknown_ca = any_verified
-            && port
-                .tls
-                .verified
-                .as_ref()
-                .is_err_and(|reason| says_unknown_ca(reason));
+        let error = port.tls.verified.as_ref().err();
+        let unknown_ca = any_verified && error.is_some_and(|reason| says_unknown_ca(reason));
         if !other_issuer && !unknown_ca {
             continue;
         }
+        let cause = "its certificate and those of the other members are signed by different CAs";
         let mut finding = FOREIGN_CA
-            .finding(
-                port.subject(),
-                "its certificate and those of the other members are signed by different CAs",
-            )
+            .finding(port.member.subject(), cause)
             .with_evidence(port.source(), format!("issued by {}", leaf.issuer));
         if let Some(majority_issuer) = majority_issuer.filter(|_| other_issuer) {
-            finding = finding.with_evidence(
-                "the other members' certificates",
-                format!("issued by {majority_issuer}"),
-            );
+            let evidence = format!("issued by {majority_issuer}");
+            finding = finding.with_evidence("the other members' certificates", evidence);
         }
-        if let Err(reason) = &port.tls.verified {
+        if let Some(reason) = error {
             finding = finding.with_evidence(port.source(), reason);
         }
         findings.push(finding);

@@ -48,19 +48,12 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         if deviation.abs() <= MAX_OFFSET_SECONDS + HEADER_RESOLUTION_SECONDS {
             continue;
         }
-        findings.push(
-            DIFFERS
-                .finding(
-                    member.subject(),
-                    "its clock differs from the other members'",
-                )
-                .with_evidence(
-                    format!("Date header of {}", member.label()),
-                    format!(
-                        "{deviation:+.1} s relative to the other members, {offset:+.1} s relative \
-                             to this machine"
-                    ),
-                ),
+        let cause = "its clock differs from the other members'";
+        let evidence = format!(
+            "{deviation:+.1} s relative to the other members, {offset:+.1} s relative \
+             to this machine"
         );
+        let finding = DIFFERS.finding(member.subject(), cause);
+        findings.push(finding.with_member_evidence("Date header", member, evidence));
     }
 }

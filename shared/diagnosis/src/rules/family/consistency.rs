@@ -167,12 +167,8 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
         [member] => {
             finding.subject = member.subject();
             let remedy = "Save a snapshot of this member, then replace it. That loses any writes that only it has.";
-            view.advise_replacement(
-                finding
-                    .with_remedy(remedy)
-                    .with_commands(commands.backup_commands(member.observed)),
-                member,
-            )
+            let backup = commands.backup_commands(member.observed);
+            view.advise_replacement(finding.with_remedy(remedy).with_commands(backup), member)
         }
         _ => finding.with_commands(
             view.voters()
@@ -200,7 +196,7 @@ fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         let status = one.observed.status.value()?;
         let (revision, applied) = (status.header.revision, status.raft_applied_index);
         let text = format!("revision {revision}, applied index {applied}");
-        finding = finding.with_evidence(format!("status of {}", one.label()), text);
+        finding = finding.with_member_evidence("status", one, text);
     }
     let finding = finding.with_commands(view.commands().backup_commands(member.observed));
     Some(match view.has_lost_writes(member) {
@@ -217,12 +213,10 @@ fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
         return None;
     }
     let names: Vec<_> = missing.iter().map(|(m, _)| m.label()).collect();
-    let mut finding = NOT_COMPARED.finding(
-        Subject::Cluster,
-        format!("no comparable hash is available for {}", names.join(", ")),
-    );
+    let cause = format!("no comparable hash is available for {}", names.join(", "));
+    let mut finding = NOT_COMPARED.finding(Subject::Cluster, cause);
     for (member, reason) in missing {
-        finding = finding.with_evidence(format!("HashKV of {}", member.label()), reason);
+        finding = finding.with_member_evidence("HashKV", member, reason);
     }
     Some(finding.with_command(view.commands().health_command()))
 }
@@ -230,7 +224,7 @@ fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
 fn check_leaders(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in view.responding_members().filter(|m| m.leader().is_none()) {
         let finding = NO_LEADER.finding(member.subject(), "it has no contact with a leader");
-        findings.push(finding.with_evidence(format!("status of {}", member.label()), "leader 0"));
+        findings.push(finding.with_member_evidence("status", member, "leader 0"));
     }
     let following = view.responding_members().filter(|m| m.leader().is_some());
     let leaders = group_labels_by(following, |m| {
@@ -238,11 +232,8 @@ fn check_leaders(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     });
     if leaders.len() > 1 {
         let cause = "an election just took place, or the network is partitioned";
-        findings.push(
-            LEADERS_DIFFER
-                .finding(Subject::Cluster, cause)
-                .with_grouped_evidence("status", leaders),
-        );
+        let finding = LEADERS_DIFFER.finding(Subject::Cluster, cause);
+        findings.push(finding.with_grouped_evidence("status", leaders));
     }
 }
 
@@ -264,18 +255,15 @@ fn raft_lag(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) ->
     if lag <= MAX_RAFT_LAG {
         return None;
     }
-    Some(
-        RAFT_LAG
-            .finding(member.subject(), "it does not keep up with the leader")
-            .with_evidence(
-                format!("status of {}", member.label()),
-                format!(
-                    "raft index {}, the leader's is {} ({lag} behind)",
-                    status.raft_index, leader.raft_index
-                ),
-            )
-            .with_command(view.commands().health_command()),
-    )
+    let evidence = format!(
+        "raft index {}, the leader's is {} ({lag} behind)",
+        status.raft_index, leader.raft_index
+    );
+    let finding = RAFT_LAG
+        .finding(member.subject(), "it does not keep up with the leader")
+        .with_member_evidence("status", member, evidence)
+        .with_command(view.commands().health_command());
+    Some(finding)
 }
 
 fn applied_lag(member: &MemberView<'_>, status: &Status) -> Option<Finding> {
@@ -287,18 +275,11 @@ fn applied_lag(member: &MemberView<'_>, status: &Status) -> Option<Finding> {
     if lag <= MAX_APPLIED_LAG {
         return None;
     }
-    Some(
-        APPLIED_LAG
-            .finding(
-                member.subject(),
-                "it applies changes more slowly than they are committed",
-            )
-            .with_evidence(
-                format!("status of {}", member.label()),
-                format!(
-                    "committed {}, applied {} ({lag} behind)",
-                    status.raft_index, status.raft_applied_index
-                ),
-            ),
-    )
+    let cause = "it applies changes more slowly than they are committed";
+    let evidence = format!(
+        "committed {}, applied {} ({lag} behind)",
+        status.raft_index, status.raft_applied_index
+    );
+    let finding = APPLIED_LAG.finding(member.subject(), cause);
+    Some(finding.with_member_evidence("status", member, evidence))
 }

@@ -121,27 +121,23 @@ fn latency_finding(
     // The disk histograms have no labels, so there is at most one percentile.
     let (_, seconds) = p99(metrics, thresholds.metric).into_iter().next()?;
     let (_, severity) = table.iter().find(|(limit, _)| seconds > *limit)?;
+    let cause = match window {
+        Window::Seconds(_) => "disk latency is above etcd's recommended limit",
+        Window::Lifetime => {
+            "disk latency has been above etcd's recommended limit at times since it started"
+        }
+    };
+    let evidence = format!(
+        "{} {:.1} ms {}",
+        thresholds.description,
+        seconds * 1000.0,
+        window.label()
+    );
     let mut finding = thresholds
         .rule
-        .finding(
-            member.subject(),
-            match window {
-                Window::Seconds(_) => "disk latency is above etcd's recommended limit",
-                Window::Lifetime => {
-                    "disk latency has been above etcd's recommended limit at times since it started"
-                }
-            },
-        )
+        .finding(member.subject(), cause)
         .with_severity(*severity)
-        .with_evidence(
-            format!("metrics of {}", member.label()),
-            format!(
-                "{} {:.1} ms {}",
-                thresholds.description,
-                seconds * 1000.0,
-                window.label()
-            ),
-        );
+        .with_member_evidence("metrics", member, evidence);
     // A disk this slow explains why the member is unhealthy or slow.
     let is_affected = !member.health.is_healthy() || member.responds_slowly();
     if is_affected && *severity >= Severity::Warning {

@@ -83,11 +83,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 /// Lists a member's certificates. Files come before ports, because they show what to renew.
 fn member_certificates<'a>(member: &MemberView<'a>) -> Vec<LocatedCertificate<'a>> {
     let mut found: Vec<LocatedCertificate<'_>> = Vec::new();
-    for file in member
-        .host()
-        .into_iter()
-        .flat_map(|host| &host.certificates)
-    {
+    for file in member.host().into_iter().flat_map(|it| &it.certificates) {
         let is_new = found.iter().all(|known| known.location != file.path);
         if is_new && file.role != CertificateRole::ApiServer {
             found.push(LocatedCertificate {
@@ -148,34 +144,30 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     let locations = base_names.join(", ");
     let day = earliest_expiry.strftime("%Y-%m-%d %H:%M UTC");
     let source = format!("certificates of {}", member.label());
+    let evidence = format!("{locations} ({day})");
     if !has_expired {
         let severity = match remaining_seconds < URGENT_DAYS * DAY_SECONDS {
             true => Severity::Degraded,
             false => Severity::Warning,
         };
-        let finding =
-            EXPIRING.finding(member.subject(), format!("the first one expires in {days}"));
-        return Some(
-            finding
-                .with_severity(severity)
-                .with_evidence(source, format!("{locations} ({day})")),
-        );
+        let cause = format!("the first one expires in {days}");
+        let finding = EXPIRING
+            .finding(member.subject(), cause)
+            .with_evidence(source, evidence);
+        return Some(finding.with_severity(severity));
     }
     let cause = format!("it expired {days} ago, so new connections fail");
     let mut finding = EXPIRED
         .finding(member.subject(), cause)
-        .with_evidence(source, format!("{locations} ({day})"));
+        .with_evidence(source, evidence);
     // etcd starts with expired certificates, so they do not explain a member that is down or has lost its
     // data. Expired client certificates do not explain the problems of a member that answers.
     let is_running = matches!(
         member.process_state(),
         ProcessState::Running | ProcessState::Unknown
     );
-    let only_clients = due.iter().all(|located| {
-        located
-            .file
-            .is_some_and(|f| f.role == CertificateRole::Client)
-    });
+    let is_client = |file: &CertificateFile| file.role == CertificateRole::Client;
+    let only_clients = due.iter().all(|it| it.file.is_some_and(is_client));
     if !is_running || member.has_lost_its_data() || (only_clients && member.observed.answered()) {
         finding.rank = rank::INDEPENDENT;
     }
@@ -189,12 +181,8 @@ pub(crate) fn advise_renewal(view: &ClusterView<'_>, findings: &mut [Finding]) {
         let due = due_for_renewal(view.now(), member);
         let mut own = findings.iter().filter(|f| f.subject == member.subject());
         let is_affected = !due.is_empty() || own.any(is_about_expiry);
-        is_affected.then(|| {
-            (
-                member,
-                due.iter().filter_map(|located| located.file).collect(),
-            )
-        })
+        let files = due.iter().filter_map(|located| located.file).collect();
+        is_affected.then_some((member, files))
     });
     let renewal = view.renewal_remedy(&affected.collect::<Vec<_>>());
     for finding in findings.iter_mut().filter(|f| is_about_expiry(f)) {

@@ -106,10 +106,8 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let change = |name| Some(value(now, name)? - value(before, name)?);
-    let (quota, used) = (
-        member.reported_quota_bytes()? as f64,
-        value(now, USED_BYTES)?,
-    );
+    let quota = member.reported_quota_bytes()? as f64;
+    let used = value(now, USED_BYTES)?;
     let puts = change(PUTS)?;
     // Over a short time, compactions and long reads, which keep old pages, distort the size in use. The
     // growth is therefore kept between the bytes written and those bytes with 50 % and a record's
@@ -159,12 +157,10 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
         bytes(used),
         bytes(quota)
     );
-    Some((
-        seconds_left,
-        GROWING
-            .finding(Subject::Cluster, cause)
-            .with_evidence(format!("metrics of {}", member.label()), evidence),
-    ))
+    let finding = GROWING
+        .finding(Subject::Cluster, cause)
+        .with_member_evidence("metrics", member, evidence);
+    Some((seconds_left, finding))
 }
 
 /// The growth per second since `before`. The bytes written in the last `HISTORY_SECONDS` are subtracted,
@@ -189,14 +185,9 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
     };
     // The seconds since the last compaction, or since the start if this process has made none.
     let age = uptime(member, now)? - uptime_at_compaction;
-    let config = member
-        .observed
-        .process
-        .as_ref()
-        .map(|process| &process.config);
-    let has_retention = config
-        .and_then(|it| it.get("auto-compaction-retention"))
-        .is_some_and(|it| it != "0");
+    let process = member.observed.process.as_ref();
+    let retention = process.and_then(|it| it.config.get("auto-compaction-retention"));
+    let has_retention = retention.is_some_and(|it| it != "0");
     let serves_kubernetes = view.observation.distribution().is_some();
     let is_overdue = match serves_kubernetes {
         _ if has_retention => false,
@@ -215,7 +206,7 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
             format!("{stored_revisions} revisions are stored after revision {compacted}");
         NOT_COMPACTED
             .finding(Subject::Cluster, cause)
-            .with_evidence(format!("metrics of {}", member.label()), evidence)
+            .with_member_evidence("metrics", member, evidence)
     })
 }
 
@@ -230,10 +221,8 @@ pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
         {
             return Some(false);
         }
-        let (quota, used) = (
-            member.reported_quota_bytes()? as f64,
-            value(now, USED_BYTES)?,
-        );
+        let quota = member.reported_quota_bytes()? as f64;
+        let used = value(now, USED_BYTES)?;
         // A file grows only when it has no free pages, and regular compactions leave some. "Few" is the
         // larger of 2 % of the size in use and 4 MiB, but at most 25 %.
         let has_few_free_pages =
@@ -356,13 +345,9 @@ mod tests {
 
     #[test]
     fn a_steady_database_is_not_sampled() {
-        assert!(!may_be_growing(&ClusterView::new(&growing_cluster(
-            0.0, 0.0, 200.0
-        ))));
-        assert!(may_be_growing(&ClusterView::new(&growing_cluster(
-            3.0 * MIB,
-            0.0,
-            200.0
-        ))));
+        let is_sampled =
+            |bytes| may_be_growing(&ClusterView::new(&growing_cluster(bytes, 0.0, 200.0)));
+        assert!(!is_sampled(0.0));
+        assert!(is_sampled(3.0 * MIB));
     }
 }

@@ -57,8 +57,6 @@ fn check_page(member: &MemberView<'_>, rule: &Rule, probe: &Probe<HttpHealth>) -
     } else {
         &page.reason
     };
-    Some(
-        rule.finding(member.subject(), format!("etcd reports: {reason}"))
-            .with_evidence(&page.url, format!("{} {reason}", page.status_code)),
-    )
+    let finding = rule.finding(member.subject(), format!("etcd reports: {reason}"));
+    Some(finding.with_evidence(&page.url, format!("{} {reason}", page.status_code)))
 }

@@ -137,23 +137,19 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(several_clusters(view, cluster));
     if let Some(note) = view.observation.access.replaced_cluster_note() {
         let cause = "it has different ids or older data than the cluster seen earlier";
-        findings.push(
-            CLUSTER_REPLACED
-                .finding(Subject::Cluster, cause)
-                .with_evidence("cache", note),
-        );
+        let finding = CLUSTER_REPLACED.finding(Subject::Cluster, cause);
+        findings.push(finding.with_evidence("cache", note));
     }
     for (listed, member) in view.listed() {
         if let Some(cause) = view.majority_data_loss_evidence(member) {
             let revision = format!("revision {}", view.majority_revision().unwrap_or(0));
             let finding = MAJORITY_STARTED_OVER.finding(member.subject(), cause);
             let finding = finding.with_evidence("status of the majority", revision);
-            findings.push(
-                match member.answers_as_listed && view.histories().len() > 1 {
-                    true => view.advise_histories(finding),
-                    false => finding.with_command(view.recover_dry_run_command()),
-                },
-            );
+            let can_choose_history = member.answers_as_listed && view.histories().len() > 1;
+            findings.push(match can_choose_history {
+                true => view.advise_histories(finding),
+                false => finding.with_command(view.recover_dry_run_command()),
+            });
         }
         let Some(header) = member.observed.header() else {
             continue;
@@ -178,16 +174,12 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     } else {
         format!("{name} runs as a separate cluster under the same id; the data is on {others}")
     };
+    let own_state = format!("revision {member_revision}, lists only itself");
+    let cluster_state = format!("revision {cluster_revision}");
     let finding = SPLIT
         .finding(member.subject(), cause)
-        .with_evidence(
-            format!("status of {name}"),
-            format!("revision {member_revision}, lists only itself"),
-        )
-        .with_evidence(
-            format!("status of {others}"),
-            format!("revision {cluster_revision}"),
-        );
+        .with_evidence(format!("status of {name}"), own_state)
+        .with_evidence(format!("status of {others}"), cluster_state);
     if !view.quorum_holds() {
         return finding;
     }
@@ -214,17 +206,16 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     let is_stopped = others
         .clone()
         .all(|m| m.process_state() == ProcessState::Exited);
-    Some(
-        SPLIT
-            .finding(Subject::Cluster, cause)
-            .with_title("the cluster may be split")
-            .with_severity(if is_stopped {
-                Severity::Warning
-            } else {
-                SPLIT.severity
-            })
-            .with_evidence(format!("status of {founder}"), evidence),
-    )
+    let finding = SPLIT
+        .finding(Subject::Cluster, cause)
+        .with_title("the cluster may be split")
+        .with_severity(if is_stopped {
+            Severity::Warning
+        } else {
+            SPLIT.severity
+        })
+        .with_evidence(format!("status of {founder}"), evidence);
+    Some(finding)
 }
 
 fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Finding> {
@@ -290,12 +281,8 @@ fn other_cluster_finding(
     } else {
         &CLUSTER_ID_MISMATCH
     };
-    let size = member
-        .observed
-        .member_list
-        .value()
-        .map(|list| list.len())
-        .filter(|_| has_quorum);
+    let list = member.observed.member_list.value();
+    let size = list.map(Vec::len).filter(|_| has_quorum);
     let mut cause = match size {
         Some(1) => "it formed a cluster of one member".to_owned(),
         Some(n) => format!("a different cluster of {n} members responds at its address"),
@@ -304,8 +291,7 @@ fn other_cluster_finding(
     if header.cluster_id == DEFAULT_CLUSTER && view.may_be_restored(member) {
         cause.push_str("; it has the id that `snapshot restore` gives without `--initial-cluster`");
     } else if let Some(why) = explain_cluster_id(member, expected, header.cluster_id) {
-        cause.push_str("; ");
-        cause.push_str(&why);
+        cause += &format!("; {why}");
     }
     let mut finding = rule.finding(member.subject(), cause).with_evidence(
         format!("response header of {}", member.endpoint()),
@@ -317,10 +303,8 @@ fn other_cluster_finding(
     if let Some(process) = &member.observed.process
         && let Some(flags) = flags_text(member)
     {
-        finding = finding.with_evidence(
-            format!("flags of {}", process::evidence_source(process)),
-            flags,
-        );
+        let source = format!("flags of {}", process::evidence_source(process));
+        finding = finding.with_evidence(source, flags);
     }
     view.advise_replacement(finding, member)
 }
@@ -369,18 +353,14 @@ pub(super) fn explain_cluster_id(
 }
 
 fn wrong_member(member: &MemberView<'_>, listed: &ListedMember, header: ResponseHeader) -> Finding {
-    WRONG_MEMBER
-        .finding(
-            member.subject(),
-            "its client URL leads to another member of the same cluster",
-        )
-        .with_evidence(
-            format!("response header of {}", member.endpoint()),
-            format!(
-                "member id {}, but the member list has {}",
-                header.member_id, listed.id
-            ),
-        )
+    let cause = "its client URL leads to another member of the same cluster";
+    let evidence = format!(
+        "member id {}, but the member list has {}",
+        header.member_id, listed.id
+    );
+    let source = format!("response header of {}", member.endpoint());
+    let finding = WRONG_MEMBER.finding(member.subject(), cause);
+    finding.with_evidence(source, evidence)
 }
 
 /// Explains a mismatch from the ids in an unhealthy member's log.

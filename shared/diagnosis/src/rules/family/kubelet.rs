@@ -61,11 +61,9 @@ pub(crate) const STOPPED: Rule = Rule {
 };
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    findings.extend(
-        view.members
-            .iter()
-            .filter_map(|member| repeated_stops(view, member)),
-    );
+    for member in &view.members {
+        findings.extend(repeated_stops(view, member));
+    }
 }
 
 fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
@@ -84,6 +82,21 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     if has_crashed || member.has_lost_its_data() || !was_stopped_recently(view, termination) {
         return None;
     }
+    let finding = explain_stops(view, member, process, facts)?;
+    let text = format!("{DATA_INTACT_NOTE} {}", finding.remedy.text);
+    let exit_code = termination.exit_code;
+    let state = format!("{restarts} restarts, last exit code {exit_code}");
+    let finding = finding.with_evidence(evidence_source(process), state);
+    Some(finding.with_remedy(text))
+}
+
+/// Tries the reasons for the kubelet's stops, from the most to the least certain.
+fn explain_stops(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    process: &ProcessObservation,
+    facts: Option<&KubeletFacts>,
+) -> Option<Finding> {
     let search_journal = |words: &str| {
         let command = format!("journalctl --unit kubelet --since -15min --grep {words}");
         view.commands().on_member(member.observed, &command)
@@ -103,10 +116,8 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         // Without a quorum, every member's probes fail, so the stops are only a symptom.
         return None;
     } else if let Some(event) = failed_probe(process) {
-        let finding = PROBE.finding(
-            member.subject(),
-            "a liveness or startup probe keeps failing",
-        );
+        let cause = "a liveness or startup probe keeps failing";
+        let finding = PROBE.finding(member.subject(), cause);
         finding.with_evidence(evidence_source(process), event)
     } else if facts.is_some_and(|facts| facts.has_kept_sandbox) {
         let cause =
@@ -117,10 +128,8 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     } else if member.health.is_healthy() {
         return None;
     } else {
-        let finding = STOPPED.finding(
-            member.subject(),
-            "etcd receives SIGTERM and exits without an error",
-        );
+        let cause = "etcd receives SIGTERM and exits without an error";
+        let finding = STOPPED.finding(member.subject(), cause);
         match facts {
             Some(_) => finding.with_command(search_journal("etcd")),
             None => finding
@@ -130,29 +139,18 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
                 .with_command(view.commands().over_ssh("kubectl etcd-health")),
         }
     };
-    let text = format!("{DATA_INTACT_NOTE} {}", finding.remedy.text);
-    let state = format!(
-        "{restarts} restarts, last exit code {}",
-        termination.exit_code
-    );
-    Some(
-        finding
-            .with_remedy(text)
-            .with_evidence(evidence_source(process), state),
-    )
+    Some(finding)
 }
 
 /// Whether SIGTERM recently ended a short run. After SIGTERM, the exit code is 0 in a container and 143
 /// (128 + 15) elsewhere.
 fn was_stopped_recently(view: &ClusterView<'_>, termination: &Termination) -> bool {
-    termination
-        .started_at
-        .zip(termination.finished_at)
-        .is_some_and(|(started, finished)| {
-            matches!(termination.exit_code, 0 | 143)
-                && finished.duration_since(started).as_secs() < SHORT_RUN_SECONDS
-                && view.now().duration_since(finished).as_secs() < RECENT_SECONDS
-        })
+    let run = termination.started_at.zip(termination.finished_at);
+    run.is_some_and(|(started, finished)| {
+        matches!(termination.exit_code, 0 | 143)
+            && finished.duration_since(started).as_secs() < SHORT_RUN_SECONDS
+            && view.now().duration_since(finished).as_secs() < RECENT_SECONDS
+    })
 }
 
 /// Returns a probe's port on which etcd is not configured to listen.
@@ -162,10 +160,7 @@ fn unserved_port(process: &ProcessObservation, facts: &KubeletFacts) -> Option<u
         "listen-client-urls",
         "listen-client-http-urls",
     ];
-    let urls: Vec<_> = flags
-        .iter()
-        .flat_map(|flag| process.config.urls(flag))
-        .collect();
+    let urls = Vec::from_iter(flags.iter().flat_map(|flag| process.config.urls(flag)));
     let is_served = |port: &u16| {
         let mut urls = urls.iter();
         urls.any(|url| url.trim_end_matches('/').ends_with(&format!(":{port}")))
@@ -175,14 +170,8 @@ fn unserved_port(process: &ProcessObservation, facts: &KubeletFacts) -> Option<u
 }
 
 fn failed_probe(process: &ProcessObservation) -> Option<&str> {
-    let messages = process
-        .pod
-        .as_ref()?
-        .events
-        .iter()
-        .map(|event| event.message.as_str());
+    let events = &process.pod.as_ref()?.events;
+    let mut messages = events.iter().map(|event| event.message.as_str());
     let kinds = ["Liveness probe failed", "Startup probe failed"];
-    messages
-        .rev()
-        .find(|message| kinds.iter().any(|kind| message.starts_with(kind)))
+    messages.rfind(|message| kinds.iter().any(|kind| message.starts_with(kind)))
 }

@@ -67,14 +67,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         return;
     };
     if let Some(Err(reason)) = &kubernetes.reachable {
-        findings.push(
-            API_DOWN
-                .finding(
-                    Subject::Cluster,
-                    "the API server did not respond to a request",
-                )
-                .with_evidence(format!("API server {}", kubernetes.server), reason),
-        );
+        let cause = "the API server did not respond to a request";
+        let finding = API_DOWN.finding(Subject::Cluster, cause);
+        findings.push(finding.with_evidence(format!("API server {}", kubernetes.server), reason));
     }
     for node in &kubernetes.nodes {
         findings.extend(not_ready(view, node));
@@ -101,38 +96,27 @@ fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<F
         "Find the cause over ssh. If the member must be replaced, that report prints the command. \
          {SSH_USER_HINT}"
     );
+    let evidence = "the Ready condition is Unknown";
     let finding = NODE_DOWN_WITH_MEMBER
         .finding(member.subject(), cause)
-        .with_evidence(
-            format!("node {}", node.name),
-            "the Ready condition is Unknown",
-        )
+        .with_evidence(format!("node {}", node.name), evidence)
         .with_remedy(remedy)
         .with_command(view.commands().over_ssh("kubectl etcd-health"));
     Some(view.advise_removal_if_gone(finding, member))
 }
 
 fn not_ready(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {
-    let (text, cause) = match node.ready {
+    let (state, cause) = match node.ready {
         Some(true) => return None,
-        Some(false) => (
-            "the Ready condition is False",
-            "its kubelet reports a problem",
-        ),
-        None => (
-            "the Ready condition is Unknown",
-            "its kubelet has stopped reporting",
-        ),
+        Some(false) => ("False", "its kubelet reports a problem"),
+        None => ("Unknown", "its kubelet has stopped reporting"),
     };
-    Some(
-        NOT_READY
-            .finding(subject(node), cause)
-            .with_evidence(format!("node {}", node.name), text)
-            .with_command(
-                view.commands()
-                    .kubectl(&format!("describe node {}", node.name)),
-            ),
-    )
+    let text = format!("the Ready condition is {state}");
+    let finding = NOT_READY
+        .finding(subject(node), cause)
+        .with_evidence(format!("node {}", node.name), text)
+        .with_command(describe_command(view, node));
+    Some(finding)
 }
 
 fn pressure(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {
@@ -141,17 +125,15 @@ fn pressure(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {
     }
     let mut finding = PRESSURE.finding(subject(node), "its kubelet reports that a resource is low");
     for condition in &node.pressures {
-        finding = finding.with_evidence(
-            format!("node {}", node.name),
-            format!("{}: {}", condition.kind, condition.message),
-        );
+        let evidence = format!("{}: {}", condition.kind, condition.message);
+        finding = finding.with_evidence(format!("node {}", node.name), evidence);
     }
-    Some(
-        finding.with_command(
-            view.commands()
-                .kubectl(&format!("describe node {}", node.name)),
-        ),
-    )
+    Some(finding.with_command(describe_command(view, node)))
+}
+
+fn describe_command(view: &ClusterView<'_>, node: &NodeObservation) -> String {
+    view.commands()
+        .kubectl(&format!("describe node {}", node.name))
 }
 
 fn subject(node: &NodeObservation) -> Subject {

@@ -89,16 +89,14 @@ fn learner_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     match stall_reason(view, member) {
         Some(Stall::Unhealthy) => {
             let reason = member.health.reason().unwrap_or_default();
+            let entry = format!("member {} is a learner", member.id());
             stalled(&format!("the learner is not healthy: {reason}"))
-                .with_evidence(
-                    "member list",
-                    format!("member {} is a learner", member.id()),
-                )
+                .with_evidence("member list", entry)
                 .with_evidence(member.label(), reason)
         }
         Some(Stall::NoLeader) => {
             stalled("the learner has no contact with the leader, so it receives nothing")
-                .with_evidence(format!("status of {}", member.label()), "no leader")
+                .with_member_evidence("status", member, "no leader")
                 .with_evidence("status", index)
         }
         Some(Stall::CutOff { source, text }) => {
@@ -116,12 +114,11 @@ fn learner_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
                 .with_title("a learner is in sync and not promoted")
                 .with_evidence("status", index)
         }
-        None => PRESENT
-            .finding(
-                member.subject(),
-                "it was added as a learner and not promoted yet",
-            )
-            .with_evidence("status", index),
+        None => {
+            let cause = "it was added as a learner and not promoted yet";
+            let finding = PRESENT.finding(member.subject(), cause);
+            finding.with_evidence("status", index)
+        }
     }
 }
 

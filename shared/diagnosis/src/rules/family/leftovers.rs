@@ -54,11 +54,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         };
         let source = format!("flags of {}", process::evidence_source(etcd_process));
         if etcd_process.config.is_true("force-new-cluster") {
+            let cause = "its next restart would remove all other members";
             let finding = FORCE_NEW
-                .finding(
-                    member.subject(),
-                    "its next restart would remove all other members",
-                )
+                .finding(member.subject(), cause)
                 .with_evidence(&source, "force-new-cluster is true");
             let severity = if view.quorum.voters <= 1 {
                 findings.extend(forced_restart_finding(view, member, &source));
@@ -78,14 +76,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
         for flag in DISCOVERY_FLAGS {
             if etcd_process.config.get(flag).is_some_and(|v| !v.is_empty()) {
-                findings.push(
-                    DISCOVERY
-                        .finding(
-                            member.subject(),
-                            "the flag takes effect if the data directory is empty",
-                        )
-                        .with_evidence(&source, format!("--{flag} is set")),
-                );
+                let cause = "the flag takes effect if the data directory is empty";
+                let finding = DISCOVERY.finding(member.subject(), cause);
+                findings.push(finding.with_evidence(&source, format!("--{flag} is set")));
             }
         }
     }
@@ -99,10 +92,8 @@ fn forced_restart_finding(
     source: &str,
 ) -> Option<Finding> {
     let process = member.observed.process.as_ref()?;
-    let initial_size = process
-        .config
-        .get("initial-cluster")
-        .map_or(0, |list| parse_initial_cluster(list).len());
+    let initial_cluster = process.config.get("initial-cluster");
+    let initial_size = initial_cluster.map_or(0, |list| parse_initial_cluster(list).len());
     let unlisted: Vec<_> = view
         .members
         .iter()
@@ -112,11 +103,9 @@ fn forced_restart_finding(
     if initial_size <= 1 && unlisted.is_empty() {
         return None;
     }
+    let cause = "it restarted with the flag, which removed all other members";
     let mut finding = FORCE_NEW
-        .finding(
-            member.subject(),
-            "it restarted with the flag, which removed all other members",
-        )
+        .finding(member.subject(), cause)
         .with_title("force-new-cluster reduced the cluster to one member")
         .with_remedy(
             "Keep every data directory. Remove the flag from this member's configuration, if it is \
@@ -127,10 +116,8 @@ fn forced_restart_finding(
         .with_evidence(source, "force-new-cluster is true")
         .with_evidence("member list", "1 voting member");
     if initial_size > 1 {
-        finding = finding.with_evidence(
-            source,
-            format!("--initial-cluster names {initial_size} members"),
-        );
+        let evidence = format!("--initial-cluster names {initial_size} members");
+        finding = finding.with_evidence(source, evidence);
     }
     if !unlisted.is_empty() {
         finding = finding.with_evidence("unlisted processes", unlisted.join(", "));
@@ -138,9 +125,6 @@ fn forced_restart_finding(
     let restart = view
         .restart_service(member)
         .map(|commands| view.script_on_member(member, &commands));
-    Some(
-        finding
-            .with_commands(restart)
-            .with_command(view.commands().health_command()),
-    )
+    let next_check = view.commands().health_command();
+    Some(finding.with_commands(restart).with_command(next_check))
 }

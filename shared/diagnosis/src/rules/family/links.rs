@@ -171,20 +171,14 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
         let (faulty, others): (Vec<_>, Vec<_>) = links
             .iter()
             .partition(|link| link.breaks(rule) && !(*rule == MTU && is_lossy(link)));
-        let member = faulty
-            .iter()
-            .flat_map(|link| [link.from, link.to])
-            .max_by_key(|member| {
-                (
-                    faulty.iter().filter(|link| link.involves(member)).count(),
-                    !member.health.is_healthy(),
-                )
-            })?;
+        let ends = faulty.iter().flat_map(|link| [link.from, link.to]);
+        let member = ends.max_by_key(|member| {
+            let fault_count = faulty.iter().filter(|link| link.involves(member)).count();
+            (fault_count, !member.health.is_healthy())
+        })?;
         let names = Vec::from_iter(faulty.iter().map(|link| link.name()));
-        let finding = rule.finding(
-            member.subject(),
-            format!("{what} from {}", names.join(", ")),
-        );
+        let cause = format!("{what} from {}", names.join(", "));
+        let finding = rule.finding(member.subject(), cause);
         let shown = faulty
             .iter()
             .chain(others.iter().filter(|link| link.involves(member)));

@@ -179,22 +179,17 @@ fn slow_peers(
             Window::Seconds(_) => (Severity::Warning, "is slow"),
             Window::Lifetime => (Severity::Info, "has been slow at times since etcd started"),
         };
-        findings.push(
-            PEER_SLOW
-                .finding(
-                    member.subject(),
-                    format!("the round trip to {name} {state}"),
-                )
-                .with_severity(severity)
-                .with_evidence(
-                    format!("metrics of {}", member.label()),
-                    format!(
-                        "round trip to {name} p99 {:.0} ms {}",
-                        seconds * 1000.0,
-                        window.label()
-                    ),
-                ),
+        let cause = format!("the round trip to {name} {state}");
+        let evidence = format!(
+            "round trip to {name} p99 {:.0} ms {}",
+            seconds * 1000.0,
+            window.label()
         );
+        let finding = PEER_SLOW
+            .finding(member.subject(), cause)
+            .with_severity(severity)
+            .with_member_evidence("metrics", member, evidence);
+        findings.push(finding);
     }
 }
 
@@ -209,14 +204,11 @@ fn disconnected_peers(
     if !member.health.is_healthy() {
         return;
     }
-    let series = &metrics.now.values;
-    // The map is sorted, so the series of this metric are adjacent and the first other name ends the
-    // loop.
-    for (name, active) in series.range("etcd_network_active_peers{".to_owned()..) {
-        let Some(labels) = name
-            .strip_prefix("etcd_network_active_peers{")
-            .and_then(|rest| rest.strip_suffix('}'))
-        else {
+    let prefix = "etcd_network_active_peers{";
+    // The map is sorted, so this metric's series are adjacent and the first other name ends the loop.
+    for (name, active) in metrics.now.values.range(prefix.to_owned()..) {
+        let rest = name.strip_prefix(prefix);
+        let Some(labels) = rest.and_then(|rest| rest.strip_suffix('}')) else {
             break;
         };
         let remote = label_value(labels, "Remote").unwrap_or_default();
@@ -226,20 +218,13 @@ fn disconnected_peers(
         if let Some((_, peer)) = peer
             && *active <= 0.0
         {
-            findings.push(
-                PEER_DISCONNECTED
-                    .finding(
-                        member.subject(),
-                        format!(
-                            "it has no peer connection to {}, which is healthy",
-                            peer.label()
-                        ),
-                    )
-                    .with_evidence(
-                        format!("metrics of {}", member.label()),
-                        format!("{name} 0"),
-                    ),
+            let cause = format!(
+                "it has no peer connection to {}, which is healthy",
+                peer.label()
             );
+            let evidence = format!("{name} 0");
+            let finding = PEER_DISCONNECTED.finding(member.subject(), cause);
+            findings.push(finding.with_member_evidence("metrics", member, evidence));
         }
     }
 }
@@ -255,15 +240,12 @@ fn leader_changes(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding>
     if changes < 4.0 || changes / quarter_hours < 4.0 {
         return None;
     }
-    Some(
-        LEADER_CHANGES
-            .finding(member.subject(), "elections are frequent")
-            .with_severity(severity)
-            .with_evidence(
-                format!("metrics of {}", member.label()),
-                format!("{changes:.0} leader changes {}", window.label()),
-            ),
-    )
+    let evidence = format!("{changes:.0} leader changes {}", window.label());
+    let finding = LEADER_CHANGES
+        .finding(member.subject(), "elections are frequent")
+        .with_severity(severity)
+        .with_member_evidence("metrics", member, evidence);
+    Some(finding)
 }
 
 fn lifetime_seconds(metrics: &Metrics) -> Option<f64> {
@@ -285,40 +267,28 @@ fn sampled_rates(
     let source = format!("metrics of {}", member.label());
     let failed = increase("etcd_server_proposals_failed_total");
     if let Some(failed) = failed.filter(|f| f / seconds > 5.0) {
-        findings.push(
-            PROPOSALS_FAILED
-                .finding(member.subject(), "writes failed before they were committed")
-                .with_evidence(&source, format!("{failed:.0} failed proposals {period}")),
-        );
+        let finding = PROPOSALS_FAILED
+            .finding(member.subject(), "writes failed before they were committed")
+            .with_evidence(&source, format!("{failed:.0} failed proposals {period}"));
+        findings.push(finding);
     }
     let pending = |sample: &crate::model::MetricSample| {
-        sample
-            .values
-            .get("etcd_server_proposals_pending")
-            .copied()
-            .unwrap_or(0.0)
+        let value = sample.values.get("etcd_server_proposals_pending");
+        value.copied().unwrap_or(0.0)
     };
     let before = metrics.before.as_ref().map_or(0.0, pending);
     let now = pending(&metrics.now);
     if now > 5.0 && now > before {
-        findings.push(
-            PROPOSALS_PENDING
-                .finding(
-                    member.subject(),
-                    "writes arrive faster than they are committed",
-                )
-                .with_evidence(
-                    &source,
-                    format!("{now:.0} pending proposals, {before:.0} before"),
-                ),
-        );
+        let cause = "writes arrive faster than they are committed";
+        let evidence = format!("{now:.0} pending proposals, {before:.0} before");
+        let finding = PROPOSALS_PENDING.finding(member.subject(), cause);
+        findings.push(finding.with_evidence(&source, evidence));
     }
     if let Some(missed) = increase(LATE_HEARTBEATS_METRIC) {
-        findings.push(
-            HEARTBEATS_MISSED
-                .finding(member.subject(), "it was delayed while it was the leader")
-                .with_evidence(&source, format!("{missed:.0} late heartbeats {period}")),
-        );
+        let finding = HEARTBEATS_MISSED
+            .finding(member.subject(), "it was delayed while it was the leader")
+            .with_evidence(&source, format!("{missed:.0} late heartbeats {period}"));
+        findings.push(finding);
     }
     for (name, what) in [
         ("etcd_server_slow_apply_total", "slow applies"),
@@ -329,14 +299,9 @@ fn sampled_rates(
         ),
     ] {
         if let Some(slow) = increase(name) {
-            findings.push(
-                SLOW_APPLIES
-                    .finding(
-                        member.subject(),
-                        "requests took over 100 ms to apply or confirm",
-                    )
-                    .with_evidence(&source, format!("{slow:.0} {what} {period}")),
-            );
+            let cause = "requests took over 100 ms to apply or confirm";
+            let finding = SLOW_APPLIES.finding(member.subject(), cause);
+            findings.push(finding.with_evidence(&source, format!("{slow:.0} {what} {period}")));
         }
     }
 }
@@ -349,12 +314,8 @@ fn file_descriptors(member: &MemberView<'_>, metrics: &Metrics) -> Option<Findin
     if limit <= 0.0 || open / limit < 0.8 {
         return None;
     }
-    Some(
-        FILE_DESCRIPTORS
-            .finding(member.subject(), "it is close to its limit of open files")
-            .with_evidence(
-                format!("metrics of {}", member.label()),
-                format!("{open:.0} of {limit:.0} in use"),
-            ),
-    )
+    let evidence = format!("{open:.0} of {limit:.0} in use");
+    let finding =
+        FILE_DESCRIPTORS.finding(member.subject(), "it is close to its limit of open files");
+    Some(finding.with_member_evidence("metrics", member, evidence))
 }

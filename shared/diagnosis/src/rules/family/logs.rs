@@ -51,10 +51,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         if member.listed().is_none() {
             findings.extend(unlisted_finding(view, member, log));
         } else if member.health.is_healthy() {
-            findings.extend(
-                log.problems()
-                    .filter_map(|f| healthy_finding(view, member, log, f)),
-            );
+            let problems = log.problems();
+            findings.extend(problems.filter_map(|f| healthy_finding(view, member, log, f)));
             findings.extend(host_faults::full_disk_warning(view, member));
         } else {
             let has_alarm_list = view
@@ -83,6 +81,12 @@ fn unhealthy_finding(
     log: &LogReading,
     logged: &LogFinding,
 ) -> Finding {
+    let mut finding = quoting_finding(view, member, log, logged);
+    if is_harmless(logged) {
+        // Such a message never kept a member from running, and it explains nothing.
+        finding.severity = Severity::Info;
+        return finding.with_rank(rank::SYMPTOM);
+    }
     // If the member was stopped deliberately, earlier errors do not explain why it is down.
     let stopped = log.diagnosis.state == MemberState::Stopped;
     // Only a working member logs these, so they do not explain why it stopped working.
@@ -94,15 +98,7 @@ fn unhealthy_finding(
         && (view.waits_for_quorum(member)
             || member.process_state() == ProcessState::Exited
             || member.no_response_error(&out_of_reach).is_some());
-    let rank = if is_harmless(logged) {
-        // Such a message never kept a member from running, and it explains nothing.
-        let finding = quoting_finding(view, member, log, logged);
-        return Finding {
-            severity: Severity::Info,
-            rank: rank::SYMPTOM,
-            ..finding
-        };
-    } else if stopped || was_still_working || is_slowness_irrelevant {
+    let rank = if stopped || was_still_working || is_slowness_irrelevant {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, logged) {
         rank::CAUSE + 3
@@ -115,7 +111,6 @@ fn unhealthy_finding(
     } else {
         rank::CAUSE + 2
     };
-    let mut finding = quoting_finding(view, member, log, logged);
     finding.severity = Severity::Degraded;
     finding.rank = rank;
     // Both sides log a mismatch, and this member's response shows that it has the cluster's id.
@@ -129,27 +124,20 @@ fn unhealthy_finding(
     if logged.id == identity::CLUSTER_ID_MISMATCH.id
         && let Some(why) = identity::explain_from_log(view, member, logged)
     {
-        finding.cause.push_str("; ");
-        finding.cause.push_str(&why);
+        finding.cause += &format!("; {why}");
     }
     add_catalogue_remedy(view, member, logged, finding)
 }
 
 /// Whether the finding is harmless by itself, such as unexpected files in the data directory.
 fn is_harmless(logged: &LogFinding) -> bool {
-    let Some(signature) = signature(logged) else {
-        return false;
-    };
-    signature.rank >= FIRST_HARMLESS_RANK && logged.severity < LogSeverity::Fatal
+    signature(logged).is_some_and(|it| it.rank >= FIRST_HARMLESS_RANK)
+        && logged.severity < LogSeverity::Fatal
 }
 
 /// Whether a running process is unresponsive and logs that its disk is slow.
 fn waits_for_its_disk(member: &MemberView<'_>, log: &LogReading, logged: &LogFinding) -> bool {
-    let runs = member
-        .observed
-        .process
-        .as_ref()
-        .is_some_and(|process| process.state == ProcessState::Running);
+    let runs = member.process_state() == ProcessState::Running;
     runs && log.diagnosis.state != MemberState::Crashed && id(logged) == "slow-fsync"
 }
 
@@ -191,18 +179,12 @@ fn healthy_finding(
         None => Severity::Warning,
     };
     if id(logged) == "slow-fsync" && member.responds_slowly() {
-        return Some(Finding {
-            severity: Severity::Degraded,
-            rank: rank::CAUSE + 3,
-            ..finding
-        });
+        let finding = finding.with_severity(Severity::Degraded);
+        return Some(finding.with_rank(rank::CAUSE + 3));
     }
-    Some(Finding {
-        severity,
-        // A problem of a working member does not explain other findings.
-        rank: finding.rank.min(rank::INDEPENDENT + 5),
-        ..finding
-    })
+    // A problem of a working member does not explain other findings.
+    let rank = finding.rank.min(rank::INDEPENDENT + 5);
+    Some(finding.with_severity(severity).with_rank(rank))
 }
 
 /// Explains why an unlisted process is down: it was removed, or its settings do not match the entry
@@ -282,11 +264,8 @@ fn add_catalogue_remedy(
     if is_unstarted && is_cause && member.has_failed_to_join() && view.quorum_holds() {
         return view.advise_finishing_join(finding, member);
     }
-    let replaces = logged
-        .command
-        .as_ref()
-        .is_some_and(|command| command.contains("etcd-replace node"));
-    if !replaces {
+    let command = logged.command.as_deref().unwrap_or_default();
+    if !command.contains("etcd-replace node") {
         return host_faults::advise(view, member, finding);
     }
     view.advise_replacement(finding, member)

@@ -53,15 +53,8 @@ const NOT_APPLIED: Rule = Rule {
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for folder in &view.observation.manifest_folders {
         let member = member_of(view, folder);
-        let subject = member.map_or_else(
-            || Subject::Node {
-                name: folder
-                    .node
-                    .clone()
-                    .unwrap_or_else(|| "this node".to_owned()),
-            },
-            MemberView::subject,
-        );
+        let name = folder.node.as_deref().unwrap_or("this node").to_owned();
+        let subject = member.map_or(Subject::Node { name }, MemberView::subject);
         // If the member is healthy, this finding is independent and explains no other.
         let is_healthy = member.is_some_and(|member| member.health.is_healthy());
         // On kops, the files named after etcd run etcd-manager, so they are not reported as invalid.
@@ -141,43 +134,32 @@ fn extra_manifests(
     let main_manifest = "etcd.yaml";
     if !names.contains(&main_manifest) {
         let cause = "the kubelet runs all of them, and none is named etcd.yaml";
-        return Some(
-            EXTRA_MANIFEST
-                .finding(subject, cause)
-                .with_evidence(&folder.path, names.join(", "))
-                .with_remedy("Keep the correct one and move the others out of that directory."),
-        );
+        let finding = EXTRA_MANIFEST
+            .finding(subject, cause)
+            .with_evidence(&folder.path, names.join(", "))
+            .with_remedy("Keep the correct one and move the others out of that directory.");
+        return Some(finding);
     }
-    let copies: Vec<&str> = names
-        .iter()
-        .copied()
-        .filter(|n| *n != main_manifest)
-        .collect();
+    let copies = Vec::from_iter(names.iter().copied().filter(|n| *n != main_manifest));
     let move_out = |name: &&str| {
         let file = quote(&format!("{path}/{name}"));
         let command = format!("mv --no-clobber {file} {}", quote(&format!("{parent}/")));
         view.commands().on_node(folder.node.as_deref(), &command)
     };
-    Some(
-        EXTRA_MANIFEST
-            .finding(
-                subject,
-                format!("the kubelet also runs {}", copies.join(", ")),
-            )
-            .with_evidence(&folder.path, names.join(", "))
-            .with_commands(copies.iter().map(move_out)),
-    )
+    let cause = format!("the kubelet also runs {}", copies.join(", "));
+    let finding = EXTRA_MANIFEST
+        .finding(subject, cause)
+        .with_evidence(&folder.path, names.join(", "))
+        .with_commands(copies.iter().map(move_out));
+    Some(finding)
 }
 
 fn invalid_manifests(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding> {
     let unreadable = |file: &ManifestFile| {
         let problem = file.problem.as_ref()?;
         let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
-        Some(
-            INVALID_MANIFEST
-                .finding(subject.clone(), "the kubelet cannot parse it")
-                .with_evidence(path, problem),
-        )
+        let finding = INVALID_MANIFEST.finding(subject.clone(), "the kubelet cannot parse it");
+        Some(finding.with_evidence(path, problem))
     };
     folder.files.iter().filter_map(unreadable).collect()
 }
@@ -214,9 +196,6 @@ fn unapplied_manifest(folder: &ManifestFolder, member: &MemberView<'_>) -> Optio
         return None;
     }
     let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
-    Some(
-        NOT_APPLIED
-            .finding(member.subject(), "the kubelet has not applied the file")
-            .with_evidence(path, changed.join("; ")),
-    )
+    let finding = NOT_APPLIED.finding(member.subject(), "the kubelet has not applied the file");
+    Some(finding.with_evidence(path, changed.join("; ")))
 }

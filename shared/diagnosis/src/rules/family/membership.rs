@@ -194,10 +194,8 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         };
         let aliases = possible_aliases(view, member);
         let mut finding = NOT_LISTED.finding(member.subject(), cause);
-        if let Some(reason) = view
-            .reason_to_join(member)
-            .filter(|_| !may_be_majority || member.has_no_data())
-        {
+        let may_join = !may_be_majority || member.has_no_data();
+        if let Some(reason) = view.reason_to_join(member).filter(|_| may_join) {
             reason.clone_into(&mut finding.cause);
             let text =
                 "The `node` command sets any old data aside, and adds the machine as a new member.";
@@ -213,38 +211,37 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         } else if hangs || may_be_majority {
             finding = finding.with_severity(Severity::Degraded);
         }
-        if let Some(revision) = member.revision() {
-            finding = finding.with_evidence(member.endpoint(), format!("revision {revision}"));
-        } else if let Some(error) = member.api_error() {
-            finding = finding.with_evidence(member.endpoint(), &error.message);
-        } else if let Probe::Skipped { reason } = &member.observed.status {
-            finding = finding.with_evidence("access", reason);
-        }
-        if let Some(etcd_process) = &member.observed.process {
-            finding = finding.with_evidence(
-                process::evidence_source(etcd_process),
-                &etcd_process.state_text,
-            );
-        }
-        let mut list = labels(view.listed().map(|(_, listed)| listed));
-        list.extend(
-            view.revision()
-                .map(|number| format!(" (revision {number})")),
-        );
-        findings.push(finding.with_evidence("member list", list));
+        findings.push(with_unlisted_evidence(view, member, finding));
     }
+}
+
+/// Adds what the unlisted endpoint and its process showed, and the member list for comparison.
+fn with_unlisted_evidence(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    mut finding: Finding,
+) -> Finding {
+    if let Some(revision) = member.revision() {
+        finding = finding.with_evidence(member.endpoint(), format!("revision {revision}"));
+    } else if let Some(error) = member.api_error() {
+        finding = finding.with_evidence(member.endpoint(), &error.message);
+    } else if let Probe::Skipped { reason } = &member.observed.status {
+        finding = finding.with_evidence("access", reason);
+    }
+    if let Some(etcd_process) = &member.observed.process {
+        let source = process::evidence_source(etcd_process);
+        finding = finding.with_evidence(source, &etcd_process.state_text);
+    }
+    let mut list = labels(view.listed().map(|(_, listed)| listed));
+    list.extend(view.revision().map(|it| format!(" (revision {it})")));
+    finding.with_evidence("member list", list)
 }
 
 /// Whether the endpoint or process matches no entry in the list and no other rule reports that.
 fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let ended_by_removal = || {
         let log = member.log().filter(|_| member.was_removed());
-        log.is_some_and(|log| {
-            log.diagnosis
-                .cause
-                .iter()
-                .any(|cause| log.is_crash_cause(cause))
-        })
+        log.is_some_and(|log| log.diagnosis.cause.iter().any(|it| log.is_crash_cause(it)))
     };
     if member.listed().is_some() || identity::is_another_cluster(view, member) || ended_by_removal()
     {
@@ -279,27 +276,20 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         if listed.is_started() || member.health.is_healthy() {
             continue;
         }
-        let role = if listed.is_learner {
-            "learner"
-        } else {
-            "voter"
+        let (role, severity) = match listed.is_learner {
+            true => ("learner", Severity::Warning),
+            false => ("voter", UNSTARTED.severity),
         };
+        let cause = "no etcd process has joined as this member";
+        let evidence = format!(
+            "member {} ({role}, {}) has no name",
+            listed.id,
+            listed.peer_urls.join(", ")
+        );
         let mut finding = UNSTARTED
-            .finding(
-                member.subject(),
-                "no etcd process has joined as this member",
-            )
-            .with_evidence(
-                "member list",
-                format!(
-                    "member {} ({role}, {}) has no name",
-                    listed.id,
-                    listed.peer_urls.join(", ")
-                ),
-            );
-        if listed.is_learner {
-            finding = finding.with_severity(Severity::Warning);
-        }
+            .finding(member.subject(), cause)
+            .with_evidence("member list", evidence)
+            .with_severity(severity);
         if view.observation.distribution() == Some(Distribution::Kubeadm) {
             finding.cause += "; this entry makes the next `kubeadm join --control-plane` fail";
         }
@@ -324,10 +314,8 @@ fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         own.sort();
         own.dedup();
         // k0s advertises a loopback client URL at every member, which is no clash.
-        for url in own
-            .into_iter()
-            .filter(|url| !host(url).is_some_and(is_loopback))
-        {
+        own.retain(|url| !host(url).is_some_and(is_loopback));
+        for url in own {
             urls.entry(url).or_default().push(listed.id);
         }
     }
@@ -346,21 +334,17 @@ fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         .map(|(url, _)| *url)
         .collect();
     urls.retain(|url, _| !services.contains(url));
-    let find_duplicates =
-        |map: BTreeMap<&str, Vec<MemberId>>, rule: &Rule, what: &str| -> Vec<Finding> {
-            map.into_iter()
-                .filter(|(_, ids)| ids.len() > 1)
-                .map(|(value, ids)| {
-                    rule.finding(
-                        Subject::Cluster,
-                        format!("several members use the same {what}"),
-                    )
-                    .with_evidence("member list", format!("{value}: members {}", id_list(&ids)))
-                })
-                .collect()
-        };
-    findings.extend(find_duplicates(names, &DUPLICATE_NAME, "name"));
-    findings.extend(find_duplicates(urls, &DUPLICATE_URL, "URL"));
+    for (holders, rule, what) in [
+        (names, DUPLICATE_NAME, "name"),
+        (urls, DUPLICATE_URL, "URL"),
+    ] {
+        let cause = format!("several members use the same {what}");
+        for (value, ids) in holders.iter().filter(|(_, ids)| ids.len() > 1) {
+            let ids = Vec::from_iter(ids.iter().map(ToString::to_string)).join(", ");
+            let finding = rule.finding(Subject::Cluster, &cause);
+            findings.push(finding.with_evidence("member list", format!("{value}: members {ids}")));
+        }
+    }
 }
 
 fn lists_differ(view: &ClusterView<'_>) -> Option<Finding> {
@@ -427,19 +411,14 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     for (listed, member, node) in &matched {
         if node.is_none() {
-            findings.push(
-                MEMBER_WITHOUT_NODE
-                    .finding(
-                        member.subject(),
-                        "no node has an address of its peer or client URLs",
-                    )
-                    .with_evidence("member list", listed.peer_urls.join(", "))
-                    .with_evidence("nodes", addresses(&kubernetes.nodes))
-                    .with_commands(
-                        view.remove_command(member)
-                            .filter(|_| !member.answers_as_listed),
-                    ),
-            );
+            let cause = "no node has an address of its peer or client URLs";
+            let removal = view.remove_command(member);
+            let finding = MEMBER_WITHOUT_NODE
+                .finding(member.subject(), cause)
+                .with_evidence("member list", listed.peer_urls.join(", "))
+                .with_evidence("nodes", addresses(&kubernetes.nodes))
+                .with_commands(removal.filter(|_| !member.answers_as_listed));
+            findings.push(finding);
         }
     }
     let roles = etcd_roles(kubernetes);
@@ -451,20 +430,14 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         if let Some(role) = role
             && !has_member
         {
-            findings.push(
-                NODE_WITHOUT_MEMBER
-                    .finding(
-                        Subject::Node {
-                            name: node.name.clone(),
-                        },
-                        format!("the node has the role {role}, but no member has its address"),
-                    )
-                    .with_evidence(
-                        format!("node {}", node.name),
-                        format!("roles {}", node.roles.join(", ")),
-                    )
-                    .with_commands(ssh_check_command(view)),
-            );
+            let cause = format!("the node has the role {role}, but no member has its address");
+            let evidence = format!("roles {}", node.roles.join(", "));
+            let name = node.name.clone();
+            let finding = NODE_WITHOUT_MEMBER
+                .finding(Subject::Node { name }, cause)
+                .with_evidence(format!("node {}", node.name), evidence)
+                .with_commands(ssh_check_command(view));
+            findings.push(finding);
         }
     }
 }
@@ -478,10 +451,7 @@ fn ssh_check_command(view: &ClusterView<'_>) -> Option<String> {
 /// The roles whose nodes run etcd. kubeadm has no etcd role, and runs it on every control-plane node.
 fn etcd_roles(kubernetes: &KubernetesObservation) -> &'static [&'static str] {
     let mut roles = kubernetes.nodes.iter().flat_map(|node| &node.roles);
-    let in_static_pods = kubernetes
-        .etcd
-        .as_ref()
-        .is_some_and(|etcd| etcd.static_pods);
+    let in_static_pods = kubernetes.etcd.as_ref().is_some_and(|it| it.static_pods);
     if in_static_pods && !roles.any(|role| role == "etcd") {
         &["control-plane", "master"]
     } else {
@@ -497,12 +467,8 @@ fn node_of<'a>(
     if let Some(node) = &member.observed.node {
         return Some(node);
     }
-    let hosts: Vec<_> = listed
-        .peer_urls
-        .iter()
-        .chain(&listed.client_urls)
-        .filter_map(|u| host(u))
-        .collect();
+    let urls = listed.peer_urls.iter().chain(&listed.client_urls);
+    let hosts: Vec<_> = urls.filter_map(|u| host(u)).collect();
     nodes
         .iter()
         .find(|n| n.addresses.iter().any(|a| hosts.contains(&a.as_str())))
@@ -514,9 +480,4 @@ fn addresses(nodes: &[NodeObservation]) -> String {
         .map(|n| format!("{}: {}", n.name, n.addresses.join(", ")))
         .collect();
     texts.join("; ")
-}
-
-fn id_list(ids: &[MemberId]) -> String {
-    let texts: Vec<_> = ids.iter().map(ToString::to_string).collect();
-    texts.join(", ")
 }

@@ -140,15 +140,12 @@ fn check_rejection(
     let command = format!("systemctl restart {unit}");
     let node = process.node.as_deref();
     let restart = node.map(|node| view.commands().on_node(Some(node), &command));
-    Some(
-        REJECTED
-            .finding(
-                member.subject(),
-                format!("the kubelet reports {reason} and does not retry"),
-            )
-            .with_evidence(evidence_source(process), format!("{reason}: {message}"))
-            .with_commands(restart),
-    )
+    let cause = format!("the kubelet reports {reason} and does not retry");
+    let finding = REJECTED
+        .finding(member.subject(), cause)
+        .with_evidence(evidence_source(process), format!("{reason}: {message}"))
+        .with_commands(restart);
+    Some(finding)
 }
 
 fn check_image_pull(member: &MemberView<'_>, process: &ProcessObservation) -> Option<Finding> {
@@ -163,15 +160,11 @@ fn check_image_pull(member: &MemberView<'_>, process: &ProcessObservation) -> Op
         return None;
     }
     let image = process.image.as_deref().unwrap_or("its image");
-    let finding = IMAGE_PULL_FAILED.finding(
-        member.subject(),
-        format!("the image {image} is not on the node and cannot be pulled"),
-    );
+    let cause = format!("the image {image} is not on the node and cannot be pulled");
+    let finding = IMAGE_PULL_FAILED.finding(member.subject(), cause);
     let error_text = process.error.as_deref().unwrap_or_default();
-    Some(finding.with_evidence(
-        evidence_source(process),
-        format!("{reason} {error_text}").trim_end().to_owned(),
-    ))
+    let evidence = format!("{reason} {error_text}");
+    Some(finding.with_evidence(evidence_source(process), evidence.trim_end()))
 }
 
 /// Returns the events with these reasons that concern the current run of the process, newest last.
@@ -181,10 +174,8 @@ fn recent_events<'a>(
     facts: &'a PodFacts,
     reasons: &'a [&str],
 ) -> impl Iterator<Item = &'a PodEvent> {
-    let previous_start = facts
-        .last_termination
-        .as_ref()
-        .and_then(|end| end.started_at);
+    let previous_run = facts.last_termination.as_ref();
+    let previous_start = previous_run.and_then(|end| end.started_at);
     let latest_start = process.started_at.max(previous_start);
     let is_fresh = move |event: &&PodEvent| {
         reasons.contains(&event.reason.as_str())
@@ -207,17 +198,10 @@ fn cannot_start(
     }
     let reasons = ["FailedMount", "FailedCreatePodSandBox"];
     let last = recent_events(view, process, facts, &reasons).last()?;
-    Some(
-        CANNOT_START
-            .finding(
-                member.subject(),
-                "the node lacks something that the pod needs",
-            )
-            .with_evidence(
-                evidence_source(process),
-                format!("{}: {}", last.reason, last.message),
-            ),
-    )
+    let cause = "the node lacks something that the pod needs";
+    let evidence = format!("{}: {}", last.reason, last.message);
+    let finding = CANNOT_START.finding(member.subject(), cause);
+    Some(finding.with_evidence(evidence_source(process), evidence))
 }
 
 fn check_probes(
@@ -232,11 +216,9 @@ fn check_probes(
     if count < MIN_FAILED_PROBES {
         return None;
     }
+    let cause = format!("{count} probes failed; repeated failures restart etcd");
     let mut finding = PROBES_FAIL
-        .finding(
-            member.subject(),
-            format!("{count} probes failed; repeated failures restart etcd"),
-        )
+        .finding(member.subject(), cause)
         .with_evidence(evidence_source(process), &last.message)
         .with_command(view.commands().log_command(process));
     if member.health.is_healthy() {
@@ -251,55 +233,35 @@ fn check_termination(
     facts: &PodFacts,
 ) -> Option<Finding> {
     let end = facts.last_termination.as_ref()?;
-    let message = end
-        .message
-        .as_deref()
-        .map(str::trim)
-        .filter(|m| !m.is_empty())?;
-    if member.health.is_healthy() {
+    let message = end.message.as_deref()?.trim();
+    if message.is_empty() || member.health.is_healthy() {
         return None;
     }
     let reason = end.reason.as_deref().unwrap_or("ended");
-    Some(
-        TERMINATION
-            .finding(member.subject(), "its last run left a termination message")
-            .with_evidence(
-                evidence_source(process),
-                format!("{reason}, exit code {}: {message}", end.exit_code),
-            ),
-    )
+    let evidence = format!("{reason}, exit code {}: {message}", end.exit_code);
+    let finding = TERMINATION.finding(member.subject(), "its last run left a termination message");
+    Some(finding.with_evidence(evidence_source(process), evidence))
 }
 
 fn check_missing_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let deployment = view.observation.kubernetes.as_ref()?.etcd.as_ref()?;
     let node = member.observed.node.as_ref()?;
     // Not every access method reads pods, so a pod counts as missing only if another one was seen.
-    let mut processes = view
-        .observation
-        .members
-        .iter()
-        .filter_map(|m| m.process.as_ref());
+    let members = view.observation.members.iter();
+    let mut processes = members.filter_map(|m| m.process.as_ref());
     let has_seen_pods = processes.any(|process| process.pod.is_some());
-    if !deployment.static_pods
-        || !has_seen_pods
-        || member.listed().is_none()
-        || member.health.is_healthy()
-    {
+    let should_have_pod = deployment.static_pods && has_seen_pods && member.listed().is_some();
+    if !should_have_pod || member.health.is_healthy() {
         return None;
     }
-    Some(
-        NO_POD
-            .finding(
-                member.subject(),
-                format!("nothing on node {} runs etcd", node.name),
-            )
-            .with_evidence(
-                format!("node {}", node.name),
-                "this node has no etcd mirror pod, but other nodes do",
-            )
-            .with_command(view.commands().kubectl(&format!(
-                "get pods --all-namespaces -o wide --field-selector spec.nodeName={}",
-                node.name
-            ))),
-    )
+    let cause = format!("nothing on node {} runs etcd", node.name);
+    let evidence = "this node has no etcd mirror pod, but other nodes do";
+    let finding = NO_POD
+        .finding(member.subject(), cause)
+        .with_evidence(format!("node {}", node.name), evidence)
+        .with_command(view.commands().kubectl(&format!(
+            "get pods --all-namespaces -o wide --field-selector spec.nodeName={}",
+            node.name
+        )));
+    Some(finding)
 }

@@ -3,6 +3,7 @@
 //! Rules for the state of the container, pod or service that runs a member.
 
 use base::human::pluralize;
+use base::shell::quote;
 
 use crate::model::{Finding, ProcessKind, ProcessObservation, ProcessState, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -190,11 +191,9 @@ fn displaced_data(
     process: &ProcessObservation,
 ) -> Option<Finding> {
     let evidence = format!("it has {:?} open", member.displaced_database()?);
+    let cause = "it would start again without its current data";
     let finding = DISPLACED
-        .finding(
-            member.subject(),
-            "it would start again without its current data",
-        )
+        .finding(member.subject(), cause)
         .with_evidence(evidence_source(process), evidence)
         .with_remedy("Then replace one member at a time.");
     let mut finding = view.advise_replacement(finding, member);
@@ -222,16 +221,12 @@ fn state_finding(
         return None;
     }
     if process.state == ProcessState::Restarting && has_stale_pod_status(member, process) {
-        return Some(Finding {
-            rank: rank::INDEPENDENT,
-            ..RESTARTING
-                .finding(
-                    member.subject(),
-                    "it has just started: it answers, but its pod status is not updated yet",
-                )
-                .with_severity(Severity::Info)
-                .with_evidence(evidence_source(process), state_text(process))
-        });
+        let cause = "it has just started: it answers, but its pod status is not updated yet";
+        let finding = RESTARTING
+            .finding(member.subject(), cause)
+            .with_severity(Severity::Info)
+            .with_evidence(evidence_source(process), state_text(process));
+        return Some(finding.with_rank(rank::INDEPENDENT));
     }
     let (rule, cause, command) = match process.state {
         ProcessState::Paused => (
@@ -262,6 +257,17 @@ fn state_finding(
     if let Some(error) = process.error.as_deref().filter(|e| !e.is_empty()) {
         finding = finding.with_evidence(evidence_source(process), error);
     }
+    Some(advise_start(view, member, process, finding, command))
+}
+
+/// Adds `command`, the usual next step in this state, or the advice for a start that is not safe.
+fn advise_start(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    process: &ProcessObservation,
+    mut finding: Finding,
+    command: Option<String>,
+) -> Finding {
     let is_down = matches!(process.state, ProcessState::Exited | ProcessState::Created);
     if is_down && process.config.is_true("force-new-cluster") {
         finding = finding.with_remedy(
@@ -273,33 +279,26 @@ fn state_finding(
         let text = format!(
             "Do not start it: {hazard}. Replace the member instead, or resume its unfinished replacement or recovery."
         );
-        return Some(
-            finding
-                .with_remedy(text)
-                .with_command(view.commands().with_access_flags(&format!(
-                    "kubectl etcd-replace plan {}",
-                    base::shell::quote(&member.cli_name())
-                ))),
-        );
+        let plan = format!("kubectl etcd-replace plan {}", quote(&member.cli_name()));
+        let plan = view.commands().with_access_flags(&plan);
+        return finding.with_remedy(text).with_command(plan);
     }
     // A member publishes its client URLs when it first joins, so one that has them once had data.
     let has_served = member
         .listed()
         .is_some_and(|entry| !entry.client_urls.is_empty());
-    if let Some(storage) = member
-        .storage()
-        .filter(|it| it.is_empty && is_down && has_served && view.quorum_holds())
-    {
+    let empty_storage = member.storage().filter(|it| it.is_empty);
+    if let Some(storage) = empty_storage.filter(|_| is_down && has_served && view.quorum_holds()) {
         let evidence = format!("{:?} holds no database and no log", storage.data_dir);
         let remedy = "Do not start it without its data. Check that the data volume is mounted. If the data is gone, replace the member.";
         let finding = finding.with_evidence("node", evidence).with_remedy(remedy);
-        return Some(view.advise_replacement(finding, member));
+        return view.advise_replacement(finding, member);
     }
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
     if is_down && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
-        return Some(match view.quorum_is_lost() {
+        return match view.quorum_is_lost() {
             true => finding.with_remedy(
                 "Check its log to see why it stopped. Start it only as the finding about the quorum says.",
             ),
@@ -309,9 +308,9 @@ fn state_finding(
                      the dry run shows that it still has its data.",
                 )
                 .with_command(view.recover_dry_run_command()),
-        });
+        };
     }
-    Some(finding.with_commands(command))
+    finding.with_commands(command)
 }
 
 /// Whether the member responds although its pod is reported as stopped. The kubelet's status lags by
@@ -349,25 +348,19 @@ fn out_of_memory(
     if !process.oom_killed || (member.health.is_healthy() && !restarted_lately(view, process)) {
         return None;
     }
-    let finding = OOM
-        .finding(
-            member.subject(),
-            "it exceeded its memory limit, or the machine ran out of memory",
-        )
-        .with_evidence(
-            evidence_source(process),
-            format!("OOMKilled, {}", state_text(process)),
-        )
+    let cause = "it exceeded its memory limit, or the machine ran out of memory";
+    let evidence = format!("OOMKilled, {}", state_text(process));
+    let mut finding = OOM
+        .finding(member.subject(), cause)
+        .with_evidence(evidence_source(process), evidence)
         .with_command(view.commands().inspect_command(process));
-    let finding = match member.has_lost_its_data() {
-        true => finding,
-        false => finding.with_remedy(format!("A kill leaves the data intact. {}", OOM.remedy)),
-    };
-    Some(if member.health.is_healthy() {
-        finding.with_severity(Severity::Warning)
-    } else {
-        finding
-    })
+    if !member.has_lost_its_data() {
+        finding.remedy.text = format!("A kill leaves the data intact. {}", OOM.remedy);
+    }
+    if member.health.is_healthy() {
+        finding.severity = Severity::Warning;
+    }
+    Some(finding)
 }
 
 /// A run of this length was probably ended by a reboot, and is not part of a crash loop.
@@ -379,22 +372,16 @@ fn frequent_restarts(
     process: &ProcessObservation,
 ) -> Option<Finding> {
     let count = process.restart_count?;
-    let running = process.state == ProcessState::Running;
-    if !running
-        || count < MANY_RESTARTS
-        || !restarted_lately(view, process)
-        || previous_run_was_long(process)
-    {
+    let is_recent = process.state == ProcessState::Running && restarted_lately(view, process);
+    if !is_recent || count < MANY_RESTARTS || previous_run_was_long(process) {
         return None;
     }
+    let cause = format!(
+        "it exited {} and has been up for less than an hour",
+        pluralize(count, "time")
+    );
     let mut finding = RESTARTED
-        .finding(
-            member.subject(),
-            format!(
-                "it exited {} and has been up for less than an hour",
-                pluralize(count, "time")
-            ),
-        )
+        .finding(member.subject(), cause)
         .with_evidence(evidence_source(process), state_text(process))
         .with_command(view.commands().log_command(process));
     // If the member is also unhealthy, the restarts explain that.
@@ -406,10 +393,8 @@ fn frequent_restarts(
 
 /// Whether the previous run was long. A static pod's restart count never resets, and includes reboots.
 fn previous_run_was_long(process: &ProcessObservation) -> bool {
-    let last = process
-        .pod
-        .as_ref()
-        .and_then(|pod| pod.last_termination.as_ref());
+    let pod = process.pod.as_ref();
+    let last = pod.and_then(|pod| pod.last_termination.as_ref());
     let times = last.and_then(|last| Some((last.started_at?, last.finished_at?)));
     times.is_some_and(|(began, ended)| {
         ended.as_second().saturating_sub(began.as_second()) > LONG_RUN_SECONDS
@@ -417,12 +402,9 @@ fn previous_run_was_long(process: &ProcessObservation) -> bool {
 }
 
 fn restarted_lately(view: &ClusterView<'_>, process: &ProcessObservation) -> bool {
-    process
-        .started_at
-        .or(process.finished_at)
-        .is_some_and(|started| {
-            view.now().as_second().saturating_sub(started.as_second()) < SETTLED_SECONDS
-        })
+    let started = process.started_at.or(process.finished_at);
+    started
+        .is_some_and(|at| view.now().as_second().saturating_sub(at.as_second()) < SETTLED_SECONDS)
 }
 
 /// Reports a process whose name suggests that it belongs to a listed member.
@@ -440,16 +422,13 @@ fn ambiguous_process(
     if namesakes.is_empty() {
         return None;
     }
-    Some(
-        AMBIGUOUS
-            .finding(
-                member.subject(),
-                "several members or processes share its name and cannot be distinguished",
-            )
-            .with_evidence(evidence_source(process), state_text(process))
-            .with_evidence("member list", format!("{name}: {}", namesakes.join("; ")))
-            .with_command(view.commands().inspect_command(process)),
-    )
+    let cause = "several members or processes share its name and cannot be distinguished";
+    let finding = AMBIGUOUS
+        .finding(member.subject(), cause)
+        .with_evidence(evidence_source(process), state_text(process))
+        .with_evidence("member list", format!("{name}: {}", namesakes.join("; ")))
+        .with_command(view.commands().inspect_command(process));
+    Some(finding)
 }
 
 fn unlisted_process(
@@ -472,16 +451,11 @@ fn unlisted_process(
             .with_severity(Severity::Critical)
             .with_remedy(remedy)
     } else {
-        UNLISTED.finding(
-            member.subject(),
-            "it belongs to a removed member or to another cluster",
-        )
+        let cause = "it belongs to a removed member or to another cluster";
+        UNLISTED.finding(member.subject(), cause)
     };
-    Some(
-        finding
-            .with_evidence(evidence_source(process), state_text(process))
-            .with_command(view.commands().inspect_command(process)),
-    )
+    let finding = finding.with_evidence(evidence_source(process), state_text(process));
+    Some(finding.with_command(view.commands().inspect_command(process)))
 }
 
 /// Names the process as a source of evidence, such as "container etcd on ssh://…".

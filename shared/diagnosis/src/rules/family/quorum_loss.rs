@@ -73,12 +73,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         None => view.quorum_remedy(),
     };
     let faulty = labels(view.voters().filter(|it| would_fail(view, it).is_some()));
-    if !faulty.is_empty()
-        && finding
-            .remedy
-            .commands
-            .contains(&view.recover_dry_run_command())
-    {
+    let dry_run = view.recover_dry_run_command();
+    if !faulty.is_empty() && finding.remedy.commands.contains(&dry_run) {
         finding.remedy.text += &format!(
             " New data does not fix the fault of {faulty}, so correct it as this report describes. \
              Until then, the dry run only shows the state of the files and refuses (would-fail)."
@@ -95,10 +91,8 @@ fn slow_cluster_finding(view: &ClusterView<'_>) -> Option<Finding> {
     let mut finding = SLOW.finding(Subject::Cluster, cause);
     for member in view.responding_members().filter(|m| m.is_voter()) {
         if let Some(status) = member.observed.status.value() {
-            finding = finding.with_evidence(
-                format!("status of {}", member.label()),
-                format!("leader {}, raft term {}", status.leader, status.raft_term),
-            );
+            let evidence = format!("leader {}, raft term {}", status.leader, status.raft_term);
+            finding = finding.with_member_evidence("status", member, evidence);
         }
     }
     let again = format!("{} --command-timeout 30s", view.commands().health_command());

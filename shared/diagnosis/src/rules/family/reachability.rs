@@ -155,11 +155,8 @@ const NOT_CHECKED: Rule = Rule {
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (_, member) in view.listed() {
-        if member.health.is_healthy() {
-            continue;
-        }
-        if let Some(finding) = no_response(view, member).or_else(|| failed_read(view, member)) {
-            findings.push(finding);
+        if !member.health.is_healthy() {
+            findings.extend(no_response(view, member).or_else(|| failed_read(view, member)));
         }
     }
 }
@@ -175,15 +172,27 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
     if view.waits_for_quorum(member) {
         let cause = "a restarted member accepts connections but serves no requests until a leader \
                      is elected";
-        return Some(
-            NO_ANSWER
-                .finding(member.subject(), cause)
-                .with_title("the member is probably waiting for a quorum")
-                .with_evidence(member.endpoint(), &error.message)
-                .with_remedy("Keep this member and its data as they are, and restore the quorum."),
-        );
+        let finding = NO_ANSWER
+            .finding(member.subject(), cause)
+            .with_title("the member is probably waiting for a quorum")
+            .with_evidence(member.endpoint(), &error.message)
+            .with_remedy("Keep this member and its data as they are, and restore the quorum.");
+        return Some(finding);
     }
-    let (rule, cause) = match error.kind {
+    let (rule, cause) = rule_and_cause(member, error.kind)?;
+    let finding = rule.finding(member.subject(), cause).with_evidence(
+        format!("connection to {}", member.endpoint()),
+        &error.message,
+    );
+    Some(advise(view, member, finding))
+}
+
+/// Chooses the rule and the cause for the way in which a silent member's requests failed.
+fn rule_and_cause(
+    member: &MemberView<'_>,
+    kind: ProbeErrorKind,
+) -> Option<(&'static Rule, &'static str)> {
+    Some(match kind {
         ProbeErrorKind::DialTimeout | ProbeErrorKind::NoRoute => (
             &UNREACHABLE,
             "its address does not respond, so it is unknown whether etcd is running",
@@ -236,12 +245,7 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         ),
         ProbeErrorKind::NotEtcd => (&NOT_ETCD, "another process is listening on its client port"),
         _ => return None,
-    };
-    let finding = rule.finding(member.subject(), cause).with_evidence(
-        format!("connection to {}", member.endpoint()),
-        &error.message,
-    );
-    Some(advise(view, member, finding))
+    })
 }
 
 /// Reports a member that was sent no request, unless the rules for unstarted members or processes apply.

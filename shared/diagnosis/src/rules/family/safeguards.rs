@@ -56,12 +56,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let has_feature_gate = config
             .get("feature-gates")
             .is_some_and(|gates| gates.contains("InitialCorruptCheck=true"));
-        if has_all_settings
-            && !has_feature_gate
-            && !CORRUPTION_CHECK_FLAGS
-                .iter()
-                .any(|flag| config.is_true(flag))
-        {
+        let has_flag = CORRUPTION_CHECK_FLAGS.iter().any(|it| config.is_true(it));
+        if has_all_settings && !has_feature_gate && !has_flag {
             members_without_check.push(member.label());
         }
         // An unknown policy is treated as "always", so that it is not reported.
@@ -74,28 +70,20 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             && !matches!(policy, "always" | "unless-stopped")
         {
             let policy = if policy.is_empty() { "no" } else { policy };
-            findings.push(
-                RESTART_POLICY
-                    .finding(
-                        member.subject(),
-                        format!("its container has the restart policy {policy:?}"),
-                    )
-                    .with_evidence(
-                        process::evidence_source(etcd_process),
-                        format!("restart policy {policy}"),
-                    )
-                    .with_command(view.commands().restart_always_command(etcd_process)),
-            );
+            let cause = format!("its container has the restart policy {policy:?}");
+            let evidence = format!("restart policy {policy}");
+            let finding = RESTART_POLICY
+                .finding(member.subject(), cause)
+                .with_evidence(process::evidence_source(etcd_process), evidence)
+                .with_command(view.commands().restart_always_command(etcd_process));
+            findings.push(finding);
         }
     }
     if !members_without_check.is_empty() {
-        findings.push(
-            CORRUPTION_CHECKS
-                .finding(
-                    Subject::Cluster,
-                    "a member with inconsistent data would start and serve it",
-                )
-                .with_evidence("flags of the processes", members_without_check.join(", ")),
-        );
+        let cause = "a member with inconsistent data would start and serve it";
+        let finding = CORRUPTION_CHECKS
+            .finding(Subject::Cluster, cause)
+            .with_evidence("flags of the processes", members_without_check.join(", "));
+        findings.push(finding);
     }
 }

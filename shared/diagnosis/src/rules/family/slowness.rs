@@ -61,37 +61,30 @@ const LINK_SYMPTOMS: &[&str] = &[
     consistency::LEADERS_DIFFER.id,
     consistency::TERMS_DIFFER.id,
 ];
+/// The findings that suggest that clients' requests time out.
+const TIMEOUTS: &[&str] = &[
+    quorum_loss::SLOW.id,
+    health_pages::HEALTH.id,
+    health_pages::READYZ.id,
+];
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    let latencies = Vec::from_iter(
-        view.listed()
-            .filter_map(|(_, member)| Latency::from_member(member)),
-    );
+    let members = view.listed().map(|(_, member)| member);
+    let latencies = Vec::from_iter(members.filter_map(Latency::from_member));
     let mut causes = links::findings(view);
     let has_link_fault = !causes.is_empty();
     if !view.quorum_is_lost() {
         causes.extend(member_causes(view, &latencies, has_link_fault));
     }
-    let times_out = |finding: &Finding| {
-        [
-            quorum_loss::SLOW.id,
-            health_pages::HEALTH.id,
-            health_pages::READYZ.id,
-        ]
-        .contains(&finding.id.as_str())
-    };
+    let times_out = |finding: &Finding| TIMEOUTS.contains(&finding.id.as_str());
     // An alarm also fails the health pages, so they indicate timeouts only if there is none.
     let clients_time_out = view.alarms().is_empty() && findings.iter().any(times_out);
     let subjects = Vec::from_iter(causes.iter().map(|cause| cause.subject.clone()));
-    for (index, cause) in causes
-        .iter_mut()
-        .enumerate()
-        .filter(|(_, cause)| cause.id != UNDETERMINED.id)
-    {
-        let Some(own) = latencies
+    for (index, cause) in causes.iter_mut().enumerate() {
+        let own = latencies
             .iter()
-            .find(|latency| latency.member.subject() == cause.subject)
-        else {
+            .find(|it| it.member.subject() == cause.subject);
+        let Some(own) = own.filter(|_| cause.id != UNDETERMINED.id) else {
             continue;
         };
         set_rank(cause, own.member, clients_time_out);
@@ -106,11 +99,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 || ((finding.subject == cause.subject || finding.severity == Severity::Info)
                     && OWN_SYMPTOMS.contains(&id))
         });
-        cause.echoes.extend(
-            symptoms
-                .map(|finding| finding.id)
-                .filter(|id| *id != SLOW_EARLIER.id),
-        );
+        let ids = symptoms.map(|finding| finding.id);
+        cause.echoes.extend(ids.filter(|id| *id != SLOW_EARLIER.id));
         // All followers of a slow leader wait, so any measured member without a cause counts as fast.
         let is_fast = |member: &MemberView<'_>| {
             !subjects.contains(&member.subject())
@@ -187,15 +177,11 @@ fn with_member_comparison(
         )
     });
     rows.iter().fold(finding, |finding, latency| {
-        let role = if is_leader(view, latency.member) {
-            " (leader)"
-        } else {
-            ""
-        };
-        finding.with_evidence(
-            format!("{}{role}", latency.member.label()),
-            latency.summary_line(),
-        )
+        let mut source = latency.member.label().to_owned();
+        if is_leader(view, latency.member) {
+            source += " (leader)";
+        }
+        finding.with_evidence(source, latency.summary_line())
     })
 }
 
@@ -226,12 +212,10 @@ fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Fin
     {
         return None;
     }
+    let has_timed_disk = latency.fsync.is_some() && !latency.is_still_waiting();
     // Each possible cause, and whether it was measured and is therefore ruled out.
     let mut checks = vec![
-        (
-            "the disk",
-            latency.fsync.is_some() && !latency.is_still_waiting(),
-        ),
+        ("the disk", has_timed_disk),
         ("large responses", latency.sent_bytes_per_second().is_some()),
         ("the network", links::are_tested(view, latency.member)),
     ];
@@ -241,10 +225,8 @@ fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Fin
     } else {
         "it sends heartbeats late"
     };
-    let finding = UNDETERMINED.finding(
-        latency.member.subject(),
-        format!("{what}{}", bottlenecks::describe_exclusions(&checks)),
-    );
+    let cause = format!("{what}{}", bottlenecks::describe_exclusions(&checks));
+    let finding = UNDETERMINED.finding(latency.member.subject(), cause);
     Some(match latency.node {
         Some(_) => finding,
         None => finding.with_remedy("Add `--ssh USER@HOST`, so that the check can read the nodes and test the links between them."),

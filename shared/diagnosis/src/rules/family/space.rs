@@ -15,7 +15,7 @@ pub(crate) const FAMILY: Family = Family {
 
 const NEAR_QUOTA_SHARE: f64 = 0.80;
 const DEFAULT_SOURCE: &str = "etcd's default";
-const MIB: f64 = 1024.0 * 1024.0;
+const MIB: i64 = 1024 * 1024;
 
 pub(crate) const QUOTA: Rule = Rule {
     id: "db-near-quota",
@@ -73,19 +73,17 @@ fn near_quota_finding(
         false => "its quota",
     };
     let cause = format!("its database has reached {:.0} % of {limit}", share * 100.0);
+    let evidence = format!(
+        "size {}, quota {} ({quota_source}), {:.1} % full, {} in use",
+        human_bytes(status.db_size_bytes),
+        human_bytes(quota),
+        share * 100.0,
+        human_bytes(status.db_size_in_use_bytes)
+    );
     let finding = QUOTA
         .finding(member.subject(), cause)
         .with_severity(severity)
-        .with_evidence(
-            format!("status of {}", member.label()),
-            format!(
-                "size {}, quota {} ({quota_source}), {:.1} % full, {} in use",
-                human_bytes(status.db_size_bytes),
-                human_bytes(quota),
-                share * 100.0,
-                human_bytes(status.db_size_in_use_bytes)
-            ),
-        );
+        .with_member_evidence("status", member, evidence);
     let top =
         (!may_shrink(status)).then(|| view.commands().with_access_flags("kubectl etcd-health top"));
     Some(advise_defrag(view, member, finding, may_shrink(status)).with_commands(top))
@@ -126,28 +124,19 @@ pub(crate) fn may_shrink(status: &Status) -> bool {
 
 /// Whether the default quota is assumed although the member's settings were not seen.
 pub(crate) fn is_quota_guessed(member: &MemberView<'_>) -> bool {
-    let config = member
-        .observed
-        .process
-        .as_ref()
-        .map(|process| &process.config);
+    let (process, status) = (&member.observed.process, member.observed.status.value());
+    let config = process.as_ref().map(|process| &process.config);
     // `config-file` stays among the flags only if that file was not read, and the file may set a quota.
     let has_settings =
         config.is_some_and(|c| !c.flags.is_empty() && c.get("config-file").is_none());
-    let quota = member
-        .observed
-        .status
-        .value()
-        .and_then(|status| quota_bytes(member, status));
+    let quota = status.and_then(|status| quota_bytes(member, status));
     !has_settings && quota.is_some_and(|(_, source)| source == DEFAULT_SOURCE)
 }
 
 /// The quota and its source. `None` if a negative value disables it.
 pub(crate) fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i64, &'static str)> {
-    let (metrics, process) = (
-        member.observed.metrics.value(),
-        member.observed.process.as_ref(),
-    );
+    let metrics = member.observed.metrics.value();
+    let process = member.observed.process.as_ref();
     let metric = metrics.and_then(|m| m.now.values.get("etcd_server_quota_backend_bytes"));
     let flag = process.and_then(|p| p.config.get("quota-backend-bytes")?.parse().ok());
     let sources = [
@@ -173,7 +162,7 @@ pub(crate) fn is_fragmented(status: &Status) -> bool {
         share(status.db_size_in_use_bytes, status.db_size_bytes).filter(|share| *share > 0.0);
     in_use.is_some_and(|in_use| {
         let openshift = in_use < 0.55 && status.db_size_bytes >= 100_000_000;
-        let mixin = in_use < 0.5 && mib(status.db_size_in_use_bytes) > 100.0;
+        let mixin = in_use < 0.5 && status.db_size_in_use_bytes > 100 * MIB;
         openshift || mixin
     })
 }
@@ -187,20 +176,16 @@ fn fragmentation(
         return None;
     }
     let in_use = share(status.db_size_in_use_bytes, status.db_size_bytes)?;
+    let cause = "deleted and compacted revisions left free pages in the file";
+    let evidence = format!(
+        "{} of {} in use ({:.0} % free)",
+        human_bytes(status.db_size_in_use_bytes),
+        human_bytes(status.db_size_bytes),
+        (1.0 - in_use) * 100.0
+    );
     let finding = FRAGMENTED
-        .finding(
-            member.subject(),
-            "deleted and compacted revisions left free pages in the file",
-        )
-        .with_evidence(
-            format!("status of {}", member.label()),
-            format!(
-                "{} of {} in use ({:.0} % free)",
-                human_bytes(status.db_size_in_use_bytes),
-                human_bytes(status.db_size_bytes),
-                (1.0 - in_use) * 100.0
-            ),
-        );
+        .finding(member.subject(), cause)
+        .with_member_evidence("status", member, evidence);
     let would_free_space = true;
     Some(advise_defrag(view, member, finding, would_free_space))
 }
@@ -208,9 +193,4 @@ fn fragmentation(
 #[allow(clippy::cast_precision_loss)]
 fn share(part: i64, whole: i64) -> Option<f64> {
     (whole > 0).then(|| part as f64 / whole as f64)
-}
-
-#[allow(clippy::cast_precision_loss)]
-fn mib(bytes: i64) -> f64 {
-    bytes as f64 / MIB
 }
