@@ -11,8 +11,8 @@ const MAX_ENTRIES: u64 = 500_000;
 const MAX_EXPANSION: u64 = 500;
 /// The expansion is not limited below this size.
 const MIN_ALLOWED_BYTES: u64 = 64 << 20;
-const MAX_NESTING: usize = 3;
-const MAX_DIRECTORY_DEPTH: usize = 64;
+const MAX_NESTING: u64 = 3;
+const MAX_DIRECTORY_DEPTH: u64 = 64;
 
 /// Counts a bundle's bytes and entries against the limits, including those of nested archives.
 #[derive(Default)]
@@ -35,11 +35,8 @@ impl LimitTracker {
         let total = self.unpacked_bytes.get() + bytes;
         self.unpacked_bytes.set(total);
         self.check_size(total)?;
-        let allowed = self
-            .stored_bytes
-            .get()
-            .saturating_mul(MAX_EXPANSION)
-            .max(MIN_ALLOWED_BYTES);
+        let expanded = self.stored_bytes.get().saturating_mul(MAX_EXPANSION);
+        let allowed = expanded.max(MIN_ALLOWED_BYTES);
         self.require(total <= allowed, MAX_EXPANSION, "times the compressed size")
     }
 
@@ -52,20 +49,13 @@ impl LimitTracker {
         self.require(bytes <= MAX_BYTES, MAX_BYTES >> 30, "GiB")
     }
 
-    pub(crate) fn check_nesting(&self, levels: usize) -> io::Result<()> {
-        self.require(
-            levels <= MAX_NESTING,
-            MAX_NESTING as u64,
-            "levels of archives",
-        )
+    pub(crate) fn check_nesting(&self, levels: u64) -> io::Result<()> {
+        self.require(levels <= MAX_NESTING, MAX_NESTING, "levels of archives")
     }
 
-    pub(crate) fn check_directory_depth(&self, levels: usize) -> io::Result<()> {
-        self.require(
-            levels <= MAX_DIRECTORY_DEPTH,
-            MAX_DIRECTORY_DEPTH as u64,
-            "levels of directories",
-        )
+    pub(crate) fn check_directory_depth(&self, levels: u64) -> io::Result<()> {
+        let is_within = levels <= MAX_DIRECTORY_DEPTH;
+        self.require(is_within, MAX_DIRECTORY_DEPTH, "levels of directories")
     }
 
     /// Fails if any limit has been exceeded.

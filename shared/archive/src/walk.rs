@@ -95,7 +95,7 @@ impl Walker<'_> {
         self.walk_stream(&mut MeteredReader(reader, count), "", /* nesting */ 0)
     }
 
-    fn walk_directory(&mut self, directory: &Path, path: &str, depth: usize) -> io::Result<()> {
+    fn walk_directory(&mut self, directory: &Path, path: &str, depth: u64) -> io::Result<()> {
         self.usage.check_directory_depth(depth)?;
         let mut entries = Vec::new();
         for entry in fs::read_dir(directory)? {
@@ -132,7 +132,7 @@ impl Walker<'_> {
     }
 
     /// Decompresses a stream if necessary, and visits it. `nesting` counts the archives around it.
-    fn walk_stream(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
+    fn walk_stream(&mut self, reader: &mut dyn Read, path: &str, nesting: u64) -> io::Result<()> {
         let stream = Stream::new(reader)?;
         // These are the magic numbers of gzip and xz.
         let decoder: Box<dyn Read> = match stream.peek() {
@@ -153,7 +153,7 @@ impl Walker<'_> {
         &mut self,
         mut stream: Stream<'_>,
         path: &str,
-        nesting: usize,
+        nesting: u64,
     ) -> io::Result<()> {
         // A tar header has its magic string at byte 257.
         if !matches!(stream.peek().get(257..263), Some(b"ustar\0" | b"ustar ")) {
@@ -165,17 +165,14 @@ impl Walker<'_> {
         io::copy(&mut stream, &mut io::sink()).map(drop)
     }
 
-    fn walk_tar(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
+    fn walk_tar(&mut self, reader: &mut dyn Read, path: &str, nesting: u64) -> io::Result<()> {
         // To limit the size of headers, each entry permits reading only its own data and one more header.
         let (usage, allowed_bytes) = (self.usage, Cell::new(TAR_HEADER_BYTES));
         usage.check_nesting(nesting)?;
         let mut archive = tar::Archive::new(MeteredReader(reader, |bytes| {
             let before = allowed_bytes.replace(allowed_bytes.get().saturating_sub(bytes));
-            usage.require(
-                bytes <= before,
-                TAR_HEADER_BYTES >> 20,
-                "MiB for a tar header",
-            )
+            let limit_mib = TAR_HEADER_BYTES >> 20;
+            usage.require(bytes <= before, limit_mib, "MiB for a tar header")
         }));
         for entry in archive.entries()? {
             let mut entry = entry?;

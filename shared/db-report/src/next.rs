@@ -33,11 +33,8 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
         add_damage_steps(report, database, &mut steps);
     }
     let log = LogState::from_report(report);
-    if report
-        .faults
-        .iter()
-        .any(|fault| fault.kind == FileFaultKind::WalMissing)
-    {
+    let mut faults = report.faults.iter();
+    if faults.any(|fault| fault.kind == FileFaultKind::WalMissing) {
         steps.push(
             "if etcd uses --wal-dir, pass that directory: `kubectl etcd-health db PATH --wal-dir \
              DIR`"
@@ -93,11 +90,8 @@ fn add_damage_steps(report: &FilesReport, database: &DbReport, steps: &mut Vec<S
         );
         return;
     }
-    if database
-        .faults
-        .iter()
-        .any(|fault| fault.kind.is_silent_loss())
-    {
+    let mut faults = database.faults.iter();
+    if faults.any(|fault| fault.kind.is_silent_loss()) {
         step(
             "do not start etcd on this database or restore from it, because etcd can start without \
              an error and serve wrong data",
@@ -118,7 +112,7 @@ fn add_damage_steps(report: &FilesReport, database: &DbReport, steps: &mut Vec<S
     step(RECOVER_ADVICE);
     step(SALVAGE_ADVICE);
     let path = match report.files {
-        FilesKind::DataDir => quote(&report.path).to_string(),
+        FilesKind::DataDir => quote(&report.path),
         // The log holds the latest writes, so the whole directory is better than the database alone.
         _ => "DATA_DIRECTORY".to_owned(),
     };
@@ -215,14 +209,9 @@ fn restore_without_checksum(database: &DbReport, file: &str) -> String {
 fn restore_instructions(database: &DbReport, file: &str) -> String {
     let state = database.state.as_ref();
     let version = state.and_then(|state| state.identity.cluster_version.as_deref());
+    let lacks_etcdutl = |version: &str| matches!(version.get(..4), Some("3.2." | "3.3." | "3.4."));
     let (tool, fallback_note) = match version {
-        Some(version)
-            if ["3.2.", "3.3.", "3.4."]
-                .iter()
-                .any(|v| version.starts_with(v)) =>
-        {
-            ("etcdctl", "")
-        }
+        Some(version) if lacks_etcdutl(version) => ("etcdctl", ""),
         Some(_) => ("etcdutl", ""),
         None => ("etcdutl", " (`etcdctl` up to 3.4)"),
     };

@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 use base::human::{human_bytes, pluralize};
 use cli::output::Style;
 use etcd_files::{
-    DbReport, DbState, EtcdMessage, Fault, FileFault, FilesReport, HashOutcome, KeyContent,
-    LostData, MetaPage, PrefixUse, RaftSnapshot, Severity, Verdict, WalReport,
+    DbReport, DbState, Fault, FileFault, FilesReport, HashOutcome, KeyContent, LostData, MetaPage,
+    PrefixUse, RaftSnapshot, Severity, Verdict, WalReport,
 };
 
 use super::next::next_steps;
@@ -20,14 +20,14 @@ const SHOWN_PREFIXES: usize = 5;
 const SHOWN_EXAMPLES: usize = 5;
 
 pub fn render(report: &FilesReport) -> String {
-    let mut out = String::new();
+    let mut out = Output::default();
     let path = format!("{}: ", report.path);
-    write_spans(&mut out, 0, &[(None, &path), verdict_span(report.verdict)]);
+    out.spans(0, &[(None, &path), verdict_span(report.verdict)]);
     if !report.changed.is_empty() {
         let names = report.changed.join(", ");
         let text =
             format!("these files changed during the check, so the results are unreliable: {names}");
-        write_line(&mut out, 1, &text);
+        out.line(&text);
     }
     if let Some(database) = &report.database {
         render_database(&mut out, database);
@@ -39,45 +39,38 @@ pub fn render(report: &FilesReport) -> String {
         render_raft_snapshots(&mut out, &report.raft_snapshots);
     }
     if !report.faults.is_empty() {
-        write_heading(&mut out, "consistency between files");
-        report
-            .faults
-            .iter()
-            .for_each(|fault| render_file_fault(&mut out, fault));
+        out.heading("consistency between files");
+        for fault in &report.faults {
+            render_file_fault(&mut out, fault);
+        }
     }
     let steps = next_steps(report);
     if !steps.is_empty() {
-        write_heading(&mut out, "next steps");
+        out.heading("next steps");
         for step in &steps {
             let (text, command) = split_command(step);
-            write_line(&mut out, 1, &format!("- {text}"));
+            out.line(&format!("- {text}"));
             if let Some(command) = command {
-                write_line(&mut out, 3, command);
+                out.spans(3, &[(None, command)]);
             }
         }
     }
-    out
+    out.0
 }
 
 /// Splits off the command that ends a step, so that it can be printed on its own line.
 fn split_command(step: &str) -> (&str, Option<&str>) {
-    match step
-        .strip_suffix('`')
-        .and_then(|step| step.rsplit_once(" `"))
-    {
+    let unclosed = step.strip_suffix('`');
+    match unclosed.and_then(|step| step.rsplit_once(" `")) {
         Some((text, command)) if text.ends_with(':') => (text, Some(command)),
         _ => (step, None),
     }
 }
 
-fn render_database(out: &mut String, database: &DbReport) {
-    write_heading(out, "database");
+fn render_database(out: &mut Output, database: &DbReport) {
+    out.heading("database");
     if database.changed_while_read {
-        write_line(
-            out,
-            1,
-            "the file changed during the check, so the results are unreliable",
-        );
+        out.line("the file changed during the check, so the results are unreliable");
     }
     if let Some(trailer) = &database.trailer {
         let result = if trailer.matches() {
@@ -85,14 +78,11 @@ fn render_database(out: &mut String, database: &DbReport) {
         } else {
             "does NOT match"
         };
-        write_line(
-            out,
-            1,
-            &format!("the sha256 checksum {result} ({})", trailer.stored_sha256),
-        );
+        let stored = &trailer.stored_sha256;
+        out.line(&format!("the sha256 checksum {result} ({stored})"));
     }
     for meta in &database.meta_pages {
-        write_line(out, 1, &describe_meta_page(meta));
+        out.line(&describe_meta_page(meta));
     }
     if let Some(state) = &database.state {
         render_state(out, state);
@@ -102,25 +92,18 @@ fn render_database(out: &mut String, database: &DbReport) {
         _ if database.can_be_restored_from => "this file can be restored",
         _ => "this file cannot be restored",
     };
-    write_line(out, 1, restore);
+    out.line(restore);
     if !database.faults.is_empty() {
-        write_heading(out, "faults");
-        let counts: Vec<String> = database
-            .fault_counts
-            .iter()
-            .map(|(name, count)| format!("{count} {name}"))
-            .collect();
-        write_line(out, 1, &format!("total: {}", counts.join(", ")));
+        out.heading("faults");
+        let counts = database.fault_counts.iter();
+        let counts = Vec::from_iter(counts.map(|(name, count)| format!("{count} {name}")));
+        out.line(&format!("total: {}", counts.join(", ")));
         for fault in database.faults.iter().take(SHOWN_FAULTS) {
             render_fault(out, fault);
         }
-        let listed_faults = database.faults.len();
-        if listed_faults > SHOWN_FAULTS {
-            write_line(
-                out,
-                1,
-                &format!("{} more with `-o json`", listed_faults - SHOWN_FAULTS),
-            );
+        let hidden_faults = database.faults.len().saturating_sub(SHOWN_FAULTS);
+        if hidden_faults > 0 {
+            out.line(&format!("{hidden_faults} more with `-o json`"));
         }
     }
     if let Some(lost) = &database.lost {
@@ -136,102 +119,76 @@ fn describe_meta_page(meta: &MetaPage) -> String {
     }
 }
 
-fn render_state(out: &mut String, state: &DbState) {
+fn render_state(out: &mut Output, state: &DbState) {
     let sizes = &state.sizes;
-    write_line(
-        out,
-        1,
-        &format!(
-            "size {}, in use {} ({:.0} % free), pages of {} bytes",
-            bytes(sizes.db_bytes),
-            bytes(sizes.in_use_bytes),
-            sizes.free_percent(),
-            sizes.page_bytes
-        ),
-    );
+    out.line(&format!(
+        "size {}, in use {} ({:.0} % free), pages of {} bytes",
+        bytes(sizes.db_bytes),
+        bytes(sizes.in_use_bytes),
+        sizes.free_percent(),
+        sizes.page_bytes
+    ));
     if let Some(content) = &state.content {
         render_content(out, content);
     }
-    match &state.hash_kv {
-        HashOutcome::Computed(hash) => write_line(
-            out,
-            1,
-            &format!(
-                "hashkv {} at revision {} (compact revision {})",
-                hash.hash, hash.revision, hash.compact_revision
-            ),
-        ),
-        HashOutcome::NotComparable {
-            revision,
-            compact_revision,
-            current_revision,
-        } if compact_revision > current_revision => write_line(
-            out,
-            1,
-            &format!(
-                "hashkv: not comparable, revision {compact_revision} is after the file's latest, \
-                 {current_revision}"
-            ),
-        ),
-        HashOutcome::NotComparable {
-            revision,
-            compact_revision,
-            current_revision,
-        } => write_line(
-            out,
-            1,
-            &format!(
-                "hashkv at revision {revision}: not comparable, the file holds revisions \
-                 {compact_revision} to {current_revision}"
-            ),
-        ),
-        HashOutcome::NotComputed => write_line(out, 1, "hashkv: not computed, the file is damaged"),
-    }
+    out.line(&describe_hash(&state.hash_kv));
     if let Some(hash) = state.snapshot_status_hash {
-        write_line(out, 1, &format!("hash of `snapshot status`: {hash:x}"));
+        out.line(&format!("hash of `snapshot status`: {hash:x}"));
     }
     let identity = &state.identity;
     if let Some(index) = identity.consistent_index {
         let term = identity
             .term
             .map_or_else(String::new, |term| format!(", term {term}"));
-        write_line(out, 1, &format!("applied up to raft entry {index}{term}"));
+        out.line(&format!("applied up to raft entry {index}{term}"));
     }
     if let Some(version) = &identity.cluster_version {
-        write_line(out, 1, &format!("cluster version {version}"));
+        out.line(&format!("cluster version {version}"));
     }
     for member in &identity.members {
         let learner = if member.is_learner { " (learner)" } else { "" };
-        let urls = member.peer_urls.join(", ");
-        write_line(
-            out,
-            1,
-            &format!("member {} {:?}{learner}: {urls}", member.id, member.name),
-        );
+        let (id, name, urls) = (&member.id, &member.name, member.peer_urls.join(", "));
+        out.line(&format!("member {id} {name:?}{learner}: {urls}"));
     }
     for id in &identity.removed_members {
-        write_line(out, 1, &format!("removed member {id}"));
+        out.line(&format!("removed member {id}"));
     }
     for alarm in &identity.alarms {
-        write_line(
-            out,
-            1,
-            &format!("alarm {:?} of member {:x}", alarm.alarm, alarm.member_id),
-        );
+        let (kind, member) = (&alarm.alarm, alarm.member_id);
+        out.line(&format!("alarm {kind:?} of member {member:x}"));
     }
-    let buckets: Vec<String> = state
-        .buckets
-        .iter()
-        .map(|b| format!("{} {}", b.name, b.records))
-        .collect();
-    write_line(
-        out,
-        1,
-        &format!("records by bucket: {}", buckets.join(", ")),
-    );
+    let buckets = state.buckets.iter();
+    let buckets = Vec::from_iter(buckets.map(|b| format!("{} {}", b.name, b.records)));
+    out.line(&format!("records by bucket: {}", buckets.join(", ")));
 }
 
-fn render_content(out: &mut String, content: &KeyContent) {
+fn describe_hash(outcome: &HashOutcome) -> String {
+    match outcome {
+        HashOutcome::Computed(hash) => format!(
+            "hashkv {} at revision {} (compact revision {})",
+            hash.hash, hash.revision, hash.compact_revision
+        ),
+        HashOutcome::NotComparable {
+            compact_revision,
+            current_revision,
+            ..
+        } if compact_revision > current_revision => format!(
+            "hashkv: not comparable, revision {compact_revision} is after the file's latest, \
+             {current_revision}"
+        ),
+        HashOutcome::NotComparable {
+            revision,
+            compact_revision,
+            current_revision,
+        } => format!(
+            "hashkv at revision {revision}: not comparable, the file holds revisions \
+             {compact_revision} to {current_revision}"
+        ),
+        HashOutcome::NotComputed => "hashkv: not computed, the file is damaged".to_owned(),
+    }
+}
+
+fn render_content(out: &mut Output, content: &KeyContent) {
     let at_revision = if content.keys_revision == content.current_revision {
         String::new()
     } else {
@@ -242,53 +199,31 @@ fn render_content(out: &mut String, content: &KeyContent) {
     } else {
         ""
     };
-    write_line(
-        out,
-        1,
-        &format!(
-            "revision {}, compact revision {}{unfinished}",
-            content.current_revision, content.compact_revision
-        ),
-    );
-    write_line(
-        out,
-        1,
-        &format!(
-            "{} keys{at_revision}, {} revisions kept ({} deletions)",
-            content.live_keys, content.revisions, content.deletions
-        ),
-    );
+    out.line(&format!(
+        "revision {}, compact revision {}{unfinished}",
+        content.current_revision, content.compact_revision
+    ));
+    out.line(&format!(
+        "{} keys{at_revision}, {} revisions kept ({} deletions)",
+        content.live_keys, content.revisions, content.deletions
+    ));
     let describe_prefix = |prefix: &PrefixUse| {
         let name = prefix.resource.as_deref().unwrap_or(&prefix.prefix);
         let name = if name.is_empty() { "(no prefix)" } else { name };
-        format!(
-            "{name} {} in {} revisions",
-            bytes(prefix.bytes),
-            prefix.revisions
-        )
+        let size = bytes(prefix.bytes);
+        format!("{name} {size} in {} revisions", prefix.revisions)
     };
-    let list = |uses: &[PrefixUse]| {
-        uses.iter()
-            .take(SHOWN_PREFIXES)
-            .map(describe_prefix)
-            .collect::<Vec<_>>()
-            .join("; ")
+    let mut list = |title: &str, uses: &[PrefixUse]| {
+        let shown = Vec::from_iter(uses.iter().take(SHOWN_PREFIXES).map(describe_prefix));
+        out.line(&format!("{title}: {}", shown.join("; ")));
     };
     if !content.largest_by_bytes.is_empty() {
-        write_line(
-            out,
-            1,
-            &format!("largest prefixes: {}", list(&content.largest_by_bytes)),
-        );
-        write_line(
-            out,
-            1,
-            &format!("most revisions: {}", list(&content.largest_by_revisions)),
-        );
+        list("largest prefixes", &content.largest_by_bytes);
+        list("most revisions", &content.largest_by_revisions);
     }
 }
 
-fn render_fault(out: &mut String, fault: &Fault) {
+fn render_fault(out: &mut Output, fault: &Fault) {
     let page = fault
         .page
         .map_or_else(String::new, |page| format!("page {page}, "));
@@ -296,23 +231,19 @@ fn render_fault(out: &mut String, fault: &Fault) {
         true => format!(": {page}offset {}", fault.offset),
         false => ":".to_owned(),
     };
-    write_spans(out, 1, &[severity_span(fault.severity), (None, &position)]);
-    write_line(out, 2, &fault.words);
+    out.spans(1, &[severity_span(fault.severity), (None, &position)]);
+    out.detail(&fault.words);
     if let Some(place) = describe_place(fault) {
-        write_line(out, 2, &place);
+        out.detail(&place);
     }
-    for EtcdMessage {
-        age,
-        text,
-        is_uncertain,
-    } in &fault.etcd_says
-    {
-        let says = if *is_uncertain {
+    for message in &fault.etcd_says {
+        let says = if message.is_uncertain {
             "may report"
         } else {
             "reports"
         };
-        write_line(out, 2, &format!("{} {says}: {text}", age.etcd_versions()));
+        let versions = message.age.etcd_versions();
+        out.detail(&format!("{versions} {says}: {}", message.text));
     }
 }
 
@@ -324,11 +255,8 @@ fn describe_place(fault: &Fault) -> Option<String> {
         parts.push(format!("bucket \"{bucket}\""));
     }
     if !place.path.is_empty() {
-        let steps: Vec<String> = place
-            .path
-            .iter()
-            .map(|step| format!("{}[{}]", step.page, step.element))
-            .collect();
+        let steps = place.path.iter();
+        let steps = Vec::from_iter(steps.map(|step| format!("{}[{}]", step.page, step.element)));
         parts.push(format!("via pages {}", steps.join(" > ")));
     }
     match (&place.from_key, &place.to_key) {
@@ -340,50 +268,31 @@ fn describe_place(fault: &Fault) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
-    write_heading(out, "unreachable data");
-    if let Some(content) = database
-        .state
-        .as_ref()
-        .and_then(|state| state.content.as_ref())
-    {
-        write_line(
-            out,
-            1,
-            &format!(
-                "still readable: {} revisions of {} keys",
-                content.revisions, content.distinct_keys
-            ),
-        );
+fn render_lost(out: &mut Output, lost: &LostData, database: &DbReport) {
+    out.heading("unreachable data");
+    let state = database.state.as_ref();
+    if let Some(content) = state.and_then(|state| state.content.as_ref()) {
+        out.line(&format!(
+            "still readable: {} revisions of {} keys",
+            content.revisions, content.distinct_keys
+        ));
     }
     if lost.lost_ranges > 0 {
-        write_line(
-            out,
-            1,
-            &format!(
-                "{} key ranges are unreachable; {} revisions of {} keys in those ranges \
-                     were found in damaged or unlinked pages",
-                lost.lost_ranges, lost.found_revisions, lost.found_keys
-            ),
-        );
+        out.line(&format!(
+            "{} key ranges are unreachable; {} revisions of {} keys in those ranges \
+             were found in damaged or unlinked pages",
+            lost.lost_ranges, lost.found_revisions, lost.found_keys
+        ));
     }
     if lost.history_only_keys > 0 {
-        write_line(
-            out,
-            1,
-            &format!(
-                "{} of these keys lost only history: a newer revision can be read, or they were \
-                 deleted",
-                lost.history_only_keys
-            ),
-        );
+        out.line(&format!(
+            "{} of these keys lost only history: a newer revision can be read, or they were \
+             deleted",
+            lost.history_only_keys
+        ));
     }
     if !lost.resources.is_empty() || !lost.other_keys.is_empty() {
-        write_line(
-            out,
-            1,
-            "found only in those pages, where a salvage reads them:",
-        );
+        out.line("found only in those pages, where a salvage reads them:");
     }
     for resource in &lost.resources {
         let names: Vec<String> = resource
@@ -400,96 +309,63 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
         } else {
             ""
         };
-        write_line(
-            out,
-            2,
-            &format!(
-                "{} {}: {}{more}",
-                resource.objects,
-                resource.resource,
-                names.join(", ")
-            ),
-        );
+        let (count, kind) = (resource.objects, &resource.resource);
+        out.detail(&format!("{count} {kind}: {}{more}", names.join(", ")));
     }
     if !lost.other_keys.is_empty() {
-        let keys: Vec<&str> = lost
-            .other_keys
-            .iter()
-            .take(SHOWN_EXAMPLES)
-            .map(String::as_str)
-            .collect();
-        write_line(out, 2, &format!("other keys: {}", keys.join(", ")));
+        let keys = &lost.other_keys[..lost.other_keys.len().min(SHOWN_EXAMPLES)];
+        out.detail(&format!("other keys: {}", keys.join(", ")));
     }
     if !lost.other_buckets.is_empty() {
-        write_line(
-            out,
-            1,
-            &format!("other damaged buckets: {}", lost.other_buckets.join(", ")),
-        );
+        let buckets = lost.other_buckets.join(", ");
+        out.line(&format!("other damaged buckets: {buckets}"));
     }
     match &database.older_state {
-        Some(older) if older.is_sound => write_line(
-            out,
-            1,
-            &format!(
-                "the state before the last commit (transaction {}, revision {}) is sound",
-                older.txid, older.current_revision
-            ),
-        ),
-        Some(_) => write_line(out, 1, "the state before the last commit is damaged too"),
+        Some(older) if older.is_sound => out.line(&format!(
+            "the state before the last commit (transaction {}, revision {}) is sound",
+            older.txid, older.current_revision
+        )),
+        Some(_) => out.line("the state before the last commit is damaged too"),
         None => {}
     }
 }
 
-fn render_wal(out: &mut String, wal: &WalReport) {
-    out.push('\n');
+fn render_wal(out: &mut Output, wal: &WalReport) {
+    out.0.push('\n');
     let title = (Some(Style::Heading), "write-ahead log: ");
-    write_spans(out, 0, &[title, verdict_span(wal.verdict)]);
+    out.spans(0, &[title, verdict_span(wal.verdict)]);
     if let Some(identity) = wal.identity {
         let (member, cluster) = (identity.member_id, identity.cluster_id);
-        write_line(out, 1, &format!("member {member:x} in cluster {cluster:x}"));
+        out.line(&format!("member {member:x} in cluster {cluster:x}"));
     }
     let used: u64 = wal.segments.iter().map(|segment| segment.used_bytes).sum();
-    write_line(
-        out,
-        1,
-        &format!(
-            "{}, {} written",
-            pluralize(wal.segments.len() as u64, "segment"),
-            bytes(used)
-        ),
-    );
+    let segments = pluralize(wal.segments.len() as u64, "segment");
+    out.line(&format!("{segments}, {} written", bytes(used)));
     if let (Some(first), Some(last)) = (wal.first_entry, wal.last_entry) {
         let (first, last, term) = (first.index, last.index, last.term);
-        write_line(out, 1, &format!("entries {first} to {last} (term {term})"));
+        out.line(&format!("entries {first} to {last} (term {term})"));
     }
     if let Some(state) = wal.hard_state {
         let (commit, term) = (state.commit, state.term);
-        write_line(
-            out,
-            1,
-            &format!("committed up to entry {commit}, term {term}"),
-        );
+        out.line(&format!("committed up to entry {commit}, term {term}"));
     }
-    wal.faults
-        .iter()
-        .for_each(|fault| render_file_fault(out, fault));
+    for fault in &wal.faults {
+        render_file_fault(out, fault);
+    }
 }
 
-fn render_raft_snapshots(out: &mut String, snapshots: &[RaftSnapshot]) {
-    write_heading(out, "raft snapshots");
+fn render_raft_snapshots(out: &mut Output, snapshots: &[RaftSnapshot]) {
+    out.heading("raft snapshots");
     for snapshot in snapshots {
         match (&snapshot.fault, snapshot.index) {
             (Some(fault), _) => render_file_fault(out, fault),
-            (None, Some(index)) => {
-                write_line(out, 1, &format!("{}: sound, entry {index}", snapshot.name));
-            }
+            (None, Some(index)) => out.line(&format!("{}: sound, entry {index}", snapshot.name)),
             (None, None) => {}
         }
     }
 }
 
-fn render_file_fault(out: &mut String, fault: &FileFault) {
+fn render_file_fault(out: &mut Output, fault: &FileFault) {
     let mut place = fault.file.clone().unwrap_or_default();
     if let Some(offset) = fault.offset {
         let _ = write!(place, ", offset {offset}");
@@ -499,14 +375,10 @@ fn render_file_fault(out: &mut String, fault: &FileFault) {
     } else {
         format!(": {place}")
     };
-    write_spans(out, 1, &[severity_span(fault.severity), (None, &place)]);
-    write_line(out, 2, &fault.words);
+    out.spans(1, &[severity_span(fault.severity), (None, &place)]);
+    out.detail(&fault.words);
     if !fault.etcd_says.is_empty() {
-        write_line(
-            out,
-            2,
-            &format!("etcd reports: {}", fault.etcd_says.join(" / ")),
-        );
+        out.detail(&format!("etcd reports: {}", fault.etcd_says.join(" / ")));
     }
 }
 
@@ -530,26 +402,38 @@ fn severity_span(severity: Severity) -> Span<'static> {
     }
 }
 
-fn write_heading(out: &mut String, text: &str) {
-    out.push('\n');
-    write_spans(out, 0, &[(Some(Style::Heading), text)]);
-}
+/// The text of the report so far.
+#[derive(Default)]
+struct Output(String);
 
-fn write_line(out: &mut String, indent_level: usize, text: &str) {
-    write_spans(out, indent_level, &[(None, text)]);
-}
-
-/// Writes one line. Every line passes through here, so that no text from a file can control the terminal.
-fn write_spans(out: &mut String, indent_level: usize, spans: &[Span<'_>]) {
-    out.push_str(&"  ".repeat(indent_level));
-    for (style, text) in spans {
-        let text = printable(text);
-        match style {
-            Some(style) => out.push_str(&style.paint(text)),
-            None => out.push_str(&text),
-        }
+impl Output {
+    fn heading(&mut self, text: &str) {
+        self.0.push('\n');
+        self.spans(0, &[(Some(Style::Heading), text)]);
     }
-    out.push('\n');
+
+    /// Writes a line that is indented below its heading.
+    fn line(&mut self, text: &str) {
+        self.spans(1, &[(None, text)]);
+    }
+
+    /// Writes a line that is indented below the previous `line`.
+    fn detail(&mut self, text: &str) {
+        self.spans(2, &[(None, text)]);
+    }
+
+    /// Writes one line. Every line passes through here, so that no text from a file can control the terminal.
+    fn spans(&mut self, indent_level: usize, spans: &[Span<'_>]) {
+        self.0.push_str(&"  ".repeat(indent_level));
+        for (style, text) in spans {
+            let text = printable(text);
+            match style {
+                Some(style) => self.0.push_str(&style.paint(text)),
+                None => self.0.push_str(&text),
+            }
+        }
+        self.0.push('\n');
+    }
 }
 
 fn bytes(bytes: u64) -> String {

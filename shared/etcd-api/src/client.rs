@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use tonic::Request;
 use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
+use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
 
 use super::dial::{Connection, Dialer};
@@ -101,9 +102,8 @@ impl EtcdClient {
     }
 
     pub async fn status(&self) -> Result<Status, EtcdError> {
-        let response: wire::StatusResponse = self
-            .unary("/etcdserverpb.Maintenance/Status", "status", wire::Empty {})
-            .await?;
+        let path = "/etcdserverpb.Maintenance/Status";
+        let response: wire::StatusResponse = self.unary(path, "status", wire::Empty {}).await?;
         Ok(Status {
             header: convert_header(response.header),
             version: response.version,
@@ -155,9 +155,8 @@ impl EtcdClient {
     }
 
     pub async fn put(&self, request: wire::PutRequest) -> Result<ResponseHeader, EtcdError> {
-        let response: wire::HeaderOnly = self
-            .unary("/etcdserverpb.KV/Put", "a write", request)
-            .await?;
+        let path = "/etcdserverpb.KV/Put";
+        let response: wire::HeaderOnly = self.unary(path, "a write", request).await?;
         Ok(convert_header(response.header))
     }
 
@@ -167,17 +166,11 @@ impl EtcdClient {
         linearizable: bool,
     ) -> Result<(ResponseHeader, Vec<ListedMember>), EtcdError> {
         let request = wire::MemberListRequest { linearizable };
-        let response: wire::MemberListResponse = self
-            .unary(
-                "/etcdserverpb.Cluster/MemberList",
-                "the member list",
-                request,
-            )
-            .await?;
-        Ok((
-            convert_header(response.header),
-            response.members.into_iter().map(member).collect(),
-        ))
+        let path = "/etcdserverpb.Cluster/MemberList";
+        let response: wire::MemberListResponse =
+            self.unary(path, "the member list", request).await?;
+        let members = response.members.into_iter().map(convert_member).collect();
+        Ok((convert_header(response.header), members))
     }
 
     /// Adds a member, and returns it with the new member list.
@@ -190,38 +183,28 @@ impl EtcdClient {
             peer_urls,
             is_learner,
         };
-        let response: wire::MemberAddResponse = self
-            .unary("/etcdserverpb.Cluster/MemberAdd", "member add", request)
-            .await?;
-        let members = response.members.into_iter().map(member).collect();
-        Ok((member(response.member.unwrap_or_default()), members))
+        let path = "/etcdserverpb.Cluster/MemberAdd";
+        let response: wire::MemberAddResponse = self.unary(path, "member add", request).await?;
+        let members = response.members.into_iter().map(convert_member).collect();
+        Ok((convert_member(response.member.unwrap_or_default()), members))
     }
 
     /// Removes a member, and returns the new member list.
     pub async fn member_remove(&self, id: MemberId) -> Result<Vec<ListedMember>, EtcdError> {
         let request = wire::MemberIdRequest { id: id.0 };
-        let response: wire::MemberListResponse = self
-            .unary(
-                "/etcdserverpb.Cluster/MemberRemove",
-                "member remove",
-                request,
-            )
-            .await?;
-        Ok(response.members.into_iter().map(member).collect())
+        let path = "/etcdserverpb.Cluster/MemberRemove";
+        let response: wire::MemberListResponse = self.unary(path, "member remove", request).await?;
+        Ok(response.members.into_iter().map(convert_member).collect())
     }
 
     /// Promotes a learner. Call the leader: with auth enabled, followers refuse before 3.5.28 and
     /// 3.6.6.
     pub async fn member_promote(&self, id: MemberId) -> Result<Vec<ListedMember>, EtcdError> {
         let request = wire::MemberIdRequest { id: id.0 };
-        let response: wire::MemberListResponse = self
-            .unary(
-                "/etcdserverpb.Cluster/MemberPromote",
-                "member promote",
-                request,
-            )
-            .await?;
-        Ok(response.members.into_iter().map(member).collect())
+        let path = "/etcdserverpb.Cluster/MemberPromote";
+        let response: wire::MemberListResponse =
+            self.unary(path, "member promote", request).await?;
+        Ok(response.members.into_iter().map(convert_member).collect())
     }
 
     pub async fn alarms(&self) -> Result<Vec<Alarm>, EtcdError> {
@@ -249,29 +232,25 @@ impl EtcdClient {
         request: wire::AlarmRequest,
         call: &str,
     ) -> Result<Vec<Alarm>, EtcdError> {
-        let response: wire::AlarmResponse = self
-            .unary("/etcdserverpb.Maintenance/Alarm", call, request)
-            .await?;
+        let path = "/etcdserverpb.Maintenance/Alarm";
+        let response: wire::AlarmResponse = self.unary(path, call, request).await?;
         let kind = |number| match number {
             ALARM_NOSPACE => AlarmKind::NoSpace,
             ALARM_CORRUPT => AlarmKind::Corrupt,
             _ => AlarmKind::Other,
         };
-        let alarms = response.alarms.iter();
-        Ok(alarms
-            .map(|a| Alarm {
-                member_id: MemberId(a.member_id),
-                kind: kind(a.alarm),
-            })
-            .collect())
+        let alarms = response.alarms.iter().map(|a| Alarm {
+            member_id: MemberId(a.member_id),
+            kind: kind(a.alarm),
+        });
+        Ok(alarms.collect())
     }
 
     /// Hashes this member's keys at `revision`.
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKv, EtcdError> {
         let request = wire::HashKvRequest { revision };
-        let response: wire::HashKvResponse = self
-            .unary("/etcdserverpb.Maintenance/HashKV", "HashKV", request)
-            .await?;
+        let path = "/etcdserverpb.Maintenance/HashKV";
+        let response: wire::HashKvResponse = self.unary(path, "HashKV", request).await?;
         Ok(HashKv {
             header: convert_header(response.header),
             revision,
@@ -300,13 +279,8 @@ impl EtcdClient {
         let request = wire::MoveLeaderRequest {
             target_id: target.0,
         };
-        let _: wire::HeaderOnly = self
-            .unary(
-                "/etcdserverpb.Maintenance/MoveLeader",
-                "move leader",
-                request,
-            )
-            .await?;
+        let path = "/etcdserverpb.Maintenance/MoveLeader";
+        let _: wire::HeaderOnly = self.unary(path, "move leader", request).await?;
         Ok(())
     }
 
@@ -317,34 +291,22 @@ impl EtcdClient {
             // The server chooses the id.
             id: 0,
         };
-        let response: wire::LeaseResponse = self
-            .unary("/etcdserverpb.Lease/LeaseGrant", "lease grant", request)
-            .await?;
+        let path = "/etcdserverpb.Lease/LeaseGrant";
+        let response: wire::LeaseResponse = self.unary(path, "lease grant", request).await?;
         Ok(response.id)
     }
 
     /// Renews a lease once and returns its remaining seconds, which are 0 or less if it has expired.
     pub async fn lease_keep_alive(&self, id: i64) -> Result<i64, EtcdError> {
         let call = "lease keep-alive";
-        let request = self.request(futures_util::stream::once(async move {
-            wire::LeaseIdRequest { id }
-        }));
+        let request = self.request(stream::iter([wire::LeaseIdRequest { id }]));
         let codec: ProstCodec<wire::LeaseIdRequest, wire::LeaseResponse> = ProstCodec::default();
-        let mut grpc = self.grpc();
         let path = PathAndQuery::from_static("/etcdserverpb.Lease/LeaseKeepAlive");
         let work = async {
-            grpc.ready()
-                .await
-                .map_err(|_| self.connection_error(call))?;
-            let mut stream = grpc
-                .streaming(request, path, codec)
-                .await
-                .map_err(|status| self.status_error(call, &status))?
-                .into_inner();
-            let response = stream
-                .message()
-                .await
-                .map_err(|status| self.status_error(call, &status))?;
+            let mut grpc = self.ready_grpc(call).await?;
+            let failed = |status: tonic::Status| self.status_error(call, &status);
+            let opened = grpc.streaming(request, path, codec).await.map_err(failed)?;
+            let response = opened.into_inner().message().await.map_err(failed)?;
             Ok(response.map_or(0, |lease| lease.ttl_seconds))
         };
         timeout(self.call_timeout, work)
@@ -354,9 +316,8 @@ impl EtcdClient {
 
     pub async fn lease_revoke(&self, id: i64) -> Result<(), EtcdError> {
         let request = wire::LeaseIdRequest { id };
-        let _: wire::HeaderOnly = self
-            .unary("/etcdserverpb.Lease/LeaseRevoke", "lease revoke", request)
-            .await?;
+        let path = "/etcdserverpb.Lease/LeaseRevoke";
+        let _: wire::HeaderOnly = self.unary(path, "lease revoke", request).await?;
         Ok(())
     }
 
@@ -376,12 +337,10 @@ impl EtcdClient {
         // etcd keeps sending events after this stream of one request has ended.
         let request = self.request(stream::iter([wire::WatchRequest { create }]));
         let codec: ProstCodec<wire::WatchRequest, wire::WatchResponse> = ProstCodec::default();
-        let (mut grpc, client) = (self.grpc(), self.clone());
+        let client = self.clone();
         let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
         let work = async {
-            grpc.ready()
-                .await
-                .map_err(|_| self.connection_error(call))?;
+            let mut grpc = self.ready_grpc(call).await?;
             grpc.streaming(request, path, codec)
                 .await
                 .map_err(|status| self.status_error(call, &status))
@@ -399,13 +358,10 @@ impl EtcdClient {
     pub async fn snapshot(&self) -> Result<SnapshotStream, EtcdError> {
         let call = "snapshot";
         let codec: ProstCodec<wire::Empty, wire::SnapshotResponse> = ProstCodec::default();
-        let mut grpc = self.grpc();
         let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Snapshot");
         let request = self.request(wire::Empty {});
         let work = async {
-            grpc.ready()
-                .await
-                .map_err(|_| self.connection_error(call))?;
+            let mut grpc = self.ready_grpc(call).await?;
             let response = grpc
                 .server_streaming(request, path, codec)
                 .await
@@ -434,19 +390,14 @@ impl EtcdClient {
         }
     }
 
-    fn connection_error(&self, call: &str) -> EtcdError {
-        self.connection
-            .first_error()
-            .unwrap_or_else(|| EtcdError::Broken {
-                endpoint: self.connection.endpoint.to_string(),
-                call: call.to_owned(),
-                why: "the connection is closed".to_owned(),
-            })
-    }
-
-    fn grpc(&self) -> Grpc<tonic::transport::Channel> {
-        Grpc::new(self.connection.channel.clone())
-            .max_decoding_message_size(self.max_response_bytes)
+    /// Waits until the connection can take another request.
+    async fn ready_grpc(&self, call: &str) -> Result<Grpc<Channel>, EtcdError> {
+        let mut grpc = Grpc::new(self.connection.channel.clone());
+        grpc.ready().await.map_err(|_| {
+            let closed = EtcdError::broken(self.endpoint(), call, "the connection is closed");
+            self.connection.first_error().unwrap_or(closed)
+        })?;
+        Ok(grpc.max_decoding_message_size(self.max_response_bytes))
     }
 
     fn request<T>(&self, message: T) -> Request<T> {
@@ -464,12 +415,9 @@ impl EtcdClient {
         A: prost::Message + Default + 'static,
     {
         let codec: ProstCodec<Q, A> = ProstCodec::default();
-        let mut grpc = self.grpc();
         let request = self.request(message);
         let work = async {
-            grpc.ready()
-                .await
-                .map_err(|_| self.connection_error(call))?;
+            let mut grpc = self.ready_grpc(call).await?;
             grpc.unary(request, PathAndQuery::from_static(path), codec)
                 .await
                 .map(tonic::Response::into_inner)
@@ -491,7 +439,7 @@ fn convert_header(header: Option<wire::Header>) -> ResponseHeader {
     }
 }
 
-fn member(m: wire::Member) -> ListedMember {
+fn convert_member(m: wire::Member) -> ListedMember {
     ListedMember {
         id: MemberId(m.id),
         name: m.name,

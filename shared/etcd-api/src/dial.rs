@@ -134,7 +134,7 @@ impl Dialer {
     /// Opens a gRPC connection.
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, EtcdError> {
         let name = endpoint.to_string();
-        let first_error: FirstError = Arc::new(Mutex::new(None));
+        let first_error = FirstError::default();
         let stream = self.open_stream(endpoint, /* h2 */ true).await?;
         let stream = ErrorRecorder::new(stream, name.clone(), Arc::clone(&first_error));
         let unused_stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
@@ -143,12 +143,7 @@ impl Dialer {
             // Never reconnect, because a second attempt could silently reach another server.
             async move { taken.ok_or_else(|| std::io::Error::other("the connection was closed")) }
         });
-        let uri = format!(
-            "{}://{}",
-            if endpoint.tls { "https" } else { "http" },
-            endpoint.authority()
-        );
-        let target = tonic::transport::Endpoint::from_shared(uri)
+        let target = tonic::transport::Endpoint::from_shared(name.clone())
             .map_err(|error| EtcdError::BadEndpoint {
                 text: name.clone(),
                 why: error.to_string(),
@@ -166,10 +161,7 @@ impl Dialer {
                 timeout: time_limit,
             })?
             .map_err(|_| {
-                let recorded_error = first_error
-                    .lock()
-                    .ok()
-                    .and_then(|first_error| first_error.clone());
+                let recorded_error = first_error.get().cloned();
                 recorded_error.unwrap_or_else(|| EtcdError::NotEtcd {
                     endpoint: name.clone(),
                     why: "it does not support HTTP/2".to_owned(),
@@ -194,9 +186,6 @@ pub struct Connection {
 impl Connection {
     /// Returns the first read error on the underlying stream.
     pub(super) fn first_error(&self) -> Option<EtcdError> {
-        self.first_error
-            .lock()
-            .ok()
-            .and_then(|first_error| first_error.clone())
+        self.first_error.get().cloned()
     }
 }

@@ -48,11 +48,8 @@ impl Endpoint {
             "unix" | "unixs" => return Err(invalid("unix sockets are not supported")),
             _ => return Err(invalid("the scheme must be http or https")),
         };
-        let host = url
-            .host_str()
-            .unwrap_or_default()
-            .trim_matches(['[', ']'])
-            .to_owned();
+        let host = url.host_str().unwrap_or_default();
+        let host = host.trim_matches(['[', ']']).to_owned();
         if host.is_empty() {
             return Err(invalid("it has no host"));
         }
@@ -82,12 +79,8 @@ fn explicit_default_port(with_scheme: &str) -> Option<u16> {
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}://{}",
-            if self.tls { "https" } else { "http" },
-            self.authority()
-        )
+        let scheme = if self.tls { "https" } else { "http" };
+        write!(f, "{scheme}://{}", self.authority())
     }
 }
 

@@ -3,11 +3,13 @@
 //! Classifies the network, TLS and gRPC errors of calls to etcd.
 
 use std::error::Error;
+use std::fmt::Display;
 use std::time::Duration;
 
 use base::error::{Explain, Kind};
 use diagnosis::model::{ProbeError, ProbeErrorKind};
 use rustls::{AlertDescription, CertificateError};
+use tonic::Code;
 
 /// A failure to communicate with one etcd member.
 ///
@@ -100,26 +102,28 @@ impl EtcdError {
         }
     }
 
+    pub(crate) fn broken(endpoint: impl Display, call: &str, why: impl Display) -> Self {
+        Self::Broken {
+            endpoint: endpoint.to_string(),
+            call: call.to_owned(),
+            why: why.to_string(),
+        }
+    }
+
     /// Classifies a failed TCP connection.
     pub fn from_io(endpoint: &str, error: &std::io::Error) -> Self {
         use std::io::ErrorKind;
-        let endpoint = endpoint.to_owned();
+        let (endpoint, why) = (endpoint.to_owned(), error.to_string());
         match error.kind() {
             ErrorKind::ConnectionRefused => Self::Refused { endpoint },
-            _ if error.to_string().contains("failed to lookup address") => Self::Dns {
-                endpoint,
-                why: error.to_string(),
-            },
-            _ => Self::NoRoute {
-                endpoint,
-                why: error.to_string(),
-            },
+            _ if why.contains("failed to lookup address") => Self::Dns { endpoint, why },
+            _ => Self::NoRoute { endpoint, why },
         }
     }
 
     /// Classifies a failed TLS handshake or a later TLS alert.
     pub(crate) fn from_tls(endpoint: &str, error: &rustls::Error) -> Self {
-        let endpoint = endpoint.to_owned();
+        let (endpoint, why) = (endpoint.to_owned(), error.to_string());
         match error {
             rustls::Error::InvalidCertificate(certificate) => {
                 let (kind, why) = classify_certificate_error(certificate);
@@ -134,38 +138,26 @@ impl EtcdError {
                     endpoint,
                     why: why.to_owned(),
                 },
-                None => Self::Tls {
-                    endpoint,
-                    why: error.to_string(),
-                },
+                None => Self::Tls { endpoint, why },
             },
             rustls::Error::InvalidMessage(_) => Self::Scheme {
                 endpoint,
                 server_is_plain: true,
             },
-            other => Self::Tls {
-                endpoint,
-                why: other.to_string(),
-            },
+            _ => Self::Tls { endpoint, why },
         }
     }
 
     /// Classifies an I/O error that may wrap a TLS error.
     pub(crate) fn from_stream(endpoint: &str, call: &str, error: &std::io::Error) -> Self {
-        match error
-            .get_ref()
-            .and_then(|inner| inner.downcast_ref::<rustls::Error>())
-        {
+        let inner = error.get_ref();
+        match inner.and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
             Some(tls) => Self::from_tls(endpoint, tls),
             // A tunnel reports a refused connection only after it has opened.
             None if error.kind() == std::io::ErrorKind::ConnectionRefused => Self::Refused {
                 endpoint: endpoint.to_owned(),
             },
-            None => Self::Broken {
-                endpoint: endpoint.to_owned(),
-                call: call.to_owned(),
-                why: error.to_string(),
-            },
+            None => Self::broken(endpoint, call, error),
         }
     }
 
@@ -179,26 +171,23 @@ impl EtcdError {
         if let Some(first_error) = first_error {
             return first_error;
         }
-        let mut source = status.source();
-        while let Some(inner) = source {
-            if let Some(io) = inner.downcast_ref::<std::io::Error>() {
-                return Self::from_stream(endpoint, call, io);
-            }
-            source = inner.source();
+        if let Some(io) = io_cause(status) {
+            return Self::from_stream(endpoint, call, io);
         }
         let message = status.message();
+        let server_error = |kind| Self::Server {
+            endpoint: endpoint.to_owned(),
+            call: call.to_owned(),
+            kind,
+            message: message.to_owned(),
+        };
         // etcd sends disk errors with the code `Unknown`. tonic uses that code too, but its own errors have
         // a source or mention the `grpc-status` header.
-        let is_from_server = status.code() == tonic::Code::Unknown
+        let is_from_server = status.code() == Code::Unknown
             && status.source().is_none()
             && !message.contains("grpc-status");
         if is_etcd_message(message) || is_from_server {
-            return Self::Server {
-                endpoint: endpoint.to_owned(),
-                call: call.to_owned(),
-                kind: classify_server_error(message, status.code()),
-                message: message.to_owned(),
-            };
+            return server_error(classify_server_error(message, status.code()));
         }
         // tonic reports these if an HTTP server without gRPC responds. It reads the first byte of a
         // page as the compression flag.
@@ -214,28 +203,22 @@ impl EtcdError {
             };
         }
         match status.code() {
-            tonic::Code::Unimplemented => Self::Server {
-                endpoint: endpoint.to_owned(),
-                call: call.to_owned(),
-                kind: ProbeErrorKind::Unsupported,
-                message: message.to_owned(),
-            },
+            Code::Unimplemented => server_error(ProbeErrorKind::Unsupported),
             // These come from hyper and tonic, such as "transport error" or "operation was canceled".
-            tonic::Code::Unavailable | tonic::Code::Cancelled | tonic::Code::Unknown => {
-                Self::Broken {
-                    endpoint: endpoint.to_owned(),
-                    call: call.to_owned(),
-                    why: "the server closed it without responding".to_owned(),
-                }
+            Code::Unavailable | Code::Cancelled | Code::Unknown => {
+                Self::broken(endpoint, call, "the server closed it without responding")
             }
-            code => Self::Server {
-                endpoint: endpoint.to_owned(),
-                call: call.to_owned(),
-                kind: classify_server_error(message, code),
-                message: message.to_owned(),
-            },
+            code => server_error(classify_server_error(message, code)),
         }
     }
+}
+
+/// Returns the first I/O error among the sources of `error`.
+pub(crate) fn io_cause(error: &dyn Error) -> Option<&std::io::Error> {
+    let source = error.source()?;
+    source
+        .downcast_ref::<std::io::Error>()
+        .or_else(|| io_cause(source))
 }
 
 /// etcd's error messages start with a package name (api/v3rpc/rpctypes/error.go, auth/store.go).
@@ -246,7 +229,7 @@ fn is_etcd_message(message: &str) -> bool {
         || message.contains("context deadline exceeded")
 }
 
-fn classify_server_error(message: &str, code: tonic::Code) -> ProbeErrorKind {
+fn classify_server_error(message: &str, code: Code) -> ProbeErrorKind {
     let has = |text: &str| message.contains(text);
     if has("no leader") || has("leader changed") || has("request timed out") {
         ProbeErrorKind::NoLeader
@@ -259,10 +242,7 @@ fn classify_server_error(message: &str, code: tonic::Code) -> ProbeErrorKind {
         || has("authentication failed")
         || has("invalid auth token")
         || has("authentication is not enabled")
-        || matches!(
-            code,
-            tonic::Code::Unauthenticated | tonic::Code::PermissionDenied
-        )
+        || matches!(code, Code::Unauthenticated | Code::PermissionDenied)
     {
         ProbeErrorKind::Auth
     } else {
@@ -327,33 +307,29 @@ impl Explain for EtcdError {
     }
 
     fn hint(&self) -> Option<String> {
-        Some(match self.probe_error_kind() {
+        let hint = match self.probe_error_kind() {
             ProbeErrorKind::UnknownCa => {
-                "specify the CA that signed etcd's certificates with `--cacert FILE`".to_owned()
+                "specify the CA that signed etcd's certificates with `--cacert FILE`"
             }
             ProbeErrorKind::ClientCertificate => {
                 "specify a client certificate signed by etcd's CA with `--cert FILE --key FILE`"
-                    .to_owned()
             }
             ProbeErrorKind::CertificateName => {
-                "set `--endpoints` to an address that the certificate is valid for".to_owned()
+                "set `--endpoints` to an address that the certificate is valid for"
             }
             ProbeErrorKind::PlainHttp => match self {
                 Self::Scheme {
                     server_is_plain: true,
                     ..
-                } => "specify the TLS port, or use http:// in the endpoint to connect without TLS"
-                    .to_owned(),
-                _ => "use https:// in the endpoint".to_owned(),
+                } => "specify the TLS port, or use http:// in the endpoint to connect without TLS",
+                _ => "use https:// in the endpoint",
             },
             ProbeErrorKind::Auth => {
                 "specify an etcd user that has the root role with `--user NAME[:PASSWORD]`"
-                    .to_owned()
             }
-            ProbeErrorKind::NotEtcd => {
-                "specify etcd's client port (usually 2379) in `--endpoints`".to_owned()
-            }
+            ProbeErrorKind::NotEtcd => "specify etcd's client port (usually 2379) in `--endpoints`",
             _ => return None,
-        })
+        };
+        Some(hint.to_owned())
     }
 }

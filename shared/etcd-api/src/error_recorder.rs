@@ -4,7 +4,7 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -13,7 +13,7 @@ use super::EtcdError;
 
 /// A connection's first error, which HTTP/2 would replace with "operation was canceled". With TLS 1.3,
 /// a rejected client certificate appears only here, after the handshake.
-pub type FirstError = Arc<Mutex<Option<EtcdError>>>;
+pub type FirstError = Arc<OnceLock<EtcdError>>;
 
 /// A stream that records its first read error.
 pub struct ErrorRecorder<S> {
@@ -30,14 +30,6 @@ impl<S> ErrorRecorder<S> {
             first_error,
         }
     }
-
-    fn record(&self, error: &io::Error) {
-        if let Ok(mut first_error) = self.first_error.lock()
-            && first_error.is_none()
-        {
-            *first_error = Some(EtcdError::from_stream(&self.endpoint, "the call", error));
-        }
-    }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for ErrorRecorder<S> {
@@ -48,7 +40,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for ErrorRecorder<S> {
     ) -> Poll<io::Result<()>> {
         let result = Pin::new(&mut self.inner).poll_read(cx, buf);
         if let Poll::Ready(Err(error)) = &result {
-            self.record(error);
+            self.first_error
+                .get_or_init(|| EtcdError::from_stream(&self.endpoint, "the call", error));
         }
         result
     }

@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::dial::{Dialer, Stream};
+use super::error::io_cause;
 use super::{Endpoint, EtcdError};
 
 /// `/metrics` of a busy member is about 150 kB; a page larger than this is not etcd's.
@@ -68,13 +69,11 @@ impl HttpConnection {
         let call = format!("GET {path}");
         timeout(call_timeout, self.send(path, &call))
             .await
-            .unwrap_or_else(|_| {
-                Err(EtcdError::NoAnswer {
-                    endpoint: self.endpoint.to_string(),
-                    call: call.clone(),
-                    timeout: call_timeout,
-                })
-            })
+            .map_err(|_| EtcdError::NoAnswer {
+                endpoint: self.endpoint.to_string(),
+                call: call.clone(),
+                timeout: call_timeout,
+            })?
     }
 
     async fn send(&mut self, path: &str, call: &str) -> Result<HttpPage, EtcdError> {
@@ -82,7 +81,7 @@ impl HttpConnection {
         let request = http::Request::get(path)
             .header(http::header::HOST, endpoint.authority())
             .body(Empty::<Bytes>::new())
-            .map_err(|error| connection_error(endpoint, call, error.to_string()))?;
+            .map_err(|error| EtcdError::broken(endpoint, call, error))?;
         let began = std::time::Instant::now();
         let response = self
             .sender
@@ -100,7 +99,7 @@ impl HttpConnection {
         let body = Limited::new(response.into_body(), MAX_PAGE_BYTES)
             .collect()
             .await
-            .map_err(|error| connection_error(endpoint, call, error.to_string()))?
+            .map_err(|error| EtcdError::broken(endpoint, call, error))?
             .to_bytes();
         Ok(HttpPage {
             status,
@@ -120,21 +119,9 @@ impl Drop for HttpConnection {
     }
 }
 
-fn connection_error(endpoint: &Endpoint, call: &str, why: String) -> EtcdError {
-    EtcdError::Broken {
-        endpoint: endpoint.to_string(),
-        call: call.to_owned(),
-        why,
-    }
-}
-
 fn from_hyper(endpoint: &Endpoint, call: &str, error: &hyper::Error) -> EtcdError {
-    let mut source: Option<&(dyn std::error::Error + 'static)> = Some(error);
-    while let Some(inner) = source {
-        if let Some(io) = inner.downcast_ref::<std::io::Error>() {
-            return EtcdError::from_stream(&endpoint.to_string(), call, io);
-        }
-        source = inner.source();
+    if let Some(io) = io_cause(error) {
+        return EtcdError::from_stream(&endpoint.to_string(), call, io);
     }
     if error.is_parse() {
         return EtcdError::NotEtcd {
@@ -142,6 +129,5 @@ fn from_hyper(endpoint: &Endpoint, call: &str, error: &hyper::Error) -> EtcdErro
             why: "it does not support HTTP".to_owned(),
         };
     }
-    let why = "the server closed it without responding".to_owned();
-    connection_error(endpoint, call, why)
+    EtcdError::broken(endpoint, call, "the server closed it without responding")
 }

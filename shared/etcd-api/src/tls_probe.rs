@@ -42,7 +42,7 @@ impl TlsProbe {
         let recorder = Arc::new(RecordingVerifier {
             verifier,
             trust,
-            chain: Mutex::default(),
+            recorded: Mutex::default(),
         });
         let mut config = ClientConfig::clone(dialer.tls());
         config
@@ -52,19 +52,9 @@ impl TlsProbe {
             .with_tls(Arc::new(config))
             .open_stream(endpoint, /* h2 */ false)
             .await;
-        let recorded = recorder
-            .chain
-            .lock()
-            .ok()
-            .and_then(|mut chain| chain.take());
+        let recorded = recorder.recorded.lock().ok().and_then(|mut it| it.take());
         let facts = match (recorded, &stream) {
-            (Some((chain, verified)), _) => Ok(TlsObservation {
-                chain: chain
-                    .iter()
-                    .filter_map(|der| certificate_facts(der).ok())
-                    .collect(),
-                verified,
-            }),
+            (Some(observation), _) => Ok(observation),
             (None, Err(error)) => Err(error.clone()),
             (None, Ok(_)) => Err(EtcdError::Tls {
                 endpoint: endpoint.to_string(),
@@ -75,14 +65,12 @@ impl TlsProbe {
     }
 }
 
-type RecordedChain = (Vec<CertificateDer<'static>>, Result<(), String>);
-
 /// Records the certificate chain and the result of the wrapped verifier.
 #[derive(Debug)]
 struct RecordingVerifier {
     verifier: Arc<dyn ServerCertVerifier>,
     trust: Trust,
-    chain: Mutex<Option<RecordedChain>>,
+    recorded: Mutex<Option<TlsObservation>>,
 }
 
 impl ServerCertVerifier for RecordingVerifier {
@@ -102,20 +90,15 @@ impl ServerCertVerifier for RecordingVerifier {
             now,
         );
         // Only the reason is kept, so the error needs no endpoint.
-        let verified =
-            verdict
-                .as_ref()
-                .map(|_| ())
-                .map_err(|error| match EtcdError::from_tls("", error) {
-                    EtcdError::ServerCertificate { why, .. } => why,
-                    _ => error.to_string(),
-                });
+        let reason = |error: &rustls::Error| match EtcdError::from_tls("", error) {
+            EtcdError::ServerCertificate { why, .. } => why,
+            _ => error.to_string(),
+        };
+        let verified = verdict.as_ref().map(|_| ()).map_err(reason);
         let chain = std::iter::once(end_entity).chain(intermediates);
-        if let Ok(mut slot) = self.chain.lock() {
-            *slot = Some((
-                chain.map(|der| der.clone().into_owned()).collect(),
-                verified,
-            ));
+        let chain = Vec::from_iter(chain.filter_map(|der| certificate_facts(der).ok()));
+        if let Ok(mut slot) = self.recorded.lock() {
+            *slot = Some(TlsObservation { chain, verified });
         }
         match self.trust {
             Trust::AnyCertificate => Ok(ServerCertVerified::assertion()),

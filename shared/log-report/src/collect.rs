@@ -47,30 +47,9 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
             error: None,
         };
         let walked = archive::walk(input, &mut collector);
-        let name = collector.name;
-        walked.map_err(|error| {
-            ShownError::unknown(format!("cannot read {name:?}"))
-                .caused_by(sanitize(&error.to_string()))
-                .with_hint("pass a complete and readable file, or extract the etcd logs and pass only those")
-        })?;
-        let failed = ShownError::unknown(format!("cannot diagnose {name:?}"));
-        match collector.error {
-            // A log is often empty right after it was rotated.
-            Some(LogError::Empty) if inputs.len() > 1 => warn(&format!("{name:?} is empty")),
-            Some(error) => {
-                return Err(failed
-                    .caused_by(cause(&error))
-                    .with_hint(error.hint().unwrap_or_default()));
-            }
-            None if collector.files > MAX_FILES => {
-                return Err(failed
-                    .caused_by(format!(
-                        "the contents exceed the limit of {MAX_FILES} files about etcd"
-                    ))
-                    .with_hint("pass only the latest logs of one cluster"));
-            }
-            None if collector.files == 0 => empty_bundles.push(format!("{name:?}")),
-            None => {}
+        collector.check_outcome(walked, warn)?;
+        if collector.error.is_none() && collector.files == 0 {
+            empty_bundles.push(format!("{:?}", collector.name));
         }
         has_bundle |= collector.is_bundle;
         if !collector.logs.has_member_log() {
@@ -96,13 +75,9 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
     } else if members.is_empty() && outputs.is_empty() {
         return Err(LogError::Empty.into());
     }
-    Ok(Report::new(
-        catalogue,
-        members,
-        &Vec::from_iter(outputs.into_values()),
-        unread,
-        has_bundle,
-    ))
+    let outputs = Vec::from_iter(outputs.into_values());
+    let report = Report::new(catalogue, members, &outputs, unread, has_bundle);
+    Ok(report)
 }
 
 fn cause(error: &LogError) -> String {
@@ -131,6 +106,32 @@ struct Collector<'a> {
 }
 
 impl Collector<'_> {
+    /// Fails if the argument could not be read or diagnosed, or exceeded a limit.
+    fn check_outcome(&self, walked: io::Result<()>, warn: &dyn Fn(&str)) -> Result<(), ShownError> {
+        let name = &self.name;
+        walked.map_err(|error| {
+            ShownError::unknown(format!("cannot read {name:?}"))
+                .caused_by(sanitize(&error.to_string()))
+                .with_hint("pass a complete and readable file, or extract the etcd logs and pass only those")
+        })?;
+        let failed = ShownError::unknown(format!("cannot diagnose {name:?}"));
+        match &self.error {
+            // A log is often empty right after it was rotated.
+            Some(LogError::Empty) if self.has_several_inputs => warn(&format!("{name:?} is empty")),
+            Some(error) => {
+                let hint = error.hint().unwrap_or_default();
+                return Err(failed.caused_by(cause(error)).with_hint(hint));
+            }
+            None if self.files > MAX_FILES => {
+                let why = format!("the contents exceed the limit of {MAX_FILES} files about etcd");
+                let hint = "pass only the latest logs of one cluster";
+                return Err(failed.caused_by(why).with_hint(hint));
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
     /// Prepends the argument's own path, because it can be a subdirectory of a bundle.
     fn full_path(&self, path: &str) -> String {
         format!("{}/{path}", self.name.trim_end_matches('/'))
@@ -192,10 +193,8 @@ impl Collector<'_> {
             return result;
         };
         let directory = name.rsplit_once('/').map_or("", |(directory, _)| directory);
-        etcdctl::merge(
-            self.outputs.entry(directory.to_owned()).or_default(),
-            output,
-        )?;
+        let directory_output = self.outputs.entry(directory.to_owned()).or_default();
+        etcdctl::merge(directory_output, output)?;
         match result {
             Err(LogError::NotALog { .. }) => Ok(()),
             result => result,
@@ -231,10 +230,8 @@ impl Visitor for Collector<'_> {
         let full_path = self.full_path(path);
         let kind = kind_of(path, &full_path);
         if kind == BundleFileKind::Unknown && path.ends_with(".zip") {
-            return self.record_unreadable_file(
-                path,
-                "a zip file inside an archive must be extracted first",
-            );
+            let reason = "a zip file inside an archive must be extracted first";
+            return self.record_unreadable_file(path, reason);
         }
         let is_unknown = kind == BundleFileKind::Unknown;
         if !self.wants(path) || (is_unknown && !is_about_etcd(contents.peek())) {

@@ -73,19 +73,15 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
         |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
     let is_etcdctl = || {
         let letters = name.replace(['_', '-'], "");
-        ETCDCTL_COMMANDS
-            .iter()
-            .any(|command| letters.contains(command))
+        ETCDCTL_COMMANDS.iter().any(|it| letters.contains(it))
     };
+    // macOS stores file attributes in entries that start with "._".
+    if name.starts_with("._") || UNRELATED_EXTENSIONS.iter().any(|it| name.ends_with(it)) {
+        return BundleFileKind::Unrelated;
+    }
+    let is_unrelated = |directory: &&str| UNRELATED_DIRECTORIES.contains(directory);
+    // The first match decides, so etcd's own places come before the directories that are excluded.
     match directories {
-        // macOS stores file attributes in entries that start with "._".
-        _ if name_starts_with(&["._"])
-            || UNRELATED_EXTENSIONS
-                .iter()
-                .any(|suffix| name.ends_with(suffix)) =>
-        {
-            BundleFileKind::Unrelated
-        }
         [.., "etcd" | "etcd_info"] if is_etcdctl() => BundleFileKind::Etcdctl,
         [.., "podlogs"] if name_starts_with(&["kube-system-etcd-"]) => BundleFileKind::Log(
             name.trim_end_matches("-previous")
@@ -134,12 +130,7 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
         }
         // The kubelet's logs of all other containers, in log/pods/POD/CONTAINER.
         [.., "log", "pods", _, _] => BundleFileKind::Unrelated,
-        _ if directories
-            .iter()
-            .any(|directory| UNRELATED_DIRECTORIES.contains(directory)) =>
-        {
-            BundleFileKind::Unrelated
-        }
+        _ if directories.iter().any(is_unrelated) => BundleFileKind::Unrelated,
         _ if name_starts_with(&["etcd", "k3s", "rke2-server"]) && name.contains(".log") => {
             BundleFileKind::Log(None)
         }

@@ -43,11 +43,8 @@ impl Report {
             is_bundle || members.len() != 1 || outputs.iter().any(EtcdctlOutput::reached_etcd);
         let cluster = has_conclusion.then_some(cluster);
         // `max_by_key` returns the last of equal elements, so reversing selects the first.
-        let worst = members
-            .iter()
-            .rev()
-            .map(|log| &log.diagnosis)
-            .max_by_key(|diagnosis| diagnosis.verdict);
+        let diagnoses = members.iter().map(|log| &log.diagnosis);
+        let worst = diagnoses.rev().max_by_key(|diagnosis| diagnosis.verdict);
         let mut overall = worst.cloned().unwrap_or_else(|| LogDiagnosis {
             verdict: Verdict::Sound,
             notes: Vec::new(),
@@ -98,12 +95,9 @@ fn reconcile_with_cluster(log: &mut MemberLog, cluster: &Conclusion) {
     if cluster.shows_leader {
         log.diagnosis.assume_leader();
     }
-    let member = cluster
-        .members
-        .iter()
-        .find(|member| member.is_writer_of(log));
-    if let Some(member) =
-        member.filter(|member| log.is_working && member.state != SavedState::Working)
+    if let Some(member) = cluster.members.iter().find(|it| it.is_writer_of(log))
+        && log.is_working
+        && member.state != SavedState::Working
     {
         log.diagnosis.verdict = log.diagnosis.verdict.max(Verdict::Unknown);
         log.diagnosis.notes.push(Note {
@@ -122,11 +116,8 @@ fn reconcile_with_cluster(log: &mut MemberLog, cluster: &Conclusion) {
 }
 
 fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
-    let mut out = format!(
-        "cluster: {}\n{}\n",
-        cluster.verdict,
-        wrap(&cluster.summary, "  ")
-    );
+    let summary = wrap(&cluster.summary, "  ");
+    let mut out = format!("cluster: {}\n{summary}\n", cluster.verdict);
     let names = cluster.members.iter().map(|member| &member.name);
     if let Some(width) = names.map(|name| name.chars().count()).max() {
         out.push('\n');
@@ -139,23 +130,14 @@ fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
             } else {
                 " (not a voting member)"
             };
-            let _ = writeln!(
-                out,
-                "  {:width$}  {id:16}  {}{role}",
-                member.name, member.detail
-            );
+            let (name, detail) = (&member.name, &member.detail);
+            let _ = writeln!(out, "  {name:width$}  {id:16}  {detail}{role}");
         }
     }
     for group in grouped(&cluster.findings) {
         let finding = group.merged();
-        let _ = writeln!(
-            out,
-            "\n{} [{}] {}: {}",
-            finding.severity,
-            finding.id,
-            group.subject(),
-            finding.title
-        );
+        let (severity, id, title) = (&finding.severity, &finding.id, &finding.title);
+        let _ = writeln!(out, "\n{severity} [{id}] {}: {title}", group.subject());
         for evidence in &finding.evidence {
             let _ = writeln!(out, "  {}: {}", evidence.source, evidence.text);
         }
@@ -169,12 +151,8 @@ fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
         );
     }
     if let Some(remedy) = &cluster.remedy {
-        let _ = writeln!(
-            out,
-            "\n{}\n    {}",
-            wrap(&remedy.text, ""),
-            remedy.commands.join("\n    ")
-        );
+        let commands = remedy.commands.join("\n    ");
+        let _ = writeln!(out, "\n{}\n    {commands}", wrap(&remedy.text, ""));
     }
     out
 }

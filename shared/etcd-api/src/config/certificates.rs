@@ -22,19 +22,13 @@ pub fn certificate_paths(
     if let (Some(ca), Some(cert), Some(key)) = (ca.clone(), cert, key) {
         candidates.push([ca, cert, key]);
     }
-    if let Some(directory) = config
-        .config_file
-        .as_deref()
-        .and_then(|file| file.strip_suffix("/db/etcd/config"))
-    {
+    let config_file = config.config_file.as_deref();
+    if let Some(directory) = config_file.and_then(|file| file.strip_suffix("/db/etcd/config")) {
         let file = |name: &str| format!("{directory}/tls/etcd/{name}");
         // RKE2 mounts only one of these pairs into its pods.
         for pair in ["server-client", "client"] {
-            candidates.push([
-                file("server-ca.crt"),
-                file(&format!("{pair}.crt")),
-                file(&format!("{pair}.key")),
-            ]);
+            let (cert, key) = (file(&format!("{pair}.crt")), file(&format!("{pair}.key")));
+            candidates.push([file("server-ca.crt"), cert, key]);
         }
     }
     // The remaining candidates come from the server's settings, so its CA takes precedence.
@@ -46,12 +40,8 @@ pub fn certificate_paths(
         .and_then(|file| file.rsplit_once('/'))
         && directory.ends_with("/etcd")
     {
-        let file = |name: &str| format!("{directory}/{name}");
-        candidates.push([
-            ca.clone(),
-            file("healthcheck-client.crt"),
-            file("healthcheck-client.key"),
-        ]);
+        let file = |extension: &str| format!("{directory}/healthcheck-client.{extension}");
+        candidates.push([ca.clone(), file("crt"), file("key")]);
     }
     for (cert, key) in [
         ("peer-cert-file", "peer-key-file"),

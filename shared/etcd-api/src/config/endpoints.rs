@@ -28,10 +28,7 @@ pub fn endpoints_from_config(config: &EtcdConfig) -> Vec<Endpoint> {
         return Vec::new();
     };
     let mut endpoints = vec![first.clone()];
-    let own_peer_hosts: Vec<String> = urls("initial-advertise-peer-urls")
-        .into_iter()
-        .map(|e| e.host)
-        .collect();
+    let own_peer_urls = urls("initial-advertise-peer-urls");
     for pair in config.get("initial-cluster").unwrap_or_default().split(',') {
         let Some((_, url)) = pair.split_once('=') else {
             continue;
@@ -39,14 +36,14 @@ pub fn endpoints_from_config(config: &EtcdConfig) -> Vec<Endpoint> {
         let Ok(peer) = Endpoint::parse(url, /* default_tls */ false) else {
             continue;
         };
-        if own_peer_hosts.contains(&peer.host) || peer.host == first.host || !is_routable(&peer) {
-            continue;
+        let is_own =
+            peer.host == first.host || own_peer_urls.iter().any(|own| own.host == peer.host);
+        if !is_own && is_routable(&peer) {
+            endpoints.push(Endpoint {
+                host: peer.host,
+                ..first
+            });
         }
-        endpoints.push(Endpoint {
-            tls: first.tls,
-            host: peer.host,
-            port: first.port,
-        });
     }
     endpoints
 }

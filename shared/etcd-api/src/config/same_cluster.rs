@@ -18,11 +18,8 @@ pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
     let rank = |config: &EtcdConfig| {
         let server_ports = client_ports(config);
         let is_target = server_ports.iter().any(|port| ports.contains(port));
-        (
-            !is_target,
-            is_for_events(config),
-            server_ports.first().copied(),
-        )
+        let lowest_port = server_ports.first().copied();
+        (!is_target, is_for_events(config), lowest_port)
     };
     let Some(main) = configs.iter().min_by_key(|config| rank(config)) else {
         return Vec::new();
@@ -55,14 +52,10 @@ pub fn may_share_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
 
 /// Recognises the names that kubespray uses (roles/etcd/templates/etcd-events.env.j2).
 fn is_for_events(config: &EtcdConfig) -> bool {
-    let flag_ends_with = |flag: &str, suffix: &str| {
-        config
-            .get(flag)
-            .is_some_and(|value| value.ends_with(suffix))
-    };
-    config.get("initial-cluster-token") == Some("k8s_events_etcd")
-        || flag_ends_with("name", "-events")
-        || flag_ends_with("data-dir", "etcd-events")
+    let value = |flag: &str| config.get(flag).unwrap_or_default();
+    value("initial-cluster-token") == "k8s_events_etcd"
+        || value("name").ends_with("-events")
+        || value("data-dir").ends_with("etcd-events")
 }
 
 fn client_ports(config: &EtcdConfig) -> BTreeSet<u16> {
@@ -74,16 +67,11 @@ fn client_ports(config: &EtcdConfig) -> BTreeSet<u16> {
 }
 
 fn peers(config: &EtcdConfig) -> BTreeSet<String> {
-    let initial_cluster = config.get("initial-cluster").unwrap_or_default();
-    let initial_cluster = initial_cluster
-        .split(',')
-        .filter_map(|pair| pair.split_once('='));
-    let advertised = config
-        .get("initial-advertise-peer-urls")
-        .unwrap_or_default();
-    initial_cluster
+    let list = |flag: &str| config.get(flag).unwrap_or_default().split(',');
+    list("initial-cluster")
+        .filter_map(|pair| pair.split_once('='))
         .map(|(_, url)| url)
-        .chain(advertised.split(','))
+        .chain(list("initial-advertise-peer-urls"))
         .filter_map(|url| Endpoint::parse(url, /* default_tls */ false).ok())
         .map(|endpoint| endpoint.authority())
         .collect()

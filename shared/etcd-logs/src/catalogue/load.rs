@@ -14,7 +14,7 @@ use crate::matching::{Occurrence, Prefilter};
 /// All signatures and events, ready to be searched for.
 #[derive(Debug)]
 pub struct Catalogue {
-    groups: Vec<(String, Group)>,
+    groups: Vec<(&'static str, Group)>,
     signatures: Vec<Signature>,
     events: Vec<Event>,
     /// The candidate for each of the prefilter's keys. A key is the longest literal of a pattern.
@@ -82,7 +82,7 @@ impl Catalogue {
             for signature in &mut group.signatures {
                 signature.group = group.letter;
             }
-            groups.push(((*file).to_owned(), group));
+            groups.push((*file, group));
         }
         let events: Vec<Event> =
             from_yaml(EVENTS).map_err(|reason| invalid_file("events", reason))?;
@@ -93,16 +93,15 @@ impl Catalogue {
     #[cfg(test)]
     pub(crate) fn without(&self, id: &str) -> Result<Self, CatalogueError> {
         let mut groups = self.groups.clone();
-        let signatures = groups
-            .iter_mut()
-            .flat_map(|(_, group)| &mut group.signatures);
-        signatures
-            .filter(|s| s.id == id)
-            .for_each(|s| s.texts.clear());
+        for signature in groups.iter_mut().flat_map(|(_, it)| &mut it.signatures) {
+            if signature.id == id {
+                signature.texts.clear();
+            }
+        }
         Self::new(groups, self.events.clone())
     }
 
-    fn new(groups: Vec<(String, Group)>, events: Vec<Event>) -> Result<Self, CatalogueError> {
+    fn new(groups: Vec<(&'static str, Group)>, events: Vec<Event>) -> Result<Self, CatalogueError> {
         let signatures: Vec<Signature> = groups
             .iter()
             .flat_map(|(_, group)| group.signatures.clone())
@@ -110,10 +109,8 @@ impl Catalogue {
         for signature in &signatures {
             let is_unknown = |id: &&String| !signatures.iter().any(|other| other.id == **id);
             if let Some(unknown) = signature.explained_by.iter().find(is_unknown) {
-                return Err(invalid_file(
-                    &signature.id,
-                    format!("no signature is called \"{unknown}\""),
-                ));
+                let reason = format!("no signature is called \"{unknown}\"");
+                return Err(invalid_file(&signature.id, reason));
             }
         }
 
@@ -152,9 +149,7 @@ impl Catalogue {
 
     /// The groups with the names of their data files.
     pub fn groups(&self) -> impl Iterator<Item = (&str, &Group)> {
-        self.groups
-            .iter()
-            .map(|(file, group)| (file.as_str(), group))
+        self.groups.iter().map(|(file, group)| (*file, group))
     }
 
     /// All signatures, in the order of the groups.

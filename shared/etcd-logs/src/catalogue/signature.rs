@@ -184,12 +184,8 @@ pub struct Signature {
 impl Signature {
     /// Returns the command with placeholders for the values from the log.
     pub(crate) fn example_command(&self) -> Option<String> {
-        let command = self.command.as_ref()?;
-        Some(
-            command
-                .replace("{member}", "NAME")
-                .replace("{address}", "ADDRESS"),
-        )
+        let command = self.command.as_ref()?.replace("{member}", "NAME");
+        Some(command.replace("{address}", "ADDRESS"))
     }
 
     /// Whether the signature reports an alarm. Alarms are stored in the database, so they survive a restart.

@@ -81,16 +81,11 @@ impl FromStr for VersionRange {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match text.split_once(" .. ") {
-            Some((first, last)) => Ok(Self {
-                first: first.parse()?,
-                last: last.parse()?,
-            }),
-            None => text.parse().map(|only| Self {
-                first: only,
-                last: only,
-            }),
-        }
+        let (first, last) = text.split_once(" .. ").unwrap_or((text, text));
+        Ok(Self {
+            first: first.parse()?,
+            last: last.parse()?,
+        })
     }
 }
 

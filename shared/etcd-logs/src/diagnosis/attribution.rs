@@ -3,6 +3,7 @@
 //! Decides whose fault a problem in a saved log is. A live check asks the members instead.
 //! A signature describes a known problem, a hit summarizes its lines, and an echo is usually a symptom.
 
+use super::finding::unrecognized_error_finding;
 use super::state;
 use super::types::{Finding, LogDiagnosis, MemberState, Verdict};
 use crate::catalogue::{CATCHING_UP, Catalogue, NO_LEADER, NO_QUORUM, Origin, Severity, Signature};
@@ -74,11 +75,7 @@ impl Catalogue {
         if !is_damaged {
             diagnosis.verdict = diagnosis.verdict.min(Verdict::Warning);
         }
-        for finding in scan
-            .unknown_errors
-            .iter()
-            .map(super::finding::unrecognized_error_finding)
-        {
+        for finding in scan.unknown_errors.iter().map(unrecognized_error_finding) {
             diagnosis
                 .notes
                 .retain(|note| !note.text.contains(&finding.last.text));
@@ -105,11 +102,8 @@ fn is_connection_error(signature: &Signature) -> bool {
 fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
     let remote_count = hit.peers.len().max(hit.clients.len());
     // A local client is usually the API server, whose certificate expires together with etcd's.
-    let is_local = hit.peers.is_empty()
-        && hit
-            .clients
-            .iter()
-            .any(|host| host == "127.0.0.1" || host == "[::1]");
+    let is_loopback = |host: &String| host == "127.0.0.1" || host == "[::1]";
+    let is_local = hit.peers.is_empty() && hit.clients.iter().any(is_loopback);
     let is_reported_by_remote = hit.last.text.contains("remote error: ");
     let is_expired = hit.id == TLS_EXPIRED;
     // An error with several remote ends suggests that this member is the common cause.
@@ -164,10 +158,8 @@ fn blame_plaintext_client(finding: &mut Finding, hit: &Hit, hosts: &str) {
 
 /// Returns the rounded time between the recent occurrences, if it is regular and too long for a retry.
 fn period_seconds(hit: &Hit) -> Option<i128> {
-    let gaps = hit
-        .recent
-        .windows(2)
-        .map(|pair| (pair[1].duration_since(pair[0]).as_millis() + 500) / 1000);
+    let pairs = hit.recent.windows(2);
+    let gaps = pairs.map(|pair| (pair[1].duration_since(pair[0]).as_millis() + 500) / 1000);
     let (shortest, longest) = (gaps.clone().min()?, gaps.max()?);
     let is_regular = hit.recent.len() > 2 && longest - shortest <= 1;
     let is_retry = shortest < 5;

@@ -4,7 +4,7 @@
 //! resolved findings. A signature describes a known problem, and a hit summarizes its lines in the log.
 //! A signature that is marked `echo` is usually a symptom, and a lower rank is closer to the cause.
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::finding::{has_mostly_waited, signature_finding, unrecognized_exit_finding};
 use super::notes::notes;
@@ -36,25 +36,28 @@ const MAX_RETRY_GAP: SignedDuration = SignedDuration::from_secs(1);
 
 type SignatureHit<'d> = (&'d Signature, &'d Hit);
 
+struct Triage<'d> {
+    current: Vec<SignatureHit<'d>>,
+    /// Too small, rare or old to act on.
+    noted: Vec<SignatureHit<'d>>,
+    /// Resolved before the end of the log.
+    earlier: Vec<SignatureHit<'d>>,
+}
+
 impl Catalogue {
     /// Chooses the cause and the verdict. The result depends only on the scan.
     pub fn diagnose(&self, scan: &Scan) -> LogDiagnosis {
-        self.diagnose_discounting(scan, |hit| is_rejected_probe(hit, scan))
+        self.diagnose_hits(scan, &self.triage(scan, |hit| is_rejected_probe(hit, scan)))
     }
 
     /// Diagnoses a log that the user chose. An excerpt may hold just one of many rejections.
     pub(super) fn diagnose_selection(&self, scan: &Scan) -> LogDiagnosis {
-        self.diagnose_discounting(scan, |hit| {
-            !is_excerpt(scan) && is_rejected_probe(hit, scan)
-        })
+        let is_discounted = |hit: &Hit| !is_excerpt(scan) && is_rejected_probe(hit, scan);
+        self.diagnose_hits(scan, &self.triage(scan, is_discounted))
     }
 
-    /// A discounted hit is at most a minor finding.
-    fn diagnose_discounting(
-        &self,
-        scan: &Scan,
-        is_discounted: impl Fn(&Hit) -> bool,
-    ) -> LogDiagnosis {
+    /// Sorts the hits of the diagnosed run by relevance. A discounted hit is at most a minor finding.
+    fn triage<'d>(&'d self, scan: &'d Scan, is_discounted: impl Fn(&Hit) -> bool) -> Triage<'d> {
         let (mut current, mut noted, mut earlier) = (Vec::new(), Vec::new(), Vec::new());
         for (signature, hit) in self.with_signatures(&scan.hits) {
             let is_resolved = hit.over && !is_leader_flapping(signature, hit, scan);
@@ -80,18 +83,26 @@ impl Catalogue {
             }));
         }
 
+        Triage {
+            current,
+            noted,
+            earlier,
+        }
+    }
+
+    /// Chooses the cause among the current hits, and separates its symptoms from independent problems.
+    fn diagnose_hits(&self, scan: &Scan, hits: &Triage<'_>) -> LogDiagnosis {
+        let current = &hits.current;
         let to_findings = |found: &[SignatureHit<'_>]| -> Vec<Finding> {
             let mut found = found.to_vec();
-            found.sort_by_key(|(signature, _)| {
-                (signature.rank, std::cmp::Reverse(signature.severity))
-            });
+            found.sort_by_key(|(s, _)| (s.rank, std::cmp::Reverse(s.severity)));
             found
                 .iter()
                 .map(|(signature, hit)| signature_finding(signature, hit, scan))
                 .collect()
         };
 
-        let cause_id = root_cause_id(&current, scan);
+        let cause_id = root_cause_id(current, scan);
         let cause = match &cause_id {
             Some(id) => current
                 .iter()
@@ -114,19 +125,17 @@ impl Catalogue {
             .filter(|(signature, _)| Some(&signature.id) != cause_id.as_ref())
             .partition(|found| is_symptom(found));
 
-        let verdict = state::verdict(scan).max(verdict(cause.as_ref(), &current));
-        let mut earlier = to_findings(&earlier);
-        merge_earlier(
-            &mut earlier,
-            to_findings(&self.with_signatures(&scan.earlier)),
-        );
+        let verdict = state::verdict(scan).max(verdict(cause.as_ref(), current));
+        let mut earlier = to_findings(&hits.earlier);
+        let of_earlier_runs = to_findings(&self.with_signatures(&scan.earlier));
+        merge_earlier(&mut earlier, of_earlier_runs);
         LogDiagnosis {
             verdict,
             state: state::state(&scan.run),
             cause,
             echoes: to_findings(&echoes),
             others: to_findings(&others),
-            noted: to_findings(&noted),
+            noted: to_findings(&hits.noted),
             earlier,
             notes: notes(scan, verdict, cause_signature),
             panics: scan.panics.clone(),
@@ -169,15 +178,10 @@ fn is_rejected_probe(hit: &Hit, scan: &Scan) -> bool {
         return false;
     }
     let own_urls = scan.identity.client_urls.as_deref().unwrap_or_default();
-    let is_from_own_node = !hit.clients.is_empty()
-        && hit
-            .clients
-            .iter()
-            .all(|host| own_urls.contains(&format!("://{host}:")));
-    let has_pauses = hit
-        .recent
-        .windows(2)
-        .any(|pair| pair[1].duration_since(pair[0]) > MAX_RETRY_GAP);
+    let is_own = |host: &String| own_urls.contains(&format!("://{host}:"));
+    let is_from_own_node = !hit.clients.is_empty() && hit.clients.iter().all(is_own);
+    let mut pairs = hit.recent.windows(2);
+    let has_pauses = pairs.any(|pair| pair[1].duration_since(pair[0]) > MAX_RETRY_GAP);
     hit.count < MIN_PEER_REJECTIONS || (is_from_own_node && has_pauses)
 }
 
@@ -188,13 +192,8 @@ fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
         return root_cause(&all, &all);
     };
     let cause_among = |keep: &dyn Fn(&Signature, &Hit) -> bool| {
-        let candidates = current
-            .iter()
-            .filter(|(signature, hit)| keep(signature, hit));
-        root_cause(
-            &Vec::from_iter(candidates.map(|(signature, _)| *signature)),
-            &all,
-        )
+        let candidates = current.iter().filter(|(s, hit)| keep(s, hit));
+        root_cause(&Vec::from_iter(candidates.map(|(s, _)| *s)), &all)
     };
     // This is used only if the exit lines name no cause, so any signatures in them are symptoms.
     let gives_no_reason = failure.writer == ExitReporter::Supervisor || !failure.ids.is_empty();
@@ -241,12 +240,8 @@ fn has_stopped_repeating(signature: &Signature, hit: &Hit, scan: &Scan) -> bool 
         return false;
     };
     let silence_limit = SignedDuration::from_secs(i64::from(interval_seconds) * MISSED_REPEATS);
-    !is_in_exit_lines(signature, scan)
-        && scan
-            .stats
-            .last_time
-            .zip(hit.recent.last())
-            .is_some_and(|(end, last)| end.duration_since(*last) > silence_limit)
+    let last_seen = hit.recent.last().copied();
+    !is_in_exit_lines(signature, scan) && is_older_than(silence_limit, last_seen, scan)
 }
 
 /// Whether the leader was lost so often, and so recently, that the problem is still current.
@@ -258,12 +253,8 @@ fn is_leader_flapping(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     let (Some(end), Some(last)) = (scan.stats.last_time, hit.recent.last()) else {
         return false;
     };
-    let Some(first) = hit
-        .recent
-        .len()
-        .checked_sub(needed)
-        .and_then(|index| hit.recent.get(index))
-    else {
+    let first_index = hit.recent.len().checked_sub(needed);
+    let Some(first) = first_index.and_then(|index| hit.recent.get(index)) else {
         return false;
     };
     last.duration_since(*first) <= FLAPPING_WINDOW && end.duration_since(*last) <= FLAPPING_WINDOW
@@ -278,20 +269,18 @@ fn is_minor(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
 }
 
 fn is_stale(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
-    signature.rank >= FIRST_SLOWNESS_RANK
-        && scan
-            .stats
-            .last_time
-            .zip(hit.last.time)
-            .is_some_and(|(end, last)| end.duration_since(last) > STALE_AFTER)
+    signature.rank >= FIRST_SLOWNESS_RANK && is_older_than(STALE_AFTER, hit.last.time, scan)
+}
+
+/// Whether `time` is known to be more than `age` before the end of the log.
+fn is_older_than(age: SignedDuration, time: Option<Timestamp>, scan: &Scan) -> bool {
+    let times = scan.stats.last_time.zip(time);
+    times.is_some_and(|(end, time)| end.duration_since(time) > age)
 }
 
 /// Whether the last slow operation took a second or more. Go then writes `1.2s`, as opposed to `900ms`.
 fn took_at_least_a_second(hit: &Hit) -> bool {
-    let number = hit
-        .captured
-        .get("took")
-        .and_then(|took| took.strip_suffix('s'));
+    let number = hit.captured.get("took").and_then(|it| it.strip_suffix('s'));
     number.is_some_and(|number| number.ends_with(|c: char| c.is_ascii_digit()))
 }
 

@@ -28,19 +28,15 @@ pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -
     if hit.peers.len() > 1 {
         values.insert("peer".to_owned(), hit.peers.join(", "));
     }
-    let cause = signature
-        .cause
-        .as_deref()
-        .and_then(|cause| fill_template(cause, &values));
+    let template = signature.cause.as_deref();
+    let cause = template.and_then(|template| fill_template(template, &values));
     let mut cause = cause.unwrap_or_else(|| signature.title.clone());
     let (mut remedy, command) = remedy(signature, scan.stats.platform);
     let [waited, expensive] =
         ["request-waited", "expensive-read"].map(|id| unresolved_count(scan, id));
     if signature.id == "slow-apply" && waited > 0 {
-        cause += &format!(
-            "; of {} traced, {waited} only waited for raft",
-            waited + expensive
-        );
+        let traced = waited + expensive;
+        cause += &format!("; of {traced} traced, {waited} only waited for raft");
         if has_mostly_waited(scan) {
             "The keys in these lines are not the cause. Check the disks and CPUs of this member and the leader, and the network between them.".clone_into(&mut remedy);
         }
@@ -76,10 +72,7 @@ pub(super) fn has_mostly_waited(scan: &Scan) -> bool {
 
 /// Returns the finding for an exit that no signature explains.
 pub(super) fn unrecognized_exit_finding(failure: &Failure) -> Finding {
-    let message = failure
-        .error
-        .clone()
-        .unwrap_or_else(|| failure.evidence.text.clone());
+    let message = failure.error.as_ref().unwrap_or(&failure.evidence.text);
     let (summary, remedy, reference) = match failure.writer {
         ExitReporter::Etcd => (
             "etcd exited with an unrecognized error",
@@ -150,12 +143,9 @@ fn fill_template(template: &str, values: &BTreeMap<String, String>) -> Option<St
 
 /// Inserts the member's name and address into a command, if the log shows them.
 fn fill_command(command: &str, identity: &Identity, hit: &Hit) -> String {
+    let is_safe_byte = |b: u8| b.is_ascii_alphanumeric() || b"-._".contains(&b);
     let is_shell_safe = |name: &&String| {
-        !name.is_empty()
-            && !name.starts_with('-')
-            && name
-                .bytes()
-                .all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
+        !name.is_empty() && !name.starts_with('-') && name.bytes().all(is_safe_byte)
     };
     let name = identity.name.as_ref().filter(is_shell_safe);
     let address = hit.captured.get("address").filter(is_shell_safe);

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Builds the report's notes. Each names something that the log cannot show, and a command to check it.
+//!
+//! A [`Scan`] is what was found in one member's log. The commands depend on its platform: `Rancher` is k3s
+//! or RKE2, `Workload` is a pod of a StatefulSet or an operator, and `None` is any ordinary node.
 
 use base::human::pluralize;
 
@@ -11,106 +14,131 @@ use crate::scan::Scan;
 
 const SAVE_LOG_COMMAND: &str = "kubectl -n kube-system logs etcd-NODE > etcd.log";
 
+/// A stop this soon after becoming ready is unusual, so its note gives the uptime.
+const SHORT_UPTIME_SECONDS: i64 = 600;
+
+/// Returns the notes that apply, in the order in which they are printed. `cause` is the catalogue's
+/// entry for the root cause.
 pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) -> Vec<Note> {
-    let mut notes = Vec::new();
-    let mut add_note = |text: &str, command: &str| {
-        notes.push(Note {
-            text: text.to_owned(),
-            command: command.to_owned(),
-        })
+    let notes = [
+        incomplete_log_note(scan),
+        unknown_state_note(scan, verdict),
+        stopped_note(scan),
+        unknown_error_note(scan, verdict),
+        salvage_note(scan, cause),
+        alarm_note(scan),
+    ];
+    notes.into_iter().flatten().collect()
+}
+
+fn note(text: &str, command: &str) -> Note {
+    Note {
+        text: text.to_owned(),
+        command: command.to_owned(),
+    }
+}
+
+/// Warns that lines were cut short or not recognized.
+fn incomplete_log_note(scan: &Scan) -> Option<Note> {
+    if scan.stats.cut_lines > 0 {
+        let lines = pluralize(scan.stats.cut_lines, "line");
+        let text = format!(
+            "The log has {lines} cut short, so a problem may be missing from this report. Redirect the log to a file instead of copying it from a pager, for example:"
+        );
+        let command = match scan.stats.platform {
+            Some(Platform::Rancher) => "journalctl -u k3s -u rke2-server > server.log",
+            Some(Platform::Talos) => "talosctl --nodes NODE logs etcd > etcd.log",
+            _ if lacks_etcd_lines(scan) => "crictl logs ID > container.log 2>&1",
+            _ => SAVE_LOG_COMMAND,
+        };
+        return Some(note(&text, command));
+    }
+    let text = "Most lines were not recognized, so a problem may be missing from this report. Save the log directly from its source, for example:";
+    (is_mostly_unrecognized(scan) && !lacks_etcd_lines(scan)).then(|| note(text, SAVE_LOG_COMMAND))
+}
+
+/// Explains why the log does not show whether the member works.
+fn unknown_state_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
+    let is_state_known = verdict == Verdict::Sound || has_crashed(scan);
+    if lacks_etcd_lines(scan) && !is_state_known {
+        let (advice, command) = etcd_log_advice(scan.stats.platform);
+        let text = format!(
+            "These are messages about etcd, not etcd's own log, so they do not show the member's current state. {advice}"
+        );
+        return Some(note(&text, command));
+    }
+    let text = "Nothing in the log shows a working member, such as becoming ready, a leader or a compaction. Save a longer log, or check the cluster:";
+    let lacks_evidence = verdict == Verdict::Unknown && !shows_a_working_member(scan);
+    lacks_evidence.then(|| note(text, check_cluster_command(scan)))
+}
+
+/// Points to the supervisor's log, because etcd does not log who sent it a signal.
+fn stopped_note(scan: &Scan) -> Option<Note> {
+    if state(&scan.run) != MemberState::Stopped {
+        return None;
+    }
+    let when = match scan.run.served_seconds {
+        Some(seconds @ 0..SHORT_UPTIME_SECONDS) => format!(" {seconds} s after it became ready"),
+        _ => String::new(),
     };
-    let (run, stats) = (&scan.run, &scan.stats);
-    let state = state(run);
-    let (check_cluster, supervisor_log) = match stats.platform {
-        None => (
-            "kubectl etcd-health",
-            "journalctl -u kubelet -u containerd -u etcd",
-        ),
-        Some(Platform::Rancher) => ("kubectl etcd-health", "journalctl -u k3s -u rke2-server"),
-        Some(Platform::Talos) => ("talosctl etcd status", "talosctl service etcd"),
-        Some(Platform::Workload) => (
-            "etcdctl endpoint status --cluster",
-            "kubectl describe pod NAME",
-        ),
+    let text = format!(
+        "Another process stopped etcd{when}. If that was not planned, check for a failed kubelet probe, a systemd stop or timeout, or different cgroup drivers in the kubelet and the container runtime:"
+    );
+    let command = match scan.stats.platform {
+        None => "journalctl -u kubelet -u containerd -u etcd",
+        Some(Platform::Rancher) => "journalctl -u k3s -u rke2-server",
+        Some(Platform::Talos) => "talosctl service etcd",
+        Some(Platform::Workload) => "kubectl describe pod NAME",
     };
-    // Second-hand lines are what other programs, such as the API server, logged about etcd.
-    let lacks_etcd_lines = stats.second_hand_lines == stats.recognized_lines;
-    if stats.cut_lines > 0 {
-        let lines = pluralize(stats.cut_lines, "line");
-        add_note(
-            &format!(
-                "The log has {lines} cut short, so a problem may be missing from this report. Redirect the log to a file instead of copying it from a pager, for example:"
-            ),
-            match stats.platform {
-                Some(Platform::Rancher) => "journalctl -u k3s -u rke2-server > server.log",
-                Some(Platform::Talos) => "talosctl --nodes NODE logs etcd > etcd.log",
-                _ if lacks_etcd_lines => "crictl logs ID > container.log 2>&1",
-                _ => SAVE_LOG_COMMAND,
-            },
-        );
-    } else if is_mostly_unrecognized(scan) && !lacks_etcd_lines {
-        add_note(
-            "Most lines were not recognized, so a problem may be missing from this report. Save the log directly from its source, for example:",
-            SAVE_LOG_COMMAND,
-        );
+    Some(note(&text, command))
+}
+
+fn unknown_error_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
+    let error = scan.run.unmatched_error.as_ref()?;
+    let text = format!(
+        "The log has an error that matches no known problem: \"{error}\". Check the cluster:"
+    );
+    let has_worse_problem = has_crashed(scan) || verdict == Verdict::Damaged;
+    (!has_worse_problem).then(|| note(&text, check_cluster_command(scan)))
+}
+
+/// Offers the last resort after a corrupt database has crashed the member.
+fn salvage_note(scan: &Scan, cause: Option<&Signature>) -> Option<Note> {
+    const DATABASE_GROUP: char = 'A';
+    let cause = cause?;
+    let is_corrupt = cause.group == DATABASE_GROUP && cause.origin == Origin::Data;
+    let has_standard_remedies = scan.stats.platform.is_none();
+    let text = "If no member has a usable database and there is no snapshot, rebuild the database from what is left:";
+    (is_corrupt && has_crashed(scan) && has_standard_remedies)
+        .then(|| note(text, "kubectl etcd-replace recover --salvage"))
+}
+
+/// Warns that the log cannot show whether an alarm is still active.
+fn alarm_note(scan: &Scan) -> Option<Note> {
+    let shows_any = |ids: &[&str]| scan.hits.iter().any(|hit| ids.contains(&hit.id.as_str()));
+    let has_unlogged_alarm = shows_any(&["nospace", "corrupt-cluster", "hash-divergence"])
+        && !shows_any(&["alarm-raised"]);
+    let is_rancher = scan.stats.platform == Some(Platform::Rancher);
+    let is_uncertain = scan.run.alarm_unconfirmed || (has_unlogged_alarm && !is_rancher);
+    let text = "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:";
+    is_uncertain.then(|| note(text, check_cluster_command(scan)))
+}
+
+fn has_crashed(scan: &Scan) -> bool {
+    state(&scan.run) == MemberState::Crashed
+}
+
+/// Whether other programs, such as the API server, wrote all the lines about etcd.
+fn lacks_etcd_lines(scan: &Scan) -> bool {
+    scan.stats.second_hand_lines == scan.stats.recognized_lines
+}
+
+fn check_cluster_command(scan: &Scan) -> &'static str {
+    match scan.stats.platform {
+        None | Some(Platform::Rancher) => "kubectl etcd-health",
+        Some(Platform::Talos) => "talosctl etcd status",
+        Some(Platform::Workload) => "etcdctl endpoint status --cluster",
     }
-    if lacks_etcd_lines && verdict != Verdict::Sound && state != MemberState::Crashed {
-        let (advice, command) = etcd_log_advice(stats.platform);
-        add_note(
-            &format!(
-                "These are messages about etcd, not etcd's own log, so they do not show the member's current state. {advice}"
-            ),
-            command,
-        );
-    } else if verdict == Verdict::Unknown && !shows_a_working_member(scan) {
-        add_note(
-            "Nothing in the log shows a working member, such as becoming ready, a leader or a compaction. Save a longer log, or check the cluster:",
-            check_cluster,
-        );
-    }
-    if state == MemberState::Stopped {
-        // The uptime is mentioned only if it was under ten minutes.
-        let when = run
-            .served_seconds
-            .filter(|seconds| (0..600).contains(seconds))
-            .map(|seconds| format!(" {seconds} s after it became ready"))
-            .unwrap_or_default();
-        add_note(
-            &format!(
-                "Another process stopped etcd{when}. If that was not planned, check for a failed kubelet probe, a systemd stop or timeout, or different cgroup drivers in the kubelet and the container runtime:"
-            ),
-            supervisor_log,
-        );
-    }
-    if let Some(error) = &run.unmatched_error
-        && state != MemberState::Crashed
-        && verdict < Verdict::Damaged
-    {
-        add_note(
-            &format!(
-                "The log has an error that matches no known problem: \"{error}\". Check the cluster:"
-            ),
-            check_cluster,
-        );
-    }
-    // Group A has the database's signatures.
-    let is_corrupt = cause.is_some_and(|cause| cause.group == 'A' && cause.origin == Origin::Data);
-    if is_corrupt && state == MemberState::Crashed && stats.platform.is_none() {
-        add_note(
-            "If no member has a usable database and there is no snapshot, rebuild the database from what is left:",
-            "kubectl etcd-replace recover --salvage",
-        );
-    }
-    let has_any_hit = |ids: &[&str]| scan.hits.iter().any(|hit| ids.contains(&hit.id.as_str()));
-    let has_alarm_symptom = has_any_hit(&["nospace", "corrupt-cluster", "hash-divergence"]);
-    let has_unlogged_alarm = has_alarm_symptom && !has_any_hit(&["alarm-raised"]);
-    if run.alarm_unconfirmed || (has_unlogged_alarm && stats.platform != Some(Platform::Rancher)) {
-        add_note(
-            "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:",
-            check_cluster,
-        );
-    }
-    notes
 }
 
 /// How to get etcd's own log while the API server may be down.

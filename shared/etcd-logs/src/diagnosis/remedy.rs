@@ -30,11 +30,8 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
             let mut text = other_sentences.concat().trim_end().to_owned();
             let rebuilds_member =
                 |text: &str| text.contains("replace node") || text.contains("replace recover");
-            if plugin_sentences
-                .into_iter()
-                .chain(command)
-                .any(rebuilds_member)
-            {
+            let mut plugin_advice = plugin_sentences.into_iter().chain(command);
+            if plugin_advice.any(rebuilds_member) {
                 text = format!("{text} {MANUAL_REPAIR}").trim_start().to_owned();
             }
             (text, command.filter(|command| !mentions_plugin(command)))
@@ -45,11 +42,8 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
 impl LogDiagnosis {
     /// Removes the advice for a lost quorum, because the input shows that the cluster has a leader.
     pub fn assume_leader(&mut self) {
-        let is_recovery = |text: &str| {
-            ["replace recover", "Without a quorum"]
-                .iter()
-                .any(|words| text.contains(words))
-        };
+        let is_recovery =
+            |text: &str| text.contains("replace recover") || text.contains("Without a quorum");
         self.notes.retain(|note| !is_recovery(&note.command));
         let lists = [
             &mut self.others,
@@ -66,9 +60,7 @@ impl LogDiagnosis {
                         .to_owned();
             }
             let sentences = finding.remedy.split_inclusive(". ");
-            let other_sentences: String = sentences
-                .filter(|sentence| !is_recovery(sentence))
-                .collect();
+            let other_sentences: String = sentences.filter(|it| !is_recovery(it)).collect();
             finding.remedy = other_sentences.trim_end().to_owned();
         }
     }

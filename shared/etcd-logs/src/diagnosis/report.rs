@@ -37,11 +37,8 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
         && !cause.id.starts_with("unlisted-")
         && diagnosis.window.stats.platform != Some(Platform::Workload)
     {
-        let _ = writeln!(
-            out,
-            "\nFor details, run:\n    kubectl etcd-health explain {}",
-            cause.id
-        );
+        let command = format!("kubectl etcd-health explain {}", cause.id);
+        let _ = writeln!(out, "\nFor details, run:\n    {command}");
     }
     out
 }
@@ -68,32 +65,21 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
         let _ = writeln!(out, "  {}", identity_parts.join(", "));
     }
     let stats = &diagnosis.window.stats;
-    let _ = write!(
-        out,
-        "  recognized {} of {}",
-        stats.recognized_lines,
-        pluralize(stats.recognized_lines + stats.unrecognized_lines, "line")
-    );
+    let lines = pluralize(stats.recognized_lines + stats.unrecognized_lines, "line");
+    let _ = write!(out, "  recognized {} of {lines}", stats.recognized_lines);
     if let (Some(first), Some(last)) = (stats.first_time, stats.last_time) {
         let _ = write!(out, ", from {first:.0} to {last:.0}");
     }
     out.push_str("\n  ");
     if stats.starts > 0 {
-        let _ = write!(
-            out,
-            "{}, {}; ",
-            pluralize(stats.starts, "start"),
-            pluralize(stats.crashes, "failure")
-        );
+        let starts = pluralize(stats.starts, "start");
+        let _ = write!(out, "{starts}, {}; ", pluralize(stats.crashes, "failure"));
     }
 
+    let has_no_quorum = diagnosis.current_findings().any(|it| it.id == NO_QUORUM);
     let state = match (&diagnosis.exit, diagnosis.state) {
         (Some(exit), _) => &exit.text,
-        (None, _)
-            if diagnosis
-                .current_findings()
-                .any(|found| found.id == NO_QUORUM) =>
-        {
+        (None, _) if has_no_quorum => {
             "the member was not in contact with a leader at the end of the log"
         }
         (None, MemberState::Serving) => "etcd was serving clients at the end of the log",
@@ -117,22 +103,14 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
 fn write_finding(out: &mut String, finding: &Finding, crashed_function: Option<&String>) {
     let _ = writeln!(out, "\n{}", title(finding));
     // The first line usually says more than the lines that follow from it.
-    let _ = writeln!(
-        out,
-        "  {}: {}",
-        location(&finding.first),
-        finding.first.text
-    );
+    let first = &finding.first;
+    let _ = writeln!(out, "  {}: {}", location(first), first.text);
     if let Some(crashed_function) = crashed_function {
         let _ = writeln!(out, "  in {crashed_function}");
     }
     if finding.count > 1 {
-        let _ = write!(
-            out,
-            "  seen {} times, last at {}",
-            finding.count,
-            location(&finding.last)
-        );
+        let last = location(&finding.last);
+        let _ = write!(out, "  seen {} times, last at {last}", finding.count);
         if finding.peers.len() > 1 {
             let _ = write!(out, ", for peers {}", finding.peers.join(", "));
         }
@@ -149,23 +127,14 @@ fn write_finding_list(out: &mut String, heading: &str, findings: &[Finding]) {
         let _ = writeln!(out, "\n{heading}");
     }
     for finding in findings {
-        let _ = writeln!(
-            out,
-            "  {} ({}, last at {})",
-            title(finding),
-            pluralize(finding.count, "time"),
-            location(&finding.last)
-        );
+        let (times, last) = (pluralize(finding.count, "time"), location(&finding.last));
+        let _ = writeln!(out, "  {} ({times}, last at {last})", title(finding));
     }
 }
 
 fn title(finding: &Finding) -> String {
-    format!(
-        "{} [{}] {}",
-        finding.severity.name(),
-        finding.id,
-        finding.cause
-    )
+    let severity = finding.severity.name();
+    format!("{severity} [{}] {}", finding.id, finding.cause)
 }
 
 fn location(evidence: &Evidence) -> String {

@@ -13,18 +13,9 @@ const WIDTH: usize = 88;
 pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     let signature = catalogue.get(id)?;
     let mut out = format!("{}: {}\n", signature.id, signature.title);
-    let group = catalogue
-        .groups()
-        .find(|(_, group)| group.letter == signature.group);
-    let _ = writeln!(
-        out,
-        "severity {}, group {}{}",
-        signature.severity.name(),
-        signature.group,
-        group
-            .map(|(_, group)| format!(" ({})", group.title))
-            .unwrap_or_default()
-    );
+    let (severity, letter) = (signature.severity.name(), signature.group);
+    let (_, group) = catalogue.groups().find(|(_, it)| it.letter == letter)?;
+    let _ = writeln!(out, "severity {severity}, group {letter} ({})", group.title);
     let _ = writeln!(out, "\nWhat it means\n{}", wrap(&signature.meaning, "  "));
     let _ = writeln!(out, "\nWhat to do\n{}", wrap(&signature.remedy, "  "));
     if let Some(command) = signature.example_command() {
@@ -35,10 +26,7 @@ pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     }
     for text in &signature.texts {
         let _ = writeln!(out, "  {}", text.pattern.readable());
-        let versions = text
-            .versions
-            .map(|range| format!(", {range}"))
-            .unwrap_or_default();
+        let versions = text.versions.map_or(String::new(), |it| format!(", {it}"));
         let _ = writeln!(out, "      {}{versions}", text.kind.name());
     }
     for note in notes(signature) {
@@ -56,23 +44,14 @@ pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
 
 /// Returns the output of `explain --list`, with one line for each signature.
 pub fn explain_list(catalogue: &Catalogue) -> String {
-    let width = catalogue
-        .signatures()
-        .iter()
-        .map(|s| s.id.len())
-        .max()
-        .unwrap_or(0);
+    let id_lengths = catalogue.signatures().iter().map(|s| s.id.len());
+    let width = id_lengths.max().unwrap_or(0);
     let mut out = String::new();
     for (_, group) in catalogue.groups() {
         let _ = writeln!(out, "{}. {}", group.letter, group.title);
         for signature in &group.signatures {
-            let _ = writeln!(
-                out,
-                "  {:width$}  {:8}  {}",
-                signature.id,
-                signature.severity.name(),
-                signature.title
-            );
+            let (id, severity) = (&signature.id, signature.severity.name());
+            let _ = writeln!(out, "  {id:width$}  {severity:8}  {}", signature.title);
         }
     }
     out

@@ -23,23 +23,12 @@ pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
         );
         for signature in &group.signatures {
             let severity = signature.severity.name();
-            let _ = writeln!(
-                index,
-                "| [{}]({file}.md#{}) | {severity} | {} |",
-                signature.id,
-                signature.id,
-                escape_cell(&signature.title)
-            );
-            let _ = writeln!(
-                page,
-                "\n## {}\n\n**{severity}**: {}.\n",
-                signature.id, signature.title
-            );
-            let _ = writeln!(
-                page,
-                "{}\n\n**What to do.** {}\n",
-                signature.meaning, signature.remedy
-            );
+            let (id, title) = (&signature.id, &signature.title);
+            let cell = escape_cell(title);
+            let _ = writeln!(index, "| [{id}]({file}.md#{id}) | {severity} | {cell} |");
+            let _ = writeln!(page, "\n## {id}\n\n**{severity}**: {title}.\n");
+            let _ = writeln!(page, "{}\n", signature.meaning);
+            let _ = writeln!(page, "**What to do.** {}\n", signature.remedy);
             if let Some(command) = signature.example_command() {
                 let _ = writeln!(page, "```sh\n{command}\n```\n");
             }
@@ -47,24 +36,18 @@ pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
                 page.push_str("| text | where | releases |\n|---|---|---|\n");
             }
             for text in &signature.texts {
-                let versions = text
-                    .versions
-                    .map(|range| range.to_string())
-                    .unwrap_or_default();
+                let versions = text.versions.map(|it| it.to_string()).unwrap_or_default();
                 let readable = escape_cell(&text.pattern.readable());
                 let _ = writeln!(page, "| `{readable}` | {} | {versions} |", text.kind.name());
             }
             for note in notes(signature) {
                 let _ = writeln!(page, "\n{note}");
             }
-            let references: Vec<String> = signature
-                .references
-                .iter()
-                .map(|reference| match issue_url(reference) {
-                    Some(url) => format!("[{reference}]({url})"),
-                    None => reference.clone(),
-                })
-                .collect();
+            let link = |reference: &String| match issue_url(reference) {
+                Some(url) => format!("[{reference}]({url})"),
+                None => reference.clone(),
+            };
+            let references = Vec::from_iter(signature.references.iter().map(link));
             let _ = writeln!(page, "\nReferences: {}", references.join(", "));
         }
         pages.push((format!("{file}.md"), page));

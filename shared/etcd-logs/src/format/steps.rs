@@ -21,10 +21,7 @@ impl Record<'_> {
             seconds(duration)
         });
         let spent: f64 = times.sum();
-        spent > 0.0
-            && self
-                .field("duration")
-                .and_then(|it| seconds(&it))
-                .is_some_and(|total| spent >= total / 2.0)
+        let total = || seconds(&self.field("duration")?);
+        spent > 0.0 && total().is_some_and(|total| spent >= total / 2.0)
     }
 }

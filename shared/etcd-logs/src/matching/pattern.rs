@@ -97,18 +97,10 @@ impl FromStr for Pattern {
             pieces.push(Piece::Literal(rest.to_owned()));
         }
         // `any` and `word` gaps end at the next literal, so another gap cannot follow them.
-        let is_open_gap = |piece: &Piece| {
-            matches!(
-                piece,
-                Piece::Gap {
-                    gap: Gap::Any | Gap::Word,
-                    ..
-                }
-            )
-        };
-        let has_adjacent_gaps = pieces
-            .windows(2)
-            .any(|pair| matches!(pair, [first, Piece::Gap { .. }] if is_open_gap(first)));
+        let has_adjacent_gaps = pieces.windows(2).any(|pair| match pair {
+            [Piece::Gap { gap, .. }, Piece::Gap { .. }] => matches!(gap, Gap::Any | Gap::Word),
+            _ => false,
+        });
         let first =
             Box::new(Finder::new(literals(&pieces).next().unwrap_or_default()).into_owned());
         let pattern = Self { first, pieces };
@@ -291,15 +283,10 @@ impl<'p> Search<'_, 'p> {
                         .match_pieces(remaining_pieces, &text[limit..])
                         .map(|()| limit)?,
                 };
-                let gap_text = &text[..length];
-                (
-                    name,
-                    if *gap == Gap::Quoted {
-                        gap_text.trim_matches('"')
-                    } else {
-                        gap_text
-                    },
-                )
+                match gap {
+                    Gap::Quoted => (name, text[..length].trim_matches('"')),
+                    _ => (name, &text[..length]),
+                }
             }
         };
         (self.capture)(name, gap_text);
@@ -323,12 +310,8 @@ mod tests {
     }
 
     fn pairs(pairs: &[(&str, &str)]) -> Option<Vec<(String, String)>> {
-        Some(
-            pairs
-                .iter()
-                .map(|(a, b)| ((*a).to_owned(), (*b).to_owned()))
-                .collect(),
-        )
+        let owned = pairs.iter().map(|&(a, b)| (a.to_owned(), b.to_owned()));
+        Some(owned.collect())
     }
 
     #[test]

@@ -72,16 +72,9 @@ impl Entry {
     /// Records a field such as `MESSAGE`, `@timestamp` or `kubernetes.pod.name`.
     pub(super) fn add_field(&mut self, name: &str, value: &str) {
         let name = name.strip_suffix(".name").unwrap_or(name);
-        let name = name
-            .rsplit('.')
-            .next()
-            .unwrap_or(name)
-            .trim_start_matches(['_', '@']);
-        let rank = |names: &[&str]| {
-            names
-                .iter()
-                .position(|known| known.eq_ignore_ascii_case(name))
-        };
+        let name = name.rsplit('.').next().unwrap_or(name);
+        let name = name.trim_start_matches(['_', '@']);
+        let rank = |names: &[&str]| names.iter().position(|it| it.eq_ignore_ascii_case(name));
         if let Some(rank) = rank(MESSAGE_FIELDS) {
             self.message.offer(rank, value);
         } else if let Some(rank) = rank(LABEL_FIELDS) {
@@ -89,10 +82,8 @@ impl Entry {
         } else if rank(&["timestamp", "time", "date"]).is_some() {
             self.time = self.time.or_else(|| parse_rfc3339(value));
         } else if name == "REALTIME_TIMESTAMP" {
-            self.time = value
-                .parse()
-                .ok()
-                .and_then(|micros| Timestamp::from_microsecond(micros).ok());
+            let micros = value.parse::<i64>().ok();
+            self.time = micros.and_then(|micros| Timestamp::from_microsecond(micros).ok());
         } else if name == "SYSLOG_IDENTIFIER" {
             truncate(value, MAX_NAME_BYTES).clone_into(&mut self.program);
         } else if Header::parse(value).is_some_and(|header| header.format.is_structured())

@@ -62,19 +62,14 @@ pub(super) fn read_file<'c>(
     let mut members = join_by_member(members)?;
     let has_one_member = members.len() == 1;
     // Lines that belong to no member are counted in the first member's statistics.
-    let stats = &mut members
-        .first_mut()
-        .ok_or(LogError::NotALog {
-            lines: reader.lines,
-        })?
-        .scanner
-        .stats;
-    stats.unrecognized_lines += unrecognized
-        .iter()
-        .map(|segment| segment.scanner.stats.unrecognized_lines)
-        .sum::<u64>();
+    let lines = reader.lines;
+    let first = members.first_mut().ok_or(LogError::NotALog { lines })?;
+    let stats = &mut first.scanner.stats;
+    for segment in &unrecognized {
+        stats.unrecognized_lines += segment.scanner.stats.unrecognized_lines;
+    }
     if has_one_member {
-        (stats.lines, stats.bytes) = (reader.lines, bytes);
+        (stats.lines, stats.bytes) = (lines, bytes);
     }
     Ok(members)
 }
@@ -95,11 +90,8 @@ impl FileReader<'_> {
     fn read_block(&mut self, block: &str) -> Result<(), LogError> {
         let layout = *self.layout.get_or_insert_with(|| Layout::detect(block));
         let catalogue = self.router.catalogue;
-        let mut occurrences = catalogue
-            .prefilter
-            .search(block.as_bytes())
-            .into_iter()
-            .peekable();
+        let occurrences = catalogue.prefilter.search(block.as_bytes());
+        let mut occurrences = occurrences.into_iter().peekable();
         let mut candidates = Vec::new();
         let mut start = 0;
         while start < block.len() {
@@ -224,10 +216,8 @@ impl FileReader<'_> {
     fn flush(&mut self) -> Result<(), LogError> {
         self.end_wrapped_line()?;
         self.end_export()?;
-        self.router
-            .joiner
-            .flush()
-            .map_or(Ok(()), |line| self.router.route_decoded("", line))
+        let unfinished_line = self.router.joiner.flush();
+        unfinished_line.map_or(Ok(()), |line| self.router.route_decoded("", line))
     }
 }
 
@@ -290,10 +280,7 @@ impl Router<'_> {
         let is_prefix = match label.as_str() {
             // Words that name no member are a prefix only if they start like a time or a number.
             "" => line.meta.wrapper.is_none() && before.starts_with(|c: char| c.is_ascii_digit()),
-            label => self
-                .timelines
-                .iter()
-                .any(|timeline| timeline.label == label),
+            label => self.timelines.iter().any(|it| it.label == label),
         };
         if !is_prefix {
             return line;
@@ -316,14 +303,12 @@ impl Router<'_> {
         } else if line.meta.is_foreign() {
             return Ok(());
         }
-        let is_same_timeline =
-            self.timelines
-                .get(self.current)
-                .is_some_and(|timeline| match &*line.label {
-                    // Unlabelled plain text, such as a stack trace, stays with the previous record.
-                    "" => timeline.label.is_empty() || !is_record,
-                    label => timeline.label == label,
-                });
+        let current = self.timelines.get(self.current);
+        let is_same_timeline = current.is_some_and(|timeline| match &*line.label {
+            // Unlabelled plain text, such as a stack trace, stays with the previous record.
+            "" => timeline.label.is_empty() || !is_record,
+            label => timeline.label == label,
+        });
         if !is_same_timeline {
             self.select_timeline(truncate(&line.label, MAX_LABEL_BYTES))?;
         }
@@ -363,10 +348,7 @@ impl Router<'_> {
     }
 
     fn select_timeline(&mut self, label: &str) -> Result<(), LogError> {
-        let existing_index = self
-            .timelines
-            .iter()
-            .position(|timeline| timeline.label == label);
+        let existing_index = self.timelines.iter().position(|it| it.label == label);
         self.current = existing_index.unwrap_or(self.timelines.len());
         if self.current == MAX_MEMBERS {
             return Err(LogError::TooManyMembers);

@@ -32,11 +32,8 @@ pub(super) fn read_blocks(
         _ => None,
     };
     if utf16.is_some() {
-        (start, reader) = peek(
-            DecodeReaderBytesBuilder::new()
-                .encoding(utf16)
-                .build(reader),
-        )?;
+        let mut decoder = DecodeReaderBytesBuilder::new();
+        (start, reader) = peek(decoder.encoding(utf16).build(reader))?;
     }
     refuse_binary(&start)?;
 
@@ -47,11 +44,8 @@ pub(super) fn read_blocks(
         if buffer.len() < leftover_bytes + BLOCK_BYTES {
             buffer.extend_from_slice(&vec![0; 2 * BLOCK_BYTES]);
         }
-        let read = fill(
-            &mut reader,
-            &mut buffer[leftover_bytes..leftover_bytes + BLOCK_BYTES],
-        )
-        .map_err(LogError::Read)?;
+        let free_space = &mut buffer[leftover_bytes..leftover_bytes + BLOCK_BYTES];
+        let read = fill(&mut reader, free_space).map_err(LogError::Read)?;
         let is_first = total == 0;
         total += read as u64;
         let new_bytes = &buffer[leftover_bytes..leftover_bytes + read];
@@ -104,69 +98,43 @@ fn fill(reader: &mut dyn Read, buffer: &mut [u8]) -> io::Result<usize> {
 }
 
 fn refuse_binary(start: &[u8]) -> Result<(), LogError> {
-    // Each entry has an offset, the magic bytes there, a description and the command to use instead.
-    const MAGIC: &[(usize, &[u8], &str, &str)] = &[
-        (
-            0,
-            b"\x28\xb5\x2f\xfd",
+    let has_magic =
+        |offset: usize, magic: &[u8]| start.get(offset..offset + magic.len()) == Some(magic);
+    let (what, remedy) = match start {
+        [] => return Err(LogError::Empty),
+        _ if has_magic(0, b"\x28\xb5\x2f\xfd") => (
             "zstd-compressed data",
             "zstdcat FILE | kubectl etcd-health logs -",
         ),
-        (
-            0,
-            b"BZh",
+        _ if has_magic(0, b"BZh") => (
             "bzip2-compressed data",
             "bzcat FILE | kubectl etcd-health logs -",
         ),
-        (
-            0,
-            b"PK\x03\x04",
+        _ if has_magic(0, b"PK\x03\x04") => (
             "a zip archive in a pipe or in another archive",
             "kubectl etcd-health logs FILE.zip",
         ),
-        (
-            0,
-            b"age-encryption.org/",
+        _ if has_magic(0, b"age-encryption.org/") => (
             "an encrypted file",
             "age --decrypt --identity KEY --output support.zip FILE",
         ),
-        (
-            0,
-            b"LPKSHHRH",
+        _ if has_magic(0, b"LPKSHHRH") => (
             "a binary journal",
             "journalctl --file FILE | kubectl etcd-health logs -",
         ),
-        (
-            16,
-            b"\xed\xda\x0c\xed",
-            "a database",
-            "kubectl etcd-health db FILE",
-        ),
-    ];
-    if start.is_empty() {
-        return Err(LogError::Empty);
-    }
-    for (offset, magic, what, remedy) in MAGIC {
-        if start
-            .get(*offset..)
-            .is_some_and(|rest| rest.starts_with(magic))
-        {
-            return Err(LogError::NotText { what, remedy });
-        }
-    }
-    // NUL bytes are allowed: power failures and copytruncate rotation leave runs of them.
-    let text = start.iter().filter(|byte| **byte != 0);
-    let control = text
-        .clone()
-        .filter(|byte| **byte < 0x20 && !b"\n\r\t\x1b".contains(byte));
-    // Data is binary if more than a twelfth of these bytes are control characters.
-    if control.count() * 12 > text.count() {
-        return Err(LogError::NotText {
-            what: "binary data",
-            remedy: "kubectl etcd-health db FILE",
-        });
-    }
-    Ok(())
+        _ if has_magic(16, b"\xed\xda\x0c\xed") => ("a database", "kubectl etcd-health db FILE"),
+        _ if is_binary(start) => ("binary data", "kubectl etcd-health db FILE"),
+        _ => return Ok(()),
+    };
+    Err(LogError::NotText { what, remedy })
+}
+
+/// Whether more than a twelfth of the bytes are control characters.
+fn is_binary(bytes: &[u8]) -> bool {
+    // NUL bytes are ignored: power failures and copytruncate rotation leave runs of them.
+    let text = bytes.iter().copied().filter(|byte| *byte != 0);
+    let is_control = |byte: &u8| *byte < 0x20 && !b"\n\r\t\x1b".contains(byte);
+    text.clone().filter(is_control).count() * 12 > text.count()
 }
 
 /// Undoes what terminals, browsers, word processors and rsyslog do to text.

@@ -62,10 +62,8 @@ impl JsonExport {
 
     /// Whether a line can be part of the open document.
     pub(super) fn continues_with(&self, line: &str) -> bool {
-        let expects_key = self
-            .stack
-            .last()
-            .is_some_and(|container| !container.is_array && container.key.is_none());
+        let innermost = self.stack.last();
+        let expects_key = innermost.is_some_and(|it| !it.is_array && it.key.is_none());
         match line.trim_ascii().as_bytes() {
             [b'{' | b'[', ..] => !expects_key,
             [] | [b'"' | b'}' | b']' | b',', ..] => true,
@@ -118,10 +116,8 @@ impl JsonExport {
         if self.stack.len() == MAX_NESTING {
             return Err(LogError::NestedTooDeeply);
         }
-        let name = self
-            .stack
-            .last_mut()
-            .map(|parent| parent.key.take().unwrap_or_else(|| parent.name.clone()));
+        let parent = self.stack.last_mut();
+        let name = parent.map(|parent| parent.key.take().unwrap_or_else(|| parent.name.clone()));
         self.stack.push(Container {
             is_array,
             name: name.unwrap_or_default(),
@@ -178,16 +174,11 @@ impl JsonExport {
     }
 
     fn pop(&mut self, sink: Sink<'_>) -> Result<(), LogError> {
-        let Some(Container {
-            mut entry,
-            level,
-            time,
-            fields,
-            ..
-        }) = self.stack.pop()
-        else {
+        let Some(closed) = self.stack.pop() else {
             return Ok(());
         };
+        let (level, time, fields) = (closed.level, closed.time, closed.fields);
+        let mut entry = closed.entry;
         if !level.is_empty() && fields.starts_with(",\"msg\":") {
             let record = format!("{{\"level\":\"{level}\"{time}{fields}}}");
             entry.message.offer(BEST_RANK, &record);

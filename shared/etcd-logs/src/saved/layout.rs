@@ -41,11 +41,8 @@ impl Layout {
                 continue;
             }
             full_width_lines += 1;
-            continued += usize::from(
-                lines
-                    .get(index + 1)
-                    .is_some_and(|next| is_continuation(next)),
-            );
+            let next_line = lines.get(index + 1);
+            continued += usize::from(next_line.is_some_and(|next| is_continuation(next)));
             let unwrapped = unwrap_line(line);
             let record = Record::parse(&unwrapped.text, unwrapped.meta.header);
             if record.header.format == Format::ZapJson {
@@ -140,9 +137,14 @@ fn ends_abruptly(message: &str) -> bool {
     let quotes = count('"') - message.matches("\\\"").count();
     let has_pager_mark = message.ends_with('…') || message.ends_with('>') && !message.contains('<');
     let is_unbalanced = count('(') > count(')') || quotes % 2 == 1;
-    has_pager_mark || is_unbalanced
-        // gRPC's connection errors are the usual long lines of an API server.
-        || message.contains("createTransport") && message.split_once(" Err: ").is_some_and(|(_, error)| "connection error: desc = ".starts_with(error))
-        // A slow request in 3.4 is the usual long line, and its last words identify it.
-        || message.contains("request \"") && !message.contains(" to execute") && !message.contains("err is")
+    // gRPC's connection errors are the usual long lines of an API server.
+    let is_cut_grpc_error = message.contains("createTransport")
+        && message
+            .split_once(" Err: ")
+            .is_some_and(|(_, error)| "connection error: desc = ".starts_with(error));
+    // A slow request in 3.4 is the usual long line, and its last words identify it.
+    let is_cut_request = message.contains("request \"")
+        && !message.contains(" to execute")
+        && !message.contains("err is");
+    has_pager_mark || is_unbalanced || is_cut_grpc_error || is_cut_request
 }

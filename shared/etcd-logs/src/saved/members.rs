@@ -133,13 +133,9 @@ impl<'c> SavedLogs<'c> {
             });
         }
         members.sort_by_cached_key(|log| {
-            (
-                Reverse((
-                    log.diagnosis.verdict,
-                    log.diagnosis.cause.as_ref().map(|cause| cause.severity),
-                )),
-                log.member.clone(),
-            )
+            let severity = log.diagnosis.cause.as_ref().map(|cause| cause.severity);
+            let worst_first = Reverse((log.diagnosis.verdict, severity));
+            (worst_first, log.member.clone())
         });
         Ok(members)
     }

@@ -54,11 +54,8 @@ impl Segment<'_> {
 
     /// Returns the member's name, unless it is etcd's default, which identifies nobody.
     pub(super) fn name(&self) -> Option<&str> {
-        self.scanner
-            .identity
-            .name
-            .as_deref()
-            .filter(|name| *name != "default")
+        let name = self.scanner.identity.name.as_deref();
+        name.filter(|name| *name != "default")
     }
 }
 
@@ -69,10 +66,7 @@ pub(super) fn join_by_member(mut segments: Vec<Segment<'_>>) -> Result<Vec<Segme
         .sort_by_cached_key(|segment| segment.scanner.stats.last_time.unwrap_or(Timestamp::MAX));
     let mut members: Vec<Segment<'_>> = Vec::new();
     for segment in segments {
-        if let Some(member) = members
-            .iter_mut()
-            .rfind(|member| member.is_same_member(&segment))
-        {
+        if let Some(member) = members.iter_mut().rfind(|it| it.is_same_member(&segment)) {
             if segment.contains(member) {
                 member.scanner = segment.scanner;
             } else if !member.contains(&segment) {

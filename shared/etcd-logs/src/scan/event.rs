@@ -5,6 +5,8 @@
 //! A run lasts from one start of the process to its exit. `Candidate::Event` holds two catalogue indexes:
 //! an event that a line may show, and one of that event's texts (message patterns).
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 
 use super::join::JITTER_SECONDS;
@@ -84,13 +86,10 @@ impl Scanner<'_> {
         let Some(event) = catalogue.event(event_index) else {
             return false;
         };
-        let Some(text) = event
-            .texts
-            .get(text_index)
-            .filter(|text| matches_record(text, record, &mut |_, _| ()))
-        else {
+        let text = &event.texts[text_index];
+        if !matches_record(text, record, &mut |_, _| ()) {
             return false;
-        };
+        }
         if event.platform.is_some() {
             self.stats.platform = self.stats.platform.or(event.platform);
             return false;
@@ -99,14 +98,28 @@ impl Scanner<'_> {
             self.run.mark_leader_seen(catalogue, self.time);
             return false;
         }
-        let line_number = line.number;
         let values = captured_values(std::slice::from_ref(text), record);
-        let peer = values.get("peer").map(String::as_str);
         // One of etcd's own messages with no time or level shows that this log omits them.
         self.has_bare_messages |= record.header.format == Format::Plain
             && text.pattern.matches_whole(&record.message, &mut |_, _| ())
             && !line.meta.producer.is_other_program_about_etcd()
             && !matches!(event.event, EventKind::Datastore | EventKind::Configured);
+        self.update_run(event, &values, line, record);
+        if matches!(event.event, EventKind::Start | EventKind::Identity) {
+            self.update_identity(&values);
+        }
+        true
+    }
+
+    /// Makes the change that `event` reports. `values` are those captured from its line, by name.
+    fn update_run(
+        &mut self,
+        event: &Event,
+        values: &BTreeMap<&str, String>,
+        line: &Line<'_>,
+        record: &Record<'_>,
+    ) {
+        let (catalogue, line_number, time) = (self.catalogue, line.number, self.time);
         match event.event {
             EventKind::Start => self.apply_start(event.step, line_number, record),
             EventKind::Ready | EventKind::Datastore => {
@@ -114,7 +127,7 @@ impl Scanner<'_> {
                     self.resolve(ResolvingEvent::Datastore);
                 }
                 self.resolve(ResolvingEvent::Ready);
-                self.run.mark_ready(line_number, self.time);
+                self.run.mark_ready(line_number, time);
             }
             EventKind::ClientWorks => {
                 self.resolve(ResolvingEvent::Ready);
@@ -130,7 +143,7 @@ impl Scanner<'_> {
             }
             EventKind::Leader if !self.precedes(record, self.run.leadership.leaderless_at) => {
                 self.resolve(ResolvingEvent::Leader);
-                self.run.mark_leader_seen(catalogue, self.time);
+                self.run.mark_leader_seen(catalogue, time);
                 self.run.leadership.elected_term = parse_term(&record.message);
                 self.run.mark_working();
             }
@@ -141,62 +154,54 @@ impl Scanner<'_> {
             EventKind::SnapshotApplied => self.resolve(ResolvingEvent::Applied),
             EventKind::Configured => self.resolve(ResolvingEvent::Configured),
             EventKind::Voters => {
-                let ids = values
-                    .get("voters")
-                    .into_iter()
-                    .flat_map(|ids| ids.split(' '));
-                self.voters = ids
-                    .filter_map(|id| id.parse().ok())
-                    .take(MAX_MEMBERS)
-                    .collect();
+                let ids = values.get("voters").map_or("", String::as_str).split(' ');
+                let ids = ids.filter_map(|id| id.parse::<u64>().ok());
+                self.voters = ids.take(MAX_MEMBERS).collect();
             }
             EventKind::Exit if !self.run.crashed() => {
                 // The supervisor gives no reason, so the list of matched signatures is empty.
                 self.record_failure(line_number, record, &[], ExitReporter::Supervisor)
             }
             EventKind::PeerActive | EventKind::PeerRemoved => {
+                let peer = values.get("peer").map(String::as_str);
                 if let Some(peer) = peer {
-                    self.run.mark_peer_connected(peer, self.time);
+                    self.run.mark_peer_connected(peer, time);
                 }
                 // If the ID was cut off, `None` resolves the problems of all peers, and etcd logs those
                 // that are still down again. The empty ID resolves only problems that name no peer.
-                self.run.resolve(
-                    catalogue,
-                    ResolvingEvent::Peer,
-                    peer.or((!record.truncated).then_some("")),
-                    self.time,
-                );
+                let peer = peer.or((!record.truncated).then_some(""));
+                self.run
+                    .resolve(catalogue, ResolvingEvent::Peer, peer, time);
             }
             EventKind::Disarmed => self.resolve(ResolvingEvent::Disarm),
             EventKind::Shutdown if self.run.summary.signal.is_none() => {
                 let signal = values.get("signal").map_or("unknown", String::as_str);
                 self.run.summary.signal = Some(sanitize(signal));
-                self.run.summary.served_seconds = self
-                    .time
+                self.run.summary.served_seconds = time
                     .zip(self.run.ready_time)
                     .map(|(now, ready)| now.duration_since(ready).as_secs());
             }
             _ => {}
         }
-        if matches!(event.event, EventKind::Start | EventKind::Identity) {
-            let identity = &mut self.identity;
-            for (name, slot) in [
-                ("name", &mut identity.name),
-                ("member", &mut identity.member_id),
-                ("cluster", &mut identity.cluster_id),
-                ("data_dir", &mut identity.data_dir),
-                ("client_urls", &mut identity.client_urls),
-                ("version", &mut identity.version),
-            ] {
-                if let Some(value) = values.get(name) {
-                    *slot = Some(sanitize(value));
-                }
-            }
-            if let Some(version) = values.get("version").and_then(|v| parse_version_numbers(v)) {
-                self.run.version = Some(version);
+    }
+
+    fn update_identity(&mut self, values: &BTreeMap<&str, String>) {
+        let identity = &mut self.identity;
+        for (name, slot) in [
+            ("name", &mut identity.name),
+            ("member", &mut identity.member_id),
+            ("cluster", &mut identity.cluster_id),
+            ("data_dir", &mut identity.data_dir),
+            ("client_urls", &mut identity.client_urls),
+            ("version", &mut identity.version),
+        ] {
+            if let Some(value) = values.get(name) {
+                *slot = Some(sanitize(value));
             }
         }
-        true
+        if let Some(version) = values.get("version").and_then(|v| parse_version_numbers(v)) {
+            self.run.version = Some(version);
+        }
     }
 
     /// Resolves the problems that `event` ends, whichever peer they name.
@@ -206,13 +211,10 @@ impl Scanner<'_> {
 
     /// Whether the line was written just before `time`. Only zap's times are precise enough to compare.
     fn precedes(&self, record: &Record<'_>, time: Option<Timestamp>) -> bool {
-        let times = self
-            .time
-            .zip(time)
-            .filter(|_| record.header.format.is_zap());
-        times.is_some_and(|(own, other)| {
+        let is_just_before = |(own, other): (Timestamp, Timestamp)| {
             own < other && other.duration_since(own).as_secs() <= JITTER_SECONDS
-        })
+        };
+        record.header.format.is_zap() && self.time.zip(time).is_some_and(is_just_before)
     }
 
     fn count_leaderless(&mut self, line: &Line<'_>, record: &Record<'_>) {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Joins and splits segments of a log. Joining scanned segments puts a log in time order without
-//! keeping its lines in memory.
+//! keeping its lines in memory. A segment is a chronological part of one member's log, and a run lasts
+//! from one start of the process to its exit.
 
 use super::run::Run;
 use super::scanner::Scanner;
@@ -37,10 +38,8 @@ impl Scanner<'_> {
 
     /// The ID of the member that wrote the last lines.
     pub(crate) fn member_id(&self) -> Option<&str> {
-        self.run
-            .member_id
-            .as_deref()
-            .or(self.identity.member_id.as_deref())
+        let id_in_run = self.run.member_id.as_deref();
+        id_in_run.or(self.identity.member_id.as_deref())
     }
 
     /// Adds the segment that follows this one in time.
@@ -85,11 +84,8 @@ impl Scanner<'_> {
         stats.crashes += later_stats.crashes;
         stats.second_hand_lines += later_stats.second_hand_lines;
         stats.platform = stats.platform.or(later_stats.platform);
-        stats.first_time = stats
-            .first_time
-            .into_iter()
-            .chain(later_stats.first_time)
-            .min();
+        let first_times = [stats.first_time, later_stats.first_time];
+        stats.first_time = first_times.into_iter().flatten().min();
         stats.last_time = stats.last_time.max(later_stats.last_time);
         stats.format = stats.format.or(later_stats.format);
         stats.wrapper = stats.wrapper.or(later_stats.wrapper);
@@ -123,10 +119,8 @@ impl Scanner<'_> {
         if let Some(previous) = &self.previous_run {
             self.restarts.remove(previous);
         }
-        let before = self
-            .previous_run
-            .take()
-            .or_else(|| self.lines_before_start.take());
+        let previous = self.previous_run.take();
+        let before = previous.or_else(|| self.lines_before_start.take());
         other.run = std::mem::replace(&mut self.run, before.unwrap_or_default());
         self.run.inherit_alarms(self.catalogue, &mut other.run);
         self.stats.starts -= 1;

@@ -130,18 +130,15 @@ impl Catalogue {
     pub fn matching_texts(&self, line: &LogLine) -> Vec<(&Signature, usize)> {
         let unwrapped = unwrap_line(&line.raw);
         let record = Record::parse(&unwrapped.text, unwrapped.meta.header);
-        self.signatures()
-            .iter()
-            .flat_map(|signature| {
-                signature
-                    .texts
-                    .iter()
-                    .enumerate()
-                    .map(move |text| (signature, text))
-            })
-            .filter(|(_, (_, text))| matches_record(text, &record, &mut |_, _| ()))
-            .map(|(signature, (index, _))| (signature, index))
-            .collect()
+        let mut found = Vec::new();
+        for signature in self.signatures() {
+            for (index, text) in signature.texts.iter().enumerate() {
+                if matches_record(text, &record, &mut |_, _| ()) {
+                    found.push((signature, index));
+                }
+            }
+        }
+        found
     }
 }
 

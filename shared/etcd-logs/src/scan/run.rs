@@ -1,6 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Tracks which problems are active and which are resolved during one run of the etcd process.
+//!
+//! A signature is a known problem in the catalogue, and its tally counts the log lines that show it. A
+//! tally is active until an event resolves it: an election resolves "no leader", for example.
+//!
+//! One run can be spread over several segments of a log, such as rotated files. Each segment is scanned
+//! alone, and [`Run::append`] joins the results.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +21,13 @@ use crate::catalogue::{Catalogue, ResolvingEvent, Signature};
 /// etcd probes a peer every four seconds, and the result can be older by the response time.
 const PROBE_LAG: SignedDuration = SignedDuration::from_secs(6);
 
-/// The events that can end an alarm.
+/// The catalogue's group of signatures about performance and peers.
+pub(super) const PEER_GROUP: char = 'H';
+/// Bounds memory, with room for one resolution per peer and for the events that name no peer.
+const MAX_RESOLUTIONS: usize = 2 * MAX_PEERS;
+
+/// The events that can end an alarm. `Datastore` means that k3s or RKE2 accepted its member, and
+/// `Consistent` that a hash check or a compaction succeeded.
 const ALARM_EVENTS: [ResolvingEvent; 4] = [
     ResolvingEvent::Disarm,
     ResolvingEvent::Datastore,
@@ -37,7 +49,8 @@ pub(super) struct Run {
     pub(super) summary: RunSummary,
     /// The first line, unless this is a further start of etcd inside the same k3s or RKE2 process.
     pub(super) start: Option<Evidence>,
-    /// The position of the latest start message among those that one start prints, or 0 before any.
+    /// etcd prints its start messages in a fixed order, and a step is a position in that order. This is
+    /// the latest step seen, or 0 before any.
     pub(super) start_step: u8,
     pub(super) active: Tallies,
     pub(super) resolved: Tallies,
@@ -115,7 +128,8 @@ impl Run {
         self.resolution(event)?.time
     }
 
-    /// Takes over the alarms of an earlier run, except those that this run has seen end.
+    /// Takes over the alarms of an earlier run, because alarms survive a restart. Those that this run has
+    /// seen end are resolved instead.
     pub(super) fn inherit_alarms(&mut self, catalogue: &Catalogue, earlier: &mut Self) {
         for event in ALARM_EVENTS {
             if let Some(resolution) = self.resolution(event) {
@@ -125,12 +139,7 @@ impl Run {
                 self.resolutions.push(resolution.clone());
             }
         }
-        let is_alarm = |index: &usize| {
-            catalogue
-                .signatures()
-                .get(*index)
-                .is_some_and(Signature::is_alarm)
-        };
+        let is_alarm = |index: &usize| catalogue.signatures()[*index].is_alarm();
         let (alarms, rest) = std::mem::take(&mut earlier.active.0)
             .into_iter()
             .partition(|(index, _)| is_alarm(index));
@@ -140,25 +149,11 @@ impl Run {
         self.summary.alarm_unconfirmed |= earlier.summary.alarm_unconfirmed;
     }
 
-    /// Adds later lines of the same run that were scanned separately. If the two segments overlap in
-    /// time, the events of each one resolve only the older problems of the other.
+    /// Adds a later segment of the same run. `overlaps` means that it starts before this one ends.
     pub(super) fn append(&mut self, catalogue: &Catalogue, mut later: Self, overlaps: bool) {
-        for known in self
-            .resolutions
-            .iter()
-            .filter(|known| overlaps && known.time.is_some())
-        {
-            later.resolve_until(catalogue, known.event, known.peer.as_deref(), known.time);
-        }
-        for Resolution { event, peer, time } in &later.resolutions {
-            self.record_resolution(*event, peer.as_deref(), *time);
-            self.resolve_until(
-                catalogue,
-                *event,
-                peer.as_deref(),
-                time.filter(|_| overlaps),
-            );
-        }
+        self.exchange_resolutions(catalogue, &mut later, overlaps);
+
+        // Take over the signs that the member works.
         if later.leadership.leader_seen_at > self.leadership.leaderless_at {
             self.mark_leader_seen(catalogue, later.leadership.leader_seen_at);
         }
@@ -168,21 +163,23 @@ impl Run {
         if later.summary.works {
             self.mark_working();
         }
+
+        // Take over the problems. Those after a shutdown signal are expected and therefore dropped, unless
+        // `later` became ready or crashed.
         self.summary.alarm_unconfirmed |= later.summary.alarm_unconfirmed;
-        // Errors are expected after a shutdown signal, unless `later` became ready or crashed.
         if self.summary.signal.is_none() || later.has_outcome() {
             self.active.absorb(later.active);
             self.unknown_errors.append(later.unknown_errors);
             self.resolved.absorb(later.resolved);
             self.summary.unreadable_warnings += later.summary.unreadable_warnings;
             self.summary.unmatched_warnings += later.summary.unmatched_warnings;
-            self.summary.unmatched_error = later
-                .summary
-                .unmatched_error
-                .or(self.summary.unmatched_error.take());
+            let earlier_error = self.summary.unmatched_error.take();
+            self.summary.unmatched_error = later.summary.unmatched_error.or(earlier_error);
             self.summary.signal = later.summary.signal;
             self.summary.served_seconds = later.summary.served_seconds;
         }
+
+        // Take over the exit.
         match (&mut self.summary.failure, later.summary.failure) {
             // A failure that matches no signature does not replace an earlier failure.
             (Some(known), Some(more)) if more.ids.is_empty() => known.panicked |= more.panicked,
@@ -192,29 +189,39 @@ impl Run {
         if !later.panics.is_empty() {
             self.panics = later.panics;
         }
+
+        // Where the times overlap, raft's terms show whether the last election succeeded.
         self.leadership.merge(later.leadership);
         if overlaps && self.leadership.has_newer_leader() {
-            self.resolve(
-                catalogue,
-                ResolvingEvent::Leader,
-                None,
-                self.leadership.leader_seen_at,
-            );
+            let seen_at = self.leadership.leader_seen_at;
+            self.resolve(catalogue, ResolvingEvent::Leader, None, seen_at);
         }
         self.summary.last_line = later.summary.last_line;
         self.member_id = later.member_id.or(self.member_id.take());
     }
 
+    /// Applies the events of `later` to this segment's problems. If the segments overlap in time, the
+    /// events of each one apply to the other, but only to problems that are not newer than the event.
+    fn exchange_resolutions(&mut self, catalogue: &Catalogue, later: &mut Self, overlaps: bool) {
+        for Resolution { event, peer, time } in &self.resolutions {
+            if overlaps && time.is_some() {
+                later.resolve_until(catalogue, *event, peer.as_deref(), *time);
+            }
+        }
+        for Resolution { event, peer, time } in &later.resolutions {
+            self.record_resolution(*event, peer.as_deref(), *time);
+            let until = if overlaps { *time } else { None };
+            self.resolve_until(catalogue, *event, peer.as_deref(), until);
+        }
+    }
+
     /// Whether this etcd logs when an alarm is raised and disarmed, as releases up to 3.5 do.
     fn logs_alarms(&self, catalogue: &Catalogue) -> bool {
-        let mut current = self
-            .active
-            .signature_indexes()
-            .filter_map(|index| catalogue.signatures().get(index));
-        self.version.map_or_else(
-            || current.any(|s| s.id == "alarm-raised"),
-            |version| version < [3, 6, 0],
-        )
+        let mut active = self.active.signature_indexes();
+        match self.version {
+            Some(version) => version < [3, 6, 0],
+            None => active.any(|index| catalogue.signatures()[index].id == "alarm-raised"),
+        }
     }
 
     pub(super) fn mark_peer_connected(&mut self, peer: &str, time: Option<Timestamp>) {
@@ -232,8 +239,7 @@ impl Run {
         peer: Option<&str>,
         time: Option<Timestamp>,
     ) -> bool {
-        // Group H has the signatures for performance and peers.
-        let is_probe = signature.group == 'H' && signature.repeats_seconds.is_some();
+        let is_probe = signature.group == PEER_GROUP && signature.repeats_seconds.is_some();
         let connected = peer.and_then(|peer| self.connected.get(peer));
         is_probe
             && connected
@@ -264,12 +270,9 @@ impl Run {
             |known: &&mut Resolution| (known.event, known.peer.as_deref()) == (event, peer);
         if let Some(known) = self.resolutions.iter_mut().find(is_same) {
             known.time = known.time.max(time);
-        } else if self.resolutions.len() < 2 * MAX_PEERS {
-            self.resolutions.push(Resolution {
-                event,
-                peer: peer.map(str::to_owned),
-                time,
-            });
+        } else if self.resolutions.len() < MAX_RESOLUTIONS {
+            let peer = peer.map(str::to_owned);
+            self.resolutions.push(Resolution { event, peer, time });
         }
     }
 
@@ -290,46 +293,27 @@ impl Run {
                 self.summary.unmatched_error = None;
                 self.unknown_errors.resolve_peer_errors();
             }
+            // These events only suggest that an alarm has ended. If etcd logs alarms, wait for it to say so.
+            ResolvingEvent::Defragmented | ResolvingEvent::Consistent
+                if self.logs_alarms(catalogue) =>
+            {
+                return;
+            }
             _ => {}
         }
-        // These events only suggest that an alarm has ended. If etcd logs alarms, wait for it to say so.
-        if matches!(
-            event,
-            ResolvingEvent::Defragmented | ResolvingEvent::Consistent
-        ) && self.logs_alarms(catalogue)
-        {
-            return;
+        let mut ended = Vec::new();
+        for (&index, tally) in &mut self.active.0 {
+            let signature = &catalogue.signatures()[index];
+            let is_ended_by_event = signature.over_when.contains(&event) && !signature.persists;
+            let has_recurred = until.is_some() && tally.last_time() > until;
+            if is_ended_by_event && !has_recurred && peer.is_none_or(|id| tally.resolve_peer(id)) {
+                ended.push(index);
+            }
         }
-        let is_ended_by_event = |index: &usize| {
-            let signature: Option<&Signature> = catalogue.signatures().get(*index);
-            signature.is_some_and(|s| s.over_when.contains(&event) && !s.persists)
-        };
-        let signature_indexes: Vec<usize> = self
-            .active
-            .signature_indexes()
-            .filter(|index| is_ended_by_event(index))
-            .collect();
-        for index in signature_indexes {
-            let Some(tally) = self.active.0.get_mut(&index) else {
-                continue;
-            };
-            if until.is_some() && tally.last_time() > until {
-                continue;
-            }
-            if let Some(peer) = peer {
-                let names_peer = tally.peers.remove(peer);
-                let concerns_peer = names_peer || tally.has_lines_without_peer;
-                let has_other_peers = !tally.peers.is_empty();
-                if has_other_peers || !concerns_peer {
-                    continue;
-                }
-                if names_peer {
-                    // The resolved finding should still name its peer.
-                    tally.peers.insert(peer.to_owned());
-                }
-            }
+        for index in ended {
             if let Some(tally) = self.active.0.remove(&index) {
                 self.resolved.merge(index, tally);
+                // Freed space does not prove that the NOSPACE alarm was disarmed.
                 self.summary.alarm_unconfirmed |= event == ResolvingEvent::Defragmented;
             }
         }

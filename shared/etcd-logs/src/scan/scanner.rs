@@ -12,7 +12,7 @@ use super::tally::Tallies;
 use super::types::{Identity, Line, LogStats, Scan, SignatureMatch};
 use crate::catalogue::{Candidate, Catalogue, Platform, Severity};
 use crate::error::LogError;
-use crate::format::{Record, is_source_location};
+use crate::format::{Header, Record, is_source_location};
 use crate::line::{Format, Level, sanitize, truncate};
 use crate::wrapper::{Producer, SplitLineJoiner, unwrap_line};
 
@@ -153,13 +153,8 @@ impl<'c> Scanner<'c> {
         };
         let is_routine = header.level.is_some_and(|level| level < Level::Warning);
         // Most lines are routine, and are counted without being parsed.
-        if is_complete
-            && is_routine
-            && line
-                .candidates
-                .iter()
-                .all(|candidate| self.changes_nothing(*candidate))
-        {
+        let mut candidates = line.candidates.iter();
+        if is_complete && is_routine && candidates.all(|it| self.changes_nothing(*it)) {
             self.update_stats_and_time(line);
             self.stats.recognized_lines += 1;
             self.run.continued_after_failure = true;
@@ -223,20 +218,7 @@ impl<'c> Scanner<'c> {
             self.run.summary.last_line = line.number;
             matched |= self.match_signatures(line, &record);
         }
-        let recognized = matched
-            || match record.header.format {
-                Format::Plain => {
-                    let is_known = self.has_bare_messages
-                        || producer == Producer::Etcd
-                        || producer.is_other_program_about_etcd();
-                    is_known && !line.text.starts_with('{')
-                }
-                // Many programs write a date followed by text.
-                Format::GoLog => {
-                    record.header.level.is_some() || record.message.starts_with("http")
-                }
-                _ => !record.message.is_empty(),
-            };
+        let recognized = matched || self.is_about_etcd(line, &record);
         self.stats.recognized_lines += u64::from(recognized);
         self.stats.unrecognized_lines += u64::from(!recognized);
         let is_other_program = if record.header.format == Format::Plain {
@@ -250,25 +232,42 @@ impl<'c> Scanner<'c> {
         if is_unexplained {
             self.record_unmatched_line(line.number, &record, producer);
         }
+        self.count_if_cut(line, &record, is_unexplained);
+        None
+    }
+
+    /// Whether the format or the producer of a line shows that it concerns etcd.
+    #[inline]
+    fn is_about_etcd(&self, line: &Line<'_>, record: &Record<'_>) -> bool {
+        let producer = line.meta.producer;
+        match record.header.format {
+            Format::Plain => {
+                let is_known = self.has_bare_messages
+                    || producer == Producer::Etcd
+                    || producer.is_other_program_about_etcd();
+                is_known && !line.text.starts_with('{')
+            }
+            // Many programs write a date followed by text.
+            Format::GoLog => record.header.level.is_some() || record.message.starts_with("http"),
+            _ => !record.message.is_empty(),
+        }
+    }
+
+    /// Counts a line that has lost some of its text, and may therefore hide a problem.
+    #[inline]
+    fn count_if_cut(&mut self, line: &Line<'_>, record: &Record<'_>, is_unexplained: bool) {
+        let Header { level, format, .. } = record.header;
         // `systemctl status` replaces the middle of a long line with dots.
+        let is_mid_word = |(_, after): (&str, &str)| after.starts_with(|c| c != ' ');
         let is_ellipsized = is_unexplained
-            && record.header.level >= Some(Level::Warning)
-            && record
-                .message
-                .split_once("...")
-                .is_some_and(|(_, after)| after.starts_with(|c| c != ' '));
+            && level >= Some(Level::Warning)
+            && record.message.split_once("...").is_some_and(is_mid_word);
         if record.truncated || line.meta.truncated || is_ellipsized {
             self.stats.cut_lines += 1;
-            let may_be_problem = record
-                .header
-                .level
-                .is_none_or(|level| level >= Level::Warning)
-                && record.header.format != Format::GoTrace;
-            if may_be_problem && is_unexplained {
-                self.run.summary.unreadable_warnings += 1;
-            }
+            let may_be_problem =
+                level.is_none_or(|level| level >= Level::Warning) && format != Format::GoTrace;
+            self.run.summary.unreadable_warnings += u64::from(may_be_problem && is_unexplained);
         }
-        None
     }
 
     /// Keeps what a line that matched nothing may say about a problem.
@@ -332,12 +331,8 @@ impl<'c> Scanner<'c> {
 
     /// Collects the functions of the goroutine that crashed.
     fn add_stack_frame(&mut self, text: &str) {
-        let Some(panic) = self
-            .run
-            .panics
-            .last_mut()
-            .filter(|_| self.is_in_stack_trace)
-        else {
+        let last_panic = self.run.panics.last_mut();
+        let Some(panic) = last_panic.filter(|_| self.is_in_stack_trace) else {
             return;
         };
         if text.starts_with("goroutine ") {
@@ -372,13 +367,12 @@ impl<'c> Scanner<'c> {
             self.previous_run = self.lines_before_start.take();
         }
         // If the log ends early in another start, the run before it explains the restart.
-        let undecided = !self.run.has_outcome()
-            && self
-                .run
-                .active
-                .signature_indexes()
-                .filter_map(|number| catalogue.signatures().get(number))
-                .all(|s| s.persists || s.is_alarm() || s.severity < Severity::Warning);
+        let is_inconclusive = |index: usize| {
+            let signature = &catalogue.signatures()[index];
+            signature.persists || signature.is_alarm() || signature.severity < Severity::Warning
+        };
+        let undecided =
+            !self.run.has_outcome() && self.run.active.signature_indexes().all(is_inconclusive);
         let crashed = self.previous_run.take_if(|run| undecided && run.crashed());
         let restarting = crashed.is_some();
         self.restarts.add(&self.run);

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use jiff::{SignedDuration, Timestamp};
 
 use super::matches::{PEER_FIELDS, captured_values, matches_fragment, matches_record};
+use super::run::PEER_GROUP;
 use super::scanner::Scanner;
 use super::tally::Tally;
 use super::types::{Evidence, ExitReporter, Failure, Line, PanicTrace, SignatureMatch};
@@ -40,6 +41,8 @@ impl Scanner<'_> {
             && (!is_client || self.stats.platform == Some(Platform::Rancher));
         let mut ends_process = is_fatal;
         let mut is_expected = false;
+
+        // Try the patterns that the quick search for their literal text has selected.
         for candidate in line.candidates {
             let Candidate::Signature(signature, text) = *candidate else {
                 continue;
@@ -80,7 +83,8 @@ impl Scanner<'_> {
         if found.len() > 1 && found.iter().any(|matched| !matched.wrapper) {
             found.retain(|matched| !matched.wrapper);
         }
-        // Errors are expected while a member shuts down.
+
+        // Record the exit and count the matches, except for the errors that are expected during a shutdown.
         if self.run.summary.signal.is_none() || is_fatal {
             if ends_process {
                 let writer = match producer {
@@ -106,13 +110,11 @@ impl Scanner<'_> {
     fn is_pending_disarm(&self, signature: &Signature, record: &Record<'_>) -> bool {
         let is_recent =
             |(now, then): (Timestamp, Timestamp)| now.duration_since(then) < DISARM_DELAY;
+        let defragmented_at = || self.run.resolution_time(ResolvingEvent::Defragmented);
         self.run.summary.alarm_unconfirmed
             && signature.over_when.contains(&ResolvingEvent::Defragmented)
             && !record.message.contains("raising alarm")
-            && self
-                .time
-                .zip(self.run.resolution_time(ResolvingEvent::Defragmented))
-                .is_some_and(is_recent)
+            && self.time.zip(defragmented_at()).is_some_and(is_recent)
     }
 
     pub(super) fn evidence(&self, line_number: u64, record: &Record<'_>) -> Evidence {
@@ -206,7 +208,7 @@ impl Scanner<'_> {
         };
         // A problem with a peer, other than a periodic probe, means that it is no longer connected.
         if let Some(peer) = peer
-            && signatures().any(|s| s.group == 'H' && s.repeats_seconds.is_none())
+            && signatures().any(|s| s.group == PEER_GROUP && s.repeats_seconds.is_none())
         {
             self.run.connected.remove(peer);
         }
@@ -239,12 +241,9 @@ impl Scanner<'_> {
             {
                 tally.note_time(time);
             }
-            tally.co_occurring.extend(
-                found
-                    .iter()
-                    .map(|other| other.signature)
-                    .filter(|other| *other != matched.signature),
-            );
+            let indexes = found.iter().map(|other| other.signature);
+            let others = indexes.filter(|other| *other != matched.signature);
+            tally.co_occurring.extend(others);
         }
     }
 

@@ -53,10 +53,10 @@ pub(super) struct Tally {
     /// The index of each message pattern (text) that matched, with its last line, oldest first. Different
     /// patterns capture different values.
     latest: Vec<(usize, Sample)>,
-    pub(super) peers: BTreeSet<String>,
+    peers: BTreeSet<String>,
     clients: BTreeSet<String>,
     /// Whether some lines name no peer.
-    pub(super) has_lines_without_peer: bool,
+    has_lines_without_peer: bool,
     /// The indexes of other signatures that matched the same lines.
     pub(super) co_occurring: BTreeSet<usize>,
     recent: VecDeque<Timestamp>,
@@ -126,6 +126,16 @@ impl Tally {
         }
     }
 
+    /// Notes that `peer` has returned, and returns whether that ends the problem for all its peers.
+    pub(super) fn resolve_peer(&mut self, peer: &str) -> bool {
+        if self.peers.iter().any(|other| other != peer) {
+            self.peers.remove(peer);
+            return false;
+        }
+        // The last peer is kept, because the resolved finding should still name it.
+        self.peers.contains(peer) || self.has_lines_without_peer
+    }
+
     pub(super) fn note_client(&mut self, host: &str) {
         if self.clients.len() < MAX_PEERS && !self.clients.contains(host) {
             self.clients.insert(sanitize(host));
@@ -145,15 +155,11 @@ impl Tally {
         self.count += later.count;
         self.has_lines_without_peer |= later.has_lines_without_peer;
         self.co_occurring.extend(later.co_occurring);
-        later
-            .latest
-            .into_iter()
-            .for_each(|(text, sample)| self.set_latest_sample(text, sample));
+        for (text, sample) in later.latest {
+            self.set_latest_sample(text, sample);
+        }
         later.peers.iter().for_each(|peer| self.note_peer(peer));
-        later
-            .recent
-            .into_iter()
-            .for_each(|time| self.note_time(time));
+        later.recent.iter().for_each(|time| self.note_time(*time));
     }
 
     fn into_hit(self, catalogue: &Catalogue, signature: usize, is_resolved: bool) -> Option<Hit> {
@@ -163,6 +169,7 @@ impl Tally {
             .latest
             .iter()
             .flat_map(|(_, sample)| captured_values(&signature.texts, &sample.record()));
+        let co_occurring = self.co_occurring.iter();
         Some(Hit {
             id: signature.id.clone(),
             count: self.count,
@@ -173,11 +180,7 @@ impl Tally {
                 .collect(),
             peers: self.peers.into_iter().collect(),
             clients: self.clients.into_iter().collect(),
-            together_with: self
-                .co_occurring
-                .into_iter()
-                .filter_map(|number| Some(signatures.get(number)?.id.clone()))
-                .collect(),
+            together_with: co_occurring.map(|&it| signatures[it].id.clone()).collect(),
             over: is_resolved,
             recent: self.recent.into(),
         })

@@ -34,19 +34,14 @@ pub(super) struct UnknownErrors(Vec<UnknownError>);
 impl UnknownErrors {
     pub(super) fn add(&mut self, record: &Record<'_>, evidence: &Evidence) {
         let words = crate::line::truncate(&record.message, 256).split(' ');
+        let is_error = record.header.level >= Some(Level::Error);
         self.insert(UnknownError {
             key: words
                 .filter(|word| !word.contains(|c: char| c.is_ascii_digit()))
                 .take(8)
                 .collect(),
-            min_count: if record.header.level >= Some(Level::Error) {
-                3
-            } else {
-                5
-            },
-            is_about_peer: record
-                .source
-                .is_some_and(|source| source.starts_with("rafthttp")),
+            min_count: if is_error { 3 } else { 5 },
+            is_about_peer: record.source.is_some_and(|it| it.starts_with("rafthttp")),
             hit: Hit::derived(UNLISTED_ERROR, 1, evidence, evidence),
         });
     }
@@ -80,10 +75,8 @@ impl UnknownErrors {
             let interval = span / i32::try_from(hit.count - 1).unwrap_or(i32::MAX);
             span >= MIN_SPAN && end.duration_since(last) <= MIN_SILENCE.max(interval * 3)
         };
-        let frequent = self
-            .0
-            .into_iter()
-            .filter(|error| error.hit.count >= error.min_count);
+        let errors = self.0.into_iter();
+        let frequent = errors.filter(|error| error.hit.count >= error.min_count);
         frequent.map(|error| error.hit).filter(recurs).collect()
     }
 }

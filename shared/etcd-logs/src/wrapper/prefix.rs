@@ -39,10 +39,7 @@ pub(super) fn strip_timestamp(line: &str) -> Option<Unwrapped<'_>> {
 
 /// Strips any text in front of something that starts like a record or a wrapper.
 pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
-    if ["{\"", "[{", "[\""]
-        .iter()
-        .any(|json| line.starts_with(json))
-    {
+    if matches!(line.get(..2), Some("{\"" | "[{" | "[\"")) {
         return None;
     }
     let mut in_word = false;
@@ -125,9 +122,7 @@ pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
             has_date && word.chars().count() <= 4 && word.chars().all(char::is_alphabetic);
         // A UUID or a trace ID differs on every line. A container ID has 12 or 64 digits.
         let is_event_id = (20..=40).contains(&word.len())
-            && word
-                .bytes()
-                .all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
+            && word.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
         let is_word = |ignored: &&str| ignored.eq_ignore_ascii_case(word);
         if is_address || is_name && !is_event_id && !is_date && !IGNORED_WORDS.iter().any(is_word) {
             if !label.is_empty() {

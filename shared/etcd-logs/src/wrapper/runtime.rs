@@ -54,10 +54,8 @@ pub(super) fn strip_logrus(line: &str) -> Option<Unwrapped<'_>> {
         let (header, message) = line.split_once("] ")?;
         let mut unwrapped = Unwrapped::new(Wrapper::Logrus, message.trim_ascii());
         unwrapped.meta.clock_seconds = header.get("INFO[".len()..)?.parse().ok();
-        return Some(classify_rancher_message(
-            unwrapped,
-            header.starts_with("FATA"),
-        ));
+        let is_fatal = header.starts_with("FATA");
+        return Some(classify_rancher_message(unwrapped, is_fatal));
     }
     let (time, rest) = split_string(line.strip_prefix("time=\"")?)?;
     let (level, rest) = rest.strip_prefix(" level=")?.split_once(" msg=")?;
@@ -67,10 +65,8 @@ pub(super) fn strip_logrus(line: &str) -> Option<Unwrapped<'_>> {
     };
     let mut unwrapped = Unwrapped::new(Wrapper::K0s, unescape(message));
     unwrapped.meta.wrapper_time = parse_rfc3339(time);
-    unwrapped.meta.producer = match rest
-        .split(' ')
-        .find_map(|pair| pair.strip_prefix("component="))
-    {
+    let component = rest.split(' ').find_map(|it| it.strip_prefix("component="));
+    unwrapped.meta.producer = match component {
         Some("etcd" | "\"etcd\"") => Producer::Etcd,
         Some(_) => Producer::Foreign,
         None if unwrapped.text.starts_with('{') => Producer::Unknown,
@@ -91,9 +87,9 @@ pub(super) fn is_logrus_on_terminal(line: &str) -> bool {
 
 /// Sets the producer of a k3s or RKE2 message. Most concern components other than etcd.
 fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unwrapped<'_> {
+    unwrapped.meta.wrapper = Some(Wrapper::Logrus);
     // RKE1 logs this way too, but it runs on a workstation and its exit is not etcd's.
     if unwrapped.text.starts_with("[etcd] ") {
-        unwrapped.meta.wrapper = Some(Wrapper::Logrus);
         return unwrapped;
     }
     let topics = [
@@ -108,7 +104,6 @@ fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unw
     // These lines list the flags of other components, including their etcd endpoints.
     let relevant = !unwrapped.text.starts_with("Running ")
         && topics.iter().any(|topic| unwrapped.text.contains(topic));
-    unwrapped.meta.wrapper = Some(Wrapper::Logrus);
     unwrapped.meta.header.level = is_fatal.then_some(Level::Fatal);
     unwrapped.meta.producer = match (relevant, is_fatal) {
         (true, _) => Producer::Rancher,
@@ -151,16 +146,9 @@ pub(super) fn strip_klog(line: &str) -> Option<Unwrapped<'_>> {
 
 /// The seconds since midnight in a klog header, which is a level letter, `MMDD`, a space and the time.
 pub(super) fn klog_clock(line: &str) -> Option<u32> {
-    match line.as_bytes() {
-        [
-            b'I' | b'W' | b'E' | b'F',
-            b'0' | b'1',
-            _,
-            _,
-            _,
-            b' ',
-            clock @ ..,
-        ] => time_of_day(clock),
+    let (level, rest) = line.as_bytes().split_first()?;
+    match (level, rest) {
+        (b'I' | b'W' | b'E' | b'F', [b'0' | b'1', _, _, _, b' ', clock @ ..]) => time_of_day(clock),
         _ => None,
     }
 }

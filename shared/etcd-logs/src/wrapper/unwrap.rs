@@ -179,11 +179,8 @@ fn unwrap_to_depth(line: &str, depth: usize) -> Unwrapped<'_> {
 }
 
 fn remove_wrapper(line: &str, depth: usize) -> Unwrapped<'_> {
-    let Some(outer) = WRAPPERS
-        .iter()
-        .filter(|_| depth > 0)
-        .find_map(|parse| parse(line))
-    else {
+    let mut parsers = WRAPPERS.iter().filter(|_| depth > 0);
+    let Some(outer) = parsers.find_map(|parse| parse(line)) else {
         let text = line.trim_ascii();
         return Unwrapped::bare(text.into(), Header::for_unstructured(text));
     };
@@ -218,10 +215,8 @@ impl SplitLineJoiner {
         // `raw`, and remove only the runtime's wrapper.
         let exact = runtime::strip_docker_json(raw).or_else(|| runtime::strip_cri(raw));
         let part = exact.map_or(part, |exact| exact.into_owned());
-        self.buffered.push_str(truncate(
-            &part.text,
-            MAX_SEARCHED_BYTES.saturating_sub(self.buffered.len()),
-        ));
+        let room = MAX_SEARCHED_BYTES.saturating_sub(self.buffered.len());
+        self.buffered.push_str(truncate(&part.text, room));
         if part.partial {
             return None;
         }

@@ -79,10 +79,8 @@ fn parse_json_document(first_line: &str, text: &str) -> Option<(Vec<Row>, usize)
         return None;
     }
     let mut documents = serde_json::Deserializer::from_str(text).into_iter();
-    Some((
-        json::parse_rows(&documents.next()?.ok()?)?,
-        documents.byte_offset(),
-    ))
+    let rows = json::parse_rows(&documents.next()?.ok()?)?;
+    Some((rows, documents.byte_offset()))
 }
 
 fn is_prompt_or_summary(line: &str) -> bool {
@@ -92,10 +90,7 @@ fn is_prompt_or_summary(line: &str) -> bool {
 
 /// Returns the results for `endpoint`, and adds an empty entry if there is none.
 fn answer_for(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
-    let existing = output
-        .answers
-        .iter()
-        .position(|answer| answer.endpoint == endpoint);
+    let existing = output.answers.iter().position(|it| it.endpoint == endpoint);
     let position = existing.unwrap_or(output.answers.len());
     if existing.is_none() {
         output.answers.push(Answer {
@@ -138,17 +133,14 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
             let mut health = health.map_err(|error| explain(&endpoint, error));
             // etcdctl looks for alarms only after its read has succeeded, so the endpoint counts as healthy.
             // It does not say whose alarm it is, which the ID 0 stands for.
-            if let Some(kinds) = health
-                .as_ref()
-                .err()
-                .and_then(|error| error.strip_prefix("Active Alarm(s):"))
+            if let Err(error) = &health
+                && let Some(kinds) = error.strip_prefix("Active Alarm(s):")
             {
-                output
-                    .alarms
-                    .extend(kinds.split_whitespace().map(|kind| Alarm {
-                        member_id: MemberId(0),
-                        kind: alarm_kind(kind),
-                    }));
+                let alarms = kinds.split_whitespace().map(|kind| Alarm {
+                    member_id: MemberId(0),
+                    kind: alarm_kind(kind),
+                });
+                output.alarms.extend(alarms);
                 health = Ok(());
             }
             answer_for(output, endpoint).health = Some(health);

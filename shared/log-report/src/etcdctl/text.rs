@@ -52,10 +52,8 @@ fn parse_endpoint(text: &str) -> Option<String> {
 fn parse_sentence(line: &str) -> Option<Row> {
     if let Some(rest) = line.strip_prefix("Failed to get the status of endpoint ") {
         let (address, error) = rest.split_once(" (")?;
-        return Some(Row::Status(
-            parse_endpoint(address)?,
-            Err(sanitize(error.trim_end_matches(')'))),
-        ));
+        let error = sanitize(error.trim_end_matches(')'));
+        return Some(Row::Status(parse_endpoint(address)?, Err(error)));
     }
     let (address, rest) = line.split_once(' ')?;
     let health = match rest.split_once(": ")? {
@@ -148,9 +146,7 @@ fn parse_status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<St
 /// Parses a size such as `2.1 GB`.
 fn parse_size(text: &str) -> Option<i64> {
     let (number, unit) = text.split_once(' ')?;
-    let (_, power) = ["B", "kB", "MB", "GB", "TB"]
-        .into_iter()
-        .zip(0..)
-        .find(|(known, _)| *known == unit)?;
+    let units = ["B", "kB", "MB", "GB", "TB"];
+    let power = units.iter().position(|known| *known == unit)? as i32;
     Some((number.parse::<f64>().ok()? * 1000_f64.powi(power)) as i64)
 }
