@@ -46,8 +46,8 @@ const THIS_MACHINE: &str = "this machine";
 pub fn kubectl_with(flags: &[String], words: &str) -> String {
     let flags = translate_flags(flags, KUBECTL_FLAGS);
     let flags = flags.iter().map(|(flag, value)| format!("{flag} {value}"));
-    let flags: Vec<String> = flags.map(|flag| format!("{} ", flag.trim_end())).collect();
-    format!("kubectl {}{words}", flags.concat())
+    let flags: String = flags.map(|flag| flag.trim_end().to_owned() + " ").collect();
+    format!("kubectl {flags}{words}")
 }
 
 /// Returns the flags that `known` maps to another program's names, with their values.
@@ -291,11 +291,15 @@ impl Commands<'_> {
 
     /// `etcdctl …` to the member with this id.
     pub fn etcdctl(&self, to: Option<MemberId>, arguments: &str) -> String {
-        let mut members = self.0.members.iter();
-        match members.find(|member| to.is_some() && member.id() == to) {
+        match self.member(to) {
             Some(member) => self.etcdctl_command(member, arguments),
             None => format!("etcdctl {arguments}"),
         }
+    }
+
+    fn member(&self, id: Option<MemberId>) -> Option<&MemberObservation> {
+        let mut members = self.0.members.iter();
+        members.find(|member| id.is_some() && member.id() == id)
     }
 
     /// Returns an etcdctl command for this member. It runs in the member's container if possible, and
@@ -313,26 +317,23 @@ impl Commands<'_> {
     ) -> String {
         // etcdctl prompts for the password.
         let user = self.flags_for(&[("--user", "ETCDCTL_USER")]);
-        let user = user.first().map(|(_, name)| name.clone());
+        let user = user.first().map(|(_, name)| name.as_str());
         let tty_flags = if user.is_some() { "-it " } else { "" };
+        let endpoint = non_default_endpoint(member).map(quote);
+        let endpoint_flag = optional_setting("--endpoints", endpoint.as_deref());
+        let user_flag = optional_setting("--user", user);
         let command = match self.exec_target(member) {
             Some(process) if process.kind == ProcessKind::DockerContainer => {
-                let settings = certificates(process).into_iter();
-                let settings = settings.map(|(name, _, path)| format!("--env {name}={path} "));
-                let endpoint = non_default_endpoint(member)
-                    .map(|url| format!("--env ETCDCTL_ENDPOINTS={} ", quote(url)));
-                let user = user.map(|user| format!("--env ETCDCTL_USER={user} "));
-                let settings: Vec<String> = settings.chain(endpoint).chain(user).collect();
-                let api = if takes_api_variable(member) {
-                    "--env ETCDCTL_API=3 "
-                } else {
-                    ""
-                };
-                let (settings, name) = (settings.concat(), quote(&process.name));
-                self.run_docker(
-                    process,
-                    &format!("exec {tty_flags}{options}{api}{settings}{name} etcdctl {arguments}"),
-                )
+                let api_version = takes_api_variable(member).then_some("3");
+                let mut settings = optional_setting("--env ETCDCTL_API", api_version);
+                for TlsFile { variable, path, .. } in certificates(process) {
+                    settings += &format!("--env {variable}={path} ");
+                }
+                settings += &optional_setting("--env ETCDCTL_ENDPOINTS", endpoint.as_deref());
+                settings += &optional_setting("--env ETCDCTL_USER", user);
+                let name = quote(&process.name);
+                let exec = format!("exec {tty_flags}{options}{settings}{name} etcdctl {arguments}");
+                self.run_docker(process, &exec)
             }
             Some(process) if self.ssh_host(process).is_some() => {
                 let enter = if process.kind == ProcessKind::Pod {
@@ -341,41 +342,21 @@ impl Commands<'_> {
                 } else {
                     ""
                 };
-                let endpoint =
-                    non_default_endpoint(member).map(|url| format!("--endpoints={} ", quote(url)));
-                let given: String = endpoint
-                    .into_iter()
-                    .chain(user.map(|user| format!("--user={user} ")))
-                    .collect();
-                self.on_host(
-                    process,
-                    &format!(
-                        "{enter}etcdctl {given}{}{arguments}",
-                        certificate_flags(process)
-                    ),
-                )
+                let flags = format!("{endpoint_flag}{user_flag}{}", certificate_flags(process));
+                self.on_host(process, &format!("{enter}etcdctl {flags}{arguments}"))
             }
             Some(process) => {
                 let (namespace, pod) = split_pod_name(&process.name);
-                let user = user.map(|user| format!("--user={user} "));
-                let user = user.unwrap_or_default();
                 // OpenShift's containers set the certificates and all endpoints in their environment,
                 // but only this endpoint is wanted.
                 let etcdctl = if self.0.distribution() == Some(Distribution::OpenShift) {
                     "env -u ETCDCTL_ENDPOINTS etcdctl --endpoints=https://localhost:2379 "
                         .to_owned()
                 } else {
-                    let endpoint = non_default_endpoint(member)
-                        .map(|url| format!("--endpoints={} ", quote(url)));
-                    format!(
-                        "etcdctl {}{}",
-                        endpoint.unwrap_or_default(),
-                        certificate_flags(process)
-                    )
+                    format!("etcdctl {endpoint_flag}{}", certificate_flags(process))
                 };
-                self.kubectl(&format!(
-                    "exec {tty_flags}--namespace {namespace} {pod} -- {etcdctl}{user}{arguments}"
-                ))
+                let exec = format!("exec {tty_flags}--namespace {namespace} {pod}");
+                self.kubectl(&format!("{exec} -- {etcdctl}{user_flag}{arguments}"))
             }
             None => self.local_etcdctl(member, arguments),
         };
@@ -399,34 +380,21 @@ impl Commands<'_> {
                 process.seen_on == THIS_MACHINE || is_local && process.is_kubelet_managed()
             });
             let own = own.map(certificates).unwrap_or_default();
-            settings.extend(own.into_iter().map(|(variable, _, path)| (variable, path)));
+            settings.extend(own.into_iter().map(|file| (file.variable, file.path)));
         }
-        let settings = settings.into_iter().map(|(name, value)| {
-            let value = if value.is_empty() {
-                "true"
-            } else {
-                value.as_str()
-            };
-            format!("{name}={value} ")
-        });
-        let settings: Vec<String> = settings.collect();
-        let api = if takes_api_variable(member) {
-            "ETCDCTL_API=3 "
-        } else {
-            ""
-        };
-        format!(
-            "{api}ETCDCTL_ENDPOINTS={endpoint} {}etcdctl {arguments}",
-            settings.concat()
-        )
+        let api = optional_setting("ETCDCTL_API", takes_api_variable(member).then_some("3"));
+        let mut variables = format!("{api}ETCDCTL_ENDPOINTS={endpoint}");
+        for (name, value) in settings {
+            let value = if value.is_empty() { "true" } else { &value };
+            variables += &format!(" {name}={value}");
+        }
+        format!("{variables} etcdctl {arguments}")
     }
 
     /// Returns the commands that save a member's snapshot to `local_path` and check it. Without a
     /// local certificate, the file is stored on the member's disk until it is fetched.
     pub fn snapshot(&self, member_id: Option<MemberId>, local_path: &Path) -> Vec<String> {
-        let mut members = self.0.members.iter();
-        let Some(member) = members.find(|member| member_id.is_some() && member.id() == member_id)
-        else {
+        let Some(member) = self.member(member_id) else {
             return Vec::new();
         };
         let file = local_path.file_name().unwrap_or_default().to_string_lossy();
@@ -435,10 +403,7 @@ impl Commands<'_> {
             .parent()
             .filter(|folder| !folder.as_os_str().is_empty());
         let folder = folder.map(|folder| quote(&folder.to_string_lossy()));
-        let mut commands: Vec<String> = folder
-            .map(|folder| format!("mkdir -p -m 700 {folder}"))
-            .into_iter()
-            .collect();
+        let mut commands = Vec::from_iter(folder.map(|folder| format!("mkdir -p -m 700 {folder}")));
         let has_certificate = !self.flags_for(&[("--cert", "--cert")]).is_empty();
         match self.exec_target(member).filter(|_| !has_certificate) {
             Some(process) => {
@@ -446,9 +411,7 @@ impl Commands<'_> {
                 commands.push(self.save_command(member, &remote_path));
                 commands.extend(self.fetch_commands(member, process, &remote_path, &to));
             }
-            None => {
-                commands.push(self.local_etcdctl(member, &format!("snapshot save {to}")));
-            }
+            None => commands.push(self.local_etcdctl(member, &format!("snapshot save {to}"))),
         }
         commands.push(format!("kubectl etcd-health db {to}"));
         commands
@@ -480,14 +443,10 @@ impl Commands<'_> {
         }
         let node = member.node.as_ref().map(|node| node.name.as_str());
         let node = self.ssh_host(process).or(node);
-        vec![
-            // The snapshot holds every Secret.
-            format!(
-                "(umask 077; {} > {to})",
-                self.on_node(node, &format!("cat {remote_path}"))
-            ),
-            self.on_node(node, &format!("rm {remote_path}")),
-        ]
+        let read = self.on_node(node, &format!("cat {remote_path}"));
+        let remove = self.on_node(node, &format!("rm {remote_path}"));
+        // The snapshot holds every Secret.
+        vec![format!("(umask 077; {read} > {to})"), remove]
     }
 
     /// Saves a snapshot as root, because etcd's user may only be able to write to its data.
@@ -569,44 +528,47 @@ fn writable_directory(process: &ProcessObservation) -> &str {
     folder.unwrap_or_default().trim_end_matches('/')
 }
 
-/// Returns etcdctl's variable, etcdctl's flag and the path for each of the process's TLS files.
-fn certificates(process: &ProcessObservation) -> Vec<(&'static str, &'static str, String)> {
+/// Returns `name=value` and a space, or nothing if there is no value.
+fn optional_setting(name: &str, value: Option<&str>) -> String {
+    value.map_or_else(String::new, |value| format!("{name}={value} "))
+}
+
+/// A TLS file, with the variable and the flag that pass it to etcdctl.
+struct TlsFile {
+    variable: &'static str,
+    flag: &'static str,
+    path: String,
+}
+
+fn certificates(process: &ProcessObservation) -> Vec<TlsFile> {
     // RKE2 has etcd's settings in SERVER/db/etcd/config and these files in SERVER/tls/etcd (docs.rke2.io).
     let file = process.config.config_file.as_deref();
     let server = file.and_then(|file| file.strip_suffix("/db/etcd/config"));
-    let path = |setting: &str, name: &str| {
+    let file = |variable: &'static str, flag: &'static str, setting: &str, name: &str| {
         let fixed = server.map(|server| format!("{server}/tls/etcd/{name}"));
-        process.config.get(setting).map(quote).or(fixed)
+        Some(TlsFile {
+            variable,
+            flag,
+            path: process.config.get(setting).map(quote).or(fixed)?,
+        })
     };
-    [
-        (
+    let files = [
+        file(
             "ETCDCTL_CACERT",
             "--cacert",
-            path("trusted-ca-file", "server-ca.crt"),
+            "trusted-ca-file",
+            "server-ca.crt",
         ),
-        (
-            "ETCDCTL_CERT",
-            "--cert",
-            path("cert-file", "server-client.crt"),
-        ),
-        (
-            "ETCDCTL_KEY",
-            "--key",
-            path("key-file", "server-client.key"),
-        ),
-    ]
-    .into_iter()
-    .filter_map(|(variable, flag, path)| Some((variable, flag, path?)))
-    .collect()
+        file("ETCDCTL_CERT", "--cert", "cert-file", "server-client.crt"),
+        file("ETCDCTL_KEY", "--key", "key-file", "server-client.key"),
+    ];
+    files.into_iter().flatten().collect()
 }
 
 /// Returns the certificate paths as flags, each followed by a space.
 fn certificate_flags(process: &ProcessObservation) -> String {
-    let flags = certificates(process).into_iter();
-    let flags: Vec<String> = flags
-        .map(|(_, flag, path)| format!("{flag}={path} "))
-        .collect();
-    flags.concat()
+    let files = certificates(process).into_iter();
+    Vec::from_iter(files.map(|file| format!("{}={} ", file.flag, file.path))).concat()
 }
 
 /// Returns the endpoint if etcdctl needs it. The default port 2379 can belong to another member on the

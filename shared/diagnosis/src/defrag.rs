@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::blockers::{Candidate, quorum};
 use crate::model::{AlarmKind, Distribution, Refusal, RefusalId};
 use crate::releases::{
-    DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH,
+    DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH, Releases,
 };
 use crate::rules::{is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes};
 use crate::view::{ClusterView, MemberView, Target, labels};
@@ -26,11 +26,8 @@ const MAX_LAG_ENTRIES: u64 = 1_000;
 impl MemberView<'_> {
     /// The bytes in use. Directly after a compaction, etcd can report far too many.
     pub fn bytes_in_use(&self) -> u64 {
-        let in_use = self
-            .observed
-            .status
-            .value()
-            .map(|status| status.db_size_in_use_bytes);
+        let status = self.observed.status.value();
+        let in_use = status.map(|status| status.db_size_in_use_bytes);
         let in_use = in_use.filter(|bytes| *bytes > 0);
         in_use.map_or(self.database_bytes(), i64::unsigned_abs)
     }
@@ -85,31 +82,27 @@ impl MemberView<'_> {
 
     /// Whether the kubelet could kill the member during a defragmentation on a slow disk.
     pub fn defrag_may_outlast_probe(&self) -> bool {
-        let has_probe = self
-            .observed
-            .process
-            .as_ref()
-            .is_none_or(|process| process.is_kubelet_managed());
+        let process = self.observed.process.as_ref();
+        let has_probe = process.is_none_or(|process| process.is_kubelet_managed());
         has_probe && self.bytes_in_use() / SLOW_BYTES_PER_SECOND >= PROBE_SECONDS
     }
 }
 
 impl ClusterView<'_> {
     pub fn has_nospace_alarm(&self) -> bool {
-        self.alarms()
-            .iter()
-            .any(|alarm| alarm.kind == AlarmKind::NoSpace)
+        self.is_alarm_active(AlarmKind::NoSpace)
+    }
+
+    fn is_alarm_active(&self, kind: AlarmKind) -> bool {
+        self.alarms().iter().any(|alarm| alarm.kind == kind)
     }
 
     /// Whether a member is so far behind that it could be sent a snapshot.
     pub fn is_behind(&self, member: &MemberView<'_>) -> bool {
         let applied =
             |member: &MemberView<'_>| Some(member.observed.status.value()?.raft_applied_index);
-        let newest = self
-            .responding_members()
-            .filter_map(applied)
-            .max()
-            .unwrap_or(0);
+        let indexes = self.responding_members().filter_map(applied);
+        let newest = indexes.max().unwrap_or(0);
         applied(member).is_none_or(|own| newest.saturating_sub(own) > MAX_LAG_ENTRIES)
     }
 
@@ -172,44 +165,32 @@ impl ClusterView<'_> {
 
     /// Every blocker of a defragmentation, the most fundamental first.
     pub fn defrag_blockers(&self) -> Vec<Refusal> {
-        if let Some(busy) = self
-            .members
-            .iter()
-            .find(|m| m.listed().is_some() && m.is_being_defragmented())
-        {
+        if let Some((_, busy)) = self.listed().find(|(_, m)| m.is_being_defragmented()) {
             let sentence = format!("{} is already being defragmented", busy.label());
             let remedy = "Wait for that to finish, and schedule only one job for each cluster.";
             return vec![Refusal::new(RefusalId::AnotherReplace, sentence, remedy)];
         }
-        if let Some(lost) =
-            quorum::no_quorum_refusal(&Candidate::new(self.clone(), Target::default()))
-        {
+        let candidate = Candidate::new(self.clone(), Target::default());
+        if let Some(lost) = quorum::no_quorum_refusal(&candidate) {
             return vec![lost];
         }
-        let health = || [self.commands().health_command()];
         let mut blockers = Vec::new();
+        let mut refuse = |id, sentence: &str, remedy: &str| {
+            let health = self.commands().health_command();
+            blockers.push(Refusal::new(id, sentence, remedy).with_commands([health]));
+        };
         let unhealthy = labels(self.voters().filter(|member| !member.health.is_healthy()));
         if !unhealthy.is_empty() {
             let sentence = format!(
                 "a member serves nothing while it is defragmented or restarted, and these are not healthy: {unhealthy}"
             );
             let remedy = "Repair or remove them first.";
-            blockers.push(
-                Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy).with_commands(health()),
-            );
+            refuse(RefusalId::MemberUnhealthy, &sentence, remedy);
         }
-        if self
-            .alarms()
-            .iter()
-            .any(|alarm| alarm.kind == AlarmKind::Corrupt)
-        {
-            let (sentence, remedy) = (
-                "a CORRUPT alarm is active",
-                "Repair the member whose data differs first.",
-            );
-            blockers.push(
-                Refusal::new(RefusalId::CorruptSurvivor, sentence, remedy).with_commands(health()),
-            );
+        if self.is_alarm_active(AlarmKind::Corrupt) {
+            let sentence = "a CORRUPT alarm is active";
+            let remedy = "Repair the member whose data differs first.";
+            refuse(RefusalId::CorruptSurvivor, sentence, remedy);
         }
         let mut healthy = self.voters().filter(|member| member.health.is_healthy());
         if let Some(error) =
@@ -219,25 +200,19 @@ impl ClusterView<'_> {
                 "the size or the alarms of a member are unknown: {}",
                 error.message
             );
-            blockers.push(
-                Refusal::new(RefusalId::MemberUnhealthy, sentence, "Check that member.")
-                    .with_commands(health()),
-            );
+            refuse(RefusalId::MemberUnhealthy, &sentence, "Check that member.");
         }
         let displaced = labels(self.voters().filter(|it| it.displaced_database().is_some()));
         if !displaced.is_empty() {
             let sentence =
                 format!("the data of {displaced} was deleted or moved while etcd was running");
             let remedy = "Do not restart any member. Save a snapshot, and replace each affected member first.";
-            blockers.push(
-                Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy).with_commands(health()),
-            );
+            refuse(RefusalId::MemberUnhealthy, &sentence, remedy);
         }
         blockers.extend(self.full_learner_refusal());
         // During the alarm, a member that differs can only be replaced after the defragmentation.
         if !self.has_nospace_alarm() {
-            blockers
-                .extend(Candidate::new(self.clone(), Target::default()).data_mismatch_refusal());
+            blockers.extend(candidate.data_mismatch_refusal());
         }
         blockers.extend(self.voters().find_map(|member| self.defrag_defect(member)));
         blockers
@@ -245,38 +220,30 @@ impl ClusterView<'_> {
 
     fn defrag_defect(&self, member: &MemberView<'_>) -> Option<Refusal> {
         let version = member.observed.version()?;
-        // Each row has the affected releases, whether the risk applies now, the risk and any other remedy.
-        let defects = [
-            (
-                DEFRAG_CORRUPTS_DATA,
-                true,
-                "a defragmentation can corrupt its data",
-                "",
-            ),
-            (
-                INCONSISTENT_AFTER_DEFRAG_CRASH,
-                member.defrag_may_outlast_probe(),
-                "its data can become inconsistent if its liveness probe kills it during the pause",
-                " Otherwise stop it and use `etcdutl defrag`.",
-            ),
-            (
-                DEFRAG_RACES_SNAPSHOT,
-                self.is_behind(member),
-                "it is far behind the leader, and a snapshot that arrives during the defragmentation can corrupt its data",
-                " Otherwise wait until it has caught up.",
-            ),
-        ];
-        defects
-            .into_iter()
-            .find_map(|(releases, applies, risk, otherwise)| {
-                let fixed = releases.fixed_in(version).filter(|_| applies)?;
-                let sentence = format!("{} runs etcd {version}: {risk}", member.label());
-                Some(Refusal::new(
-                    RefusalId::DefragDefect,
-                    sentence,
-                    format!("Upgrade it to {fixed} or later.{otherwise}"),
-                ))
-            })
+        let refuse_on = |releases: Releases, risk: &str, other_remedy: &str| {
+            let fixed = releases.fixed_in(version)?;
+            let sentence = format!("{} runs etcd {version}: {risk}", member.label());
+            let remedy = format!("Upgrade it to {fixed} or later.{other_remedy}");
+            Some(Refusal::new(RefusalId::DefragDefect, sentence, remedy))
+        };
+        let always = refuse_on(
+            DEFRAG_CORRUPTS_DATA,
+            "a defragmentation can corrupt its data",
+            "",
+        );
+        let if_killed = refuse_on(
+            INCONSISTENT_AFTER_DEFRAG_CRASH,
+            "its data can become inconsistent if its liveness probe kills it during the pause",
+            " Otherwise stop it and use `etcdutl defrag`.",
+        );
+        let if_behind = refuse_on(
+            DEFRAG_RACES_SNAPSHOT,
+            "it is far behind the leader, and a snapshot that arrives during the defragmentation can corrupt its data",
+            " Otherwise wait until it has caught up.",
+        );
+        always
+            .or(if_killed.filter(|_| member.defrag_may_outlast_probe()))
+            .or(if_behind.filter(|_| self.is_behind(member)))
     }
 
     /// The refusal to rewrite the only copy of the data when no snapshot can be taken.

@@ -20,10 +20,7 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
         .map(rule_text)
         .or(etcd_logs::explain(signatures()?, id));
     let refusal = RefusalId::ALL.iter().find(|known| known.as_str() == id);
-    let parts: Vec<_> = finding
-        .into_iter()
-        .chain(refusal.map(refusal_text))
-        .collect();
+    let parts = Vec::from_iter(finding.into_iter().chain(refusal.map(refusal_text)));
     if !parts.is_empty() {
         return Ok(parts.join("\n"));
     }
@@ -39,13 +36,8 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
 pub fn explain_list() -> Result<String, ShownError> {
     let mut out = String::from("Findings from the health check:\n");
     for (_, rule) in rules::catalogue() {
-        let _ = writeln!(
-            out,
-            "  {:26}  {:<8}  {}",
-            rule.id,
-            rule.severity.to_string(),
-            rule.title
-        );
+        let severity = rule.severity.to_string();
+        let _ = writeln!(out, "  {:26}  {severity:<8}  {}", rule.id, rule.title);
     }
     out.push_str("\nRefusals of kubectl etcd-replace:\n");
     for id in RefusalId::ALL {

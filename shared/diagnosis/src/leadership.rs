@@ -119,10 +119,8 @@ impl<'a> ClusterView<'a> {
             return Some(blocker);
         }
         let health = self.commands().health_command();
-        if !self
-            .current_leader()
-            .is_some_and(|leader| leader.answers_as_listed)
-        {
+        let leader = self.current_leader();
+        if !leader.is_some_and(|leader| leader.answers_as_listed) {
             let sentence = "only the leader can hand over its role, and it does not respond";
             let remedy = "Check that this machine can reach it. If it is down, the other members \
                           elect a leader themselves.";
@@ -156,18 +154,14 @@ impl<'a> ClusterView<'a> {
 
     /// Returns the reason not to restart every member in turn, if a new leader could isolate a follower.
     pub(crate) fn peer_link_refusal(&self) -> Option<Refusal> {
-        let [a, b] = self
-            .disconnected_followers()
-            .first()?
-            .map(MemberView::label);
+        let pairs = self.disconnected_followers();
+        let [a, b] = pairs.first()?.map(MemberView::label);
         let sentence = format!(
             "{a} and {b} have no connection to each other, so restarting the leader could isolate one of them"
         );
         let remedy = "Repair that first. Check their peer URLs and any firewall between them.";
-        Some(
-            Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy)
-                .with_commands([self.commands().health_command()]),
-        )
+        let refusal = Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy);
+        Some(refusal.with_commands([self.commands().health_command()]))
     }
 
     /// The fastest suitable follower and the command that makes it lead, unless that would be refused.

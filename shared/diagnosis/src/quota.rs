@@ -103,11 +103,9 @@ impl MemberView<'_> {
                 format_size(free),
                 format_size(needed)
             );
-            Refusal::new(
-                RefusalId::NoRoom,
-                sentence,
-                "Free up space or choose a smaller quota. etcd exits when its disk is full.",
-            )
+            let remedy =
+                "Free up space or choose a smaller quota. etcd exits when its disk is full.";
+            Refusal::new(RefusalId::NoRoom, sentence, remedy)
         });
         let memory = match (capacity.memory_limit_bytes, capacity.memory_available_bytes) {
             (Some(limit), _) if limit < bytes => Some(format!(
@@ -121,13 +119,8 @@ impl MemberView<'_> {
             )),
             _ => None,
         };
-        let memory = memory.map(|it| {
-            Refusal::new(
-                RefusalId::NoMemory,
-                it,
-                "Give it more memory, or choose a smaller quota.",
-            )
-        });
+        let remedy = "Give it more memory, or choose a smaller quota.";
+        let memory = memory.map(|it| Refusal::new(RefusalId::NoMemory, it, remedy));
         disk.into_iter().chain(memory).collect()
     }
 }
@@ -239,11 +232,8 @@ impl ClusterView<'_> {
     /// Doubles the smallest quota until a third of it is free, and exceeds 8 GiB only as far as necessary.
     fn suggested_quota(&self) -> u64 {
         let quotas = || self.voters().filter_map(MemberView::quota_bytes);
-        let used = self
-            .voters()
-            .map(MemberView::database_bytes)
-            .max()
-            .unwrap_or(0);
+        let sizes = self.voters().map(MemberView::database_bytes);
+        let used = sizes.max().unwrap_or(0);
         let mut bytes = quotas().min().unwrap_or(DEFAULT_BYTES).saturating_mul(2);
         while bytes / 3 * 2 < used {
             bytes = bytes.saturating_mul(2);
@@ -256,19 +246,14 @@ impl ClusterView<'_> {
 
     /// Whether the access method in use can change the settings of every voter and restart it.
     fn reaches_nodes(&self) -> bool {
-        let is_pod = |member: &MemberView<'_>| {
-            member
-                .observed
-                .process
-                .as_ref()
-                .is_some_and(|it| it.is_kubelet_managed())
+        let runs_outside_pod = |member: &MemberView<'_>| {
+            let process = member.observed.process.as_ref();
+            process.is_some_and(|it| !it.is_kubelet_managed())
         };
         match self.observation.access.via {
             Via::Ssh => true,
             Via::Local => self.quorum.voters == 1,
-            _ => self
-                .voters()
-                .all(|it| it.observed.process.is_some() && !is_pod(it)),
+            _ => self.voters().all(runs_outside_pod),
         }
     }
 
@@ -323,12 +308,8 @@ impl ClusterView<'_> {
         // There is nothing to refuse if every healthy voter already has this quota.
         pending.clone().next()?;
         if let Some(owner) = self.quota_owner() {
-            return Some(
-                self.cannot_raise_quota(
-                    bytes,
-                    &format!("{} manages etcd's settings", owner.name()),
-                ),
-            );
+            let why = format!("{} manages etcd's settings", owner.name());
+            return Some(self.cannot_raise_quota(bytes, &why));
         }
         if let Some(refusal) = self.peer_link_refusal() {
             return Some(refusal);
@@ -345,37 +326,26 @@ impl ClusterView<'_> {
             }
         });
         if let Some(why) = too_small {
-            let refusal = Refusal::new(
-                RefusalId::QuotaTooSmall,
-                format!(
-                    "a quota of {} is too small, because {why}",
-                    format_size(bytes)
-                ),
-                "Choose a larger one.",
-            );
+            let quota = format_size(bytes);
+            let sentence = format!("a quota of {quota} is too small, because {why}");
+            let refusal = Refusal::new(RefusalId::QuotaTooSmall, sentence, "Choose a larger one.");
             return Some(refusal.with_commands([self.quota_command(self.suggested_quota())]));
         }
         if !self.reaches_nodes() {
             let sentence = "raising the quota needs access to the node of every member";
-            return Some(
-                Refusal::new(RefusalId::NodeUnreachable, sentence, "Use ssh.")
-                    .with_commands([self.quota_command(bytes)]),
-            );
+            let refusal = Refusal::new(RefusalId::NodeUnreachable, sentence, "Use ssh.");
+            return Some(refusal.with_commands([self.quota_command(bytes)]));
         }
         let name = pending.find(|it| it.reported_quota().is_none())?.label();
-        Some(self.cannot_raise_quota(
-            bytes,
-            &format!("{name} reports no quota, so a change could not be verified"),
-        ))
+        let why = format!("{name} reports no quota, so a change could not be verified");
+        Some(self.cannot_raise_quota(bytes, &why))
     }
 
     /// Returns the reason to refuse another restart of a member that a run has already changed.
     /// That member may be down, and starting it may be what restores the quorum.
     pub fn restart_blocker(&self, id: MemberId) -> Option<Refusal> {
-        let down = labels(
-            self.voters()
-                .filter(|it| it.id() != id && !it.health.is_healthy()),
-        );
+        let others = self.voters().filter(|it| it.id() != id);
+        let down = labels(others.filter(|it| !it.health.is_healthy()));
         let is_healthy = self.member(id).is_some_and(|it| it.health.is_healthy());
         let is_dispensable =
             self.quorum.healthy_voters >= self.quorum.quorum || self.quorum_is_lost();
@@ -385,10 +355,8 @@ impl ClusterView<'_> {
         let sentence = format!(
             "a member serves nothing while it is restarted, and these are not healthy: {down}"
         );
-        Some(
-            Refusal::new(RefusalId::MemberUnhealthy, sentence, "Repair them first.")
-                .with_commands([self.commands().health_command()]),
-        )
+        let refusal = Refusal::new(RefusalId::MemberUnhealthy, sentence, "Repair them first.");
+        Some(refusal.with_commands([self.commands().health_command()]))
     }
 
     /// Says what would undo the new quota, and how to prevent that.

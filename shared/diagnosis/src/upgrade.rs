@@ -29,17 +29,12 @@ impl FromStr for UpgradeTarget {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let known = |version: Version| {
             Some(Self {
-                version: Version {
-                    patch: 0,
-                    ..version
-                },
+                version: Version::new(version.major, version.minor, 0),
                 minimum: minimum_before_upgrade_to(version)?,
             })
         };
-        text.parse()
-            .ok()
-            .and_then(known)
-            .ok_or("the supported targets are 3.6 and 3.7")
+        let target = text.parse().ok().and_then(known);
+        target.ok_or("the supported targets are 3.6 and 3.7")
     }
 }
 
@@ -110,47 +105,38 @@ pub struct V2Store {
 pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeReport {
     let mut report = UpgradeReport::new(target);
     if matches!(assessment.verdict, Verdict::Degraded | Verdict::QuorumLost) {
-        report.add_blocker(
-            item(
-                "unhealthy",
-                format!("the cluster is not healthy: {}", assessment.summary),
-                "A rolling upgrade stops one member at a time, so fix this first.",
-            )
-            .with_command("kubectl etcd-health"),
-        );
+        let title = format!("the cluster is not healthy: {}", assessment.summary);
+        let remedy = "A rolling upgrade stops one member at a time, so fix this first.";
+        report.add_blocker(item("unhealthy", title, remedy).with_command("kubectl etcd-health"));
     }
+    check_versions(&mut report, assessment, target);
+    check_flags(&mut report, assessment, target);
+    let has_logged_v2_keys = assessment.findings.iter().any(|it| it.id == "v2-warn");
+    if target.checks_v2_store() && has_logged_v2_keys {
+        let title = "a member logged at startup that its v2 store contains keys";
+        report.add_blocker(item("v2-keys", title, V2_KEYS_REMEDY));
+    }
+    let title = "v2 content and the stored member lists";
+    let remedy =
+        "They are only in the data directory. Run this for each member, stopping one at a time:";
+    let command = format!("kubectl etcd-health db DATA_DIR --upgrade-to {target}");
+    report
+        .not_checked
+        .push(item("v2-store", title, remedy).with_command(command));
+    report
+}
+
+fn check_versions(report: &mut UpgradeReport, assessment: &Assessment, target: UpgradeTarget) {
     let mut versions = BTreeMap::<_, Vec<&str>>::new();
-    let mut removed_flags = BTreeMap::<_, Vec<&str>>::new();
-    let mut without_flags = Vec::new();
     for (_, member) in assessment.observation.listed() {
-        versions
-            .entry(member.version())
-            .or_default()
-            .push(&member.label);
-        let config = member.process.as_ref().map(|process| &process.config);
-        if !config.is_some_and(has_settings) {
-            without_flags.push(member.label.as_str());
-        }
-        let Some(config) = config else { continue };
-        for flag in BTreeSet::from_iter(config.flags.keys().chain(&config.on_command_line)) {
-            if flag_removed_in(flag).is_some_and(|version| version <= target.version) {
-                removed_flags
-                    .entry((flag, config.on_command_line.contains(flag)))
-                    .or_default()
-                    .push(&member.label);
-            }
-        }
+        let members = versions.entry(member.version()).or_default();
+        members.push(&member.label);
     }
-    if assessment.verdict == Verdict::Unknown || versions.is_empty() || versions.contains_key(&None)
-    {
-        report.add_inconclusive(
-            item(
-                "versions",
-                "the version of every member",
-                "At least one member did not respond. Find out why:",
-            )
-            .with_command("kubectl etcd-health"),
-        );
+    let lacks_a_version = versions.is_empty() || versions.contains_key(&None);
+    if assessment.verdict == Verdict::Unknown || lacks_a_version {
+        let remedy = "At least one member did not respond. Find out why:";
+        let unknown = item("versions", "the version of every member", remedy);
+        report.add_inconclusive(unknown.with_command("kubectl etcd-health"));
     }
     for (version, members) in versions {
         let Some(version) = version else { continue };
@@ -164,6 +150,27 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
                     target.minimum
                 ),
             ));
+        }
+    }
+}
+
+/// Reports the flags that the target release no longer has.
+fn check_flags(report: &mut UpgradeReport, assessment: &Assessment, target: UpgradeTarget) {
+    let mut removed_flags = BTreeMap::<_, Vec<&str>>::new();
+    let mut without_flags = Vec::new();
+    for (_, member) in assessment.observation.listed() {
+        let config = member.process.as_ref().map(|process| &process.config);
+        if !config.is_some_and(has_settings) {
+            without_flags.push(member.label.as_str());
+        }
+        let Some(config) = config else { continue };
+        for flag in BTreeSet::from_iter(config.flags.keys().chain(&config.on_command_line)) {
+            if flag_removed_in(flag).is_some_and(|version| version <= target.version) {
+                removed_flags
+                    .entry((flag, config.on_command_line.contains(flag)))
+                    .or_default()
+                    .push(&member.label);
+            }
         }
     }
     for ((flag, on_command_line), members) in removed_flags {
@@ -189,37 +196,12 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
         }
     }
     if !without_flags.is_empty() {
-        report.not_checked.push(
-            item(
-                "flags",
-                format!("the flags of {}", without_flags.join(", ")),
-                "This access method cannot see them. Run this on each node:",
-            )
-            .with_command(format!(
-                "sudo kubectl etcd-health --via local --upgrade-to {target}"
-            )),
-        );
+        let title = format!("the flags of {}", without_flags.join(", "));
+        let remedy = "This access method cannot see them. Run this on each node:";
+        let command = format!("sudo kubectl etcd-health --via local --upgrade-to {target}");
+        let unseen = item("flags", title, remedy).with_command(command);
+        report.not_checked.push(unseen);
     }
-    if target.checks_v2_store()
-        && assessment
-            .findings
-            .iter()
-            .any(|finding| finding.id == "v2-warn")
-    {
-        report.add_blocker(item(
-            "v2-keys",
-            "a member logged at startup that its v2 store contains keys",
-            V2_KEYS_REMEDY,
-        ));
-    }
-    let title = "v2 content and the stored member lists";
-    let remedy =
-        "They are only in the data directory. Run this for each member, stopping one at a time:";
-    let command = format!("kubectl etcd-health db DATA_DIR --upgrade-to {target}");
-    report
-        .not_checked
-        .push(item("v2-store", title, remedy).with_command(command));
-    report
 }
 
 /// Whether the usual settings are visible, and not in an unread file or environment.
@@ -235,17 +217,9 @@ const V2_KEYS_REMEDY: &str = "On 3.5 with --enable-v2, migrate and delete the v2
 pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> UpgradeReport {
     let mut report = UpgradeReport::new(target);
     if data.is_damaged {
-        report.add_blocker(
-            item(
-                "damaged",
-                "the files are damaged",
-                "Repair or replace the member first. For details, run:",
-            )
-            .with_command(format!(
-                "kubectl etcd-health db {}",
-                base::shell::quote(&data.path)
-            )),
-        );
+        let remedy = "Repair or replace the member first. For details, run:";
+        let command = format!("kubectl etcd-health db {}", base::shell::quote(&data.path));
+        report.add_blocker(item("damaged", "the files are damaged", remedy).with_command(command));
     }
     if data.changed_while_read {
         report.add_inconclusive(item(
@@ -256,11 +230,8 @@ pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> Upgr
     }
     match data.cluster_version {
         Some(version) => {
-            report.check_minor(
-                target,
-                version,
-                &format!("cluster version {}.{}", version.major, version.minor),
-            );
+            let subject = format!("cluster version {}.{}", version.major, version.minor);
+            report.check_minor(target, version, &subject);
         }
         None => report.not_checked.push(item(
             "cluster-version",
@@ -276,17 +247,13 @@ pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> Upgr
             "Pass a member's whole data directory. A snapshot does not contain the v2 store.",
         )),
     }
-    report.not_checked.push(
-        item(
-            "cluster",
-            format!(
-                "the patch release ({} or later is required), the flags and the other members",
-                target.minimum
-            ),
-            "Check the running cluster:",
-        )
-        .with_command(format!("kubectl etcd-health --upgrade-to {target}")),
+    let title = format!(
+        "the patch release ({} or later is required), the flags and the other members",
+        target.minimum
     );
+    let command = format!("kubectl etcd-health --upgrade-to {target}");
+    let cluster = item("cluster", title, "Check the running cluster:").with_command(command);
+    report.not_checked.push(cluster);
     report
 }
 
@@ -357,14 +324,9 @@ impl UpgradeReport {
             return;
         }
         if v2.keys > 0 {
-            self.add_blocker(item(
-                "v2-keys",
-                format!(
-                    "the v2 store contains {}, so etcd {target} would not start",
-                    pluralize(v2.keys, "key")
-                ),
-                V2_KEYS_REMEDY,
-            ));
+            let keys = pluralize(v2.keys, "key");
+            let title = format!("the v2 store contains {keys}, so etcd {target} would not start");
+            self.add_blocker(item("v2-keys", title, V2_KEYS_REMEDY));
         }
         if data.changed_while_read || data.is_damaged {
             return;
@@ -400,11 +362,9 @@ fn item(id: &'static str, title: impl Into<String>, remedy: impl Into<String>) -
 }
 
 impl UpgradeItem {
-    fn with_command(self, command: impl Into<String>) -> Self {
-        Self {
-            command: Some(command.into()),
-            ..self
-        }
+    fn with_command(mut self, command: impl Into<String>) -> Self {
+        self.command = Some(command.into());
+        self
     }
 }
 
@@ -446,32 +406,20 @@ mod tests {
             ("3.6.10", "3.7", "patch-too-old"),
             ("3.6.11", "3.7", ""),
         ] {
-            assert_eq!(
-                ids(&check(version, target, |_| ()).blockers).concat(),
-                expected,
-                "{version}"
-            );
+            let report = check(version, target, |_| ());
+            assert_eq!(ids(&report.blockers).concat(), expected, "{version}");
         }
         assert!("3.8".parse::<UpgradeTarget>().is_err());
     }
 
     #[test]
     fn a_removed_flag_blocks_only_on_the_command_line() {
+        let experimental = "experimental-initial-corrupt-check";
         for (target, flag, on_command_line, expected) in [
             ("3.6", "enable-v2", true, UpgradeVerdict::Blocked),
             ("3.6", "enable-v2", false, UpgradeVerdict::Warning),
-            (
-                "3.6",
-                "experimental-initial-corrupt-check",
-                true,
-                UpgradeVerdict::Passed,
-            ),
-            (
-                "3.7",
-                "experimental-initial-corrupt-check",
-                true,
-                UpgradeVerdict::Blocked,
-            ),
+            ("3.6", experimental, true, UpgradeVerdict::Passed),
+            ("3.7", experimental, true, UpgradeVerdict::Blocked),
         ] {
             let report = check("3.6.11", target, |member| {
                 let config = &mut member.process.as_mut().unwrap().config;
@@ -504,9 +452,7 @@ mod tests {
             v3_members: StoredMembers::new(),
             v2: Ok(V2Store::default()),
         };
-        assert_eq!(
-            check_data_directory(&data, "3.6".parse().unwrap()).verdict,
-            UpgradeVerdict::Unknown
-        );
+        let report = check_data_directory(&data, "3.6".parse().unwrap());
+        assert_eq!(report.verdict, UpgradeVerdict::Unknown);
     }
 }

@@ -26,9 +26,10 @@ const MANY_OBJECTS: u64 = 10_000;
 /// and the next threshold are 0.5 below the intended count, to allow for rounding.
 const MIN_WRITES: f64 = 2.5;
 const MIN_NEW_OBJECTS: f64 = 9.5;
+const MAX_DELETE_COMMANDS: usize = 3;
 const DEFRAG_COMMAND: &str = "kubectl etcd-replace defrag";
 
-/// A conclusion, and the bytes that it accounts for.
+/// The bytes that a conclusion accounts for (its *weight*), and the conclusion.
 type WeightedConclusion = (u64, Conclusion);
 
 impl Report {
@@ -48,9 +49,7 @@ impl Report {
         conclusions.sort_by_key(|(bytes, _)| Reverse(*bytes));
         let mut conclusions = conclusions.into_iter().map(|(_, mut conclusion)| {
             if !with_kubectl {
-                conclusion
-                    .commands
-                    .retain(|command| command == DEFRAG_COMMAND);
+                conclusion.commands.retain(|it| it == DEFRAG_COMMAND);
                 conclusion.delete.clear();
             }
             conclusion
@@ -103,30 +102,29 @@ impl Report {
         (rewritten.unwrap_or(0.0) * HISTORY_SECONDS) as u64
     }
 
-    /// Finds a resource whose current objects take too much space or grow too fast.
+    /// Whether a resource's current objects take too much space or grow too fast.
+    fn is_accumulating(&self, group: &KeyGroupUsage) -> bool {
+        let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
+        let Some(bytes) = group.current_bytes else {
+            return group.objects >= 10 * MANY_OBJECTS;
+        };
+        let is_large =
+            bytes >= quota / 10 || group.objects >= MANY_OBJECTS && bytes >= self.notable_bytes();
+        let dominates = is_large && bytes >= current / 2;
+        let fills_quota_soon = self.growth_per_second(group) * FORECAST_SECONDS
+            > quota.saturating_sub(self.used_bytes()) as f64;
+        dominates || bytes >= quota / 4 || fills_quota_soon
+    }
+
+    /// Reports the resource that accumulates the most data, with the commands that delete it.
     fn accumulation(&self) -> Option<WeightedConclusion> {
         let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
         let weight = |group: &KeyGroupUsage| {
-            group
-                .current_bytes
-                .unwrap_or(0)
-                .saturating_add((self.growth_per_second(group) * HISTORY_SECONDS) as u64)
+            let growth = (self.growth_per_second(group) * HISTORY_SECONDS) as u64;
+            group.current_bytes.unwrap_or(0).saturating_add(growth)
         };
-        let is_culprit = |group: &KeyGroupUsage| {
-            let Some(bytes) = group.current_bytes else {
-                return group.objects >= 10 * MANY_OBJECTS;
-            };
-            let is_large = bytes >= quota / 10
-                || group.objects >= MANY_OBJECTS && bytes >= self.notable_bytes();
-            let dominates = is_large && bytes >= current / 2;
-            let fills_quota_soon = self.growth_per_second(group) * FORECAST_SECONDS
-                > quota.saturating_sub(self.used_bytes()) as f64;
-            dominates || bytes >= quota / 4 || fills_quota_soon
-        };
-        let culprits = self
-            .resources
-            .iter()
-            .filter(|resource| is_culprit(&resource.total));
+        let resources = self.resources.iter();
+        let culprits = resources.filter(|resource| self.is_accumulating(&resource.total));
         let Some(resource) =
             culprits.max_by_key(|culprit| (weight(&culprit.total), culprit.total.objects))
         else {
@@ -138,34 +136,22 @@ impl Report {
             return is_full.then(|| (current, conclusion(Cause::Accumulation, &text, None)));
         };
         let (usage, namespace) = dominant_namespace(resource, &weight);
-        let mut text = format!(
-            "etcd holds {} {}",
-            usage.objects,
-            describe(resource, namespace)
-        );
-        text.extend(
-            usage
-                .current_bytes
-                .map(|bytes| format!(" ({})", format_size(bytes))),
-        );
-        if self.growth_per_second(usage) > 0.0 {
-            text += &format!(
-                ", and new ones add {} a second",
-                format_size(self.growth_per_second(usage) as u64)
-            );
+        let objects = describe(resource, namespace);
+        let mut text = format!("etcd holds {} {objects}", usage.objects);
+        if let Some(bytes) = usage.current_bytes {
+            text += &format!(" ({})", format_size(bytes));
+        }
+        let growth = self.growth_per_second(usage);
+        if growth > 0.0 {
+            text += &format!(", and new ones add {} a second", format_size(growth as u64));
         }
         text += &format!(".{}", writer_sentence(usage.creator.as_deref()));
-        text.extend(
-            usage
-                .owner
-                .as_ref()
-                .map(|owner| format!(" Most belong to {owner}.")),
-        );
-        let mut result = conclusion(
-            Cause::Accumulation,
-            &text,
-            list_command(resource, namespace),
-        );
+        if let Some(owner) = &usage.owner {
+            text += &format!(" Most belong to {owner}.");
+        }
+
+        let command = list_command(resource, namespace);
+        let mut result = conclusion(Cause::Accumulation, &text, command);
         let name = &resource.total.name;
         // The metrics do not show whether a resource has namespaces.
         if resource.is_kubernetes && self.source != Source::ApiServer {
@@ -174,11 +160,10 @@ impl Report {
                 Some(namespace) => group.name == namespace,
                 None => group.creator == usage.creator && weight(group) >= weight(usage) / 100,
             });
-            result.delete.extend(
-                namespaces
-                    .take(3)
-                    .filter_map(|group| kubectl::delete(name, Some(&group.name), group)),
-            );
+            for group in namespaces.take(MAX_DELETE_COMMANDS) {
+                let command = kubectl::delete(name, Some(&group.name), group);
+                result.delete.extend(command);
+            }
             if resource.namespaces.is_empty() {
                 result.delete.extend(kubectl::delete(name, None, usage));
             }
@@ -221,10 +206,8 @@ impl Report {
     /// Finds a resource whose updates together produce a large history.
     fn rewritten_resource(&self) -> Option<WeightedConclusion> {
         let weight = |group: &KeyGroupUsage| {
-            group
-                .history_bytes
-                .unwrap_or(0)
-                .max(self.expected_history_bytes(group.rates))
+            let expected = self.expected_history_bytes(group.rates);
+            group.history_bytes.unwrap_or(0).max(expected)
         };
         let resource = self
             .resources
@@ -237,10 +220,8 @@ impl Report {
             return None;
         }
         let (usage, namespace) = dominant_namespace(resource, &weight);
-        let activity = match usage
-            .rates
-            .filter(|_| self.expected_history_bytes(usage.rates) > bytes / 10)
-        {
+        let is_still_written = self.expected_history_bytes(usage.rates) > bytes / 10;
+        let activity = match usage.rates.filter(|_| is_still_written) {
             Some(rates) => format!("are written {}", describe_write_rate(rates)),
             None => format!(
                 "have about {} of history",
@@ -252,10 +233,8 @@ impl Report {
             describe(resource, namespace),
             writer_sentence(usage.writer.as_deref())
         );
-        Some((
-            bytes,
-            conclusion(Cause::Rewrites, &text, list_command(resource, namespace)),
-        ))
+        let command = list_command(resource, namespace);
+        Some((bytes, conclusion(Cause::Rewrites, &text, command)))
     }
 
     fn no_compaction(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
@@ -276,10 +255,8 @@ impl Report {
         };
         let command = "kubectl etcd-health";
         // If one object has most of the history, its writer is the first thing to correct.
-        let largest = most_history
-            .first()
-            .and_then(|it| it.history_bytes)
-            .filter(|it| *it > history / 2);
+        let largest = most_history.first().and_then(|it| it.history_bytes);
+        let largest = largest.filter(|it| *it > history / 2);
         Some((
             history - largest.unwrap_or(0),
             conclusion(Cause::NoCompaction, &text, Some(command.to_owned())),
@@ -296,12 +273,8 @@ impl Report {
             format_size(free),
             format_size(file)
         );
-        applies.then(|| {
-            (
-                free,
-                conclusion(Cause::FreePages, &text, Some(DEFRAG_COMMAND.to_owned())),
-            )
-        })
+        let command = Some(DEFRAG_COMMAND.to_owned());
+        applies.then(|| (free, conclusion(Cause::FreePages, &text, command)))
     }
 
     /// A member does not list deleted keys, so their history shows only as space that nothing explains.
@@ -329,12 +302,8 @@ impl Report {
             }
             _ => "No resource or writer takes an unusual amount of space.",
         };
-        conclusion(
-            Cause::NothingUnusual,
-            text,
-            self.is_nearly_full()
-                .then(|| "kubectl etcd-health".to_owned()),
-        )
+        let command = self.is_nearly_full().then_some("kubectl etcd-health");
+        conclusion(Cause::NothingUnusual, text, command.map(str::to_owned))
     }
 }
 

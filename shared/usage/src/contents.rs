@@ -9,15 +9,11 @@ use crate::{Cause, Report, Source};
 impl Report {
     /// Summarizes the report. `flags`, with which the user reached the cluster, are added to the commands.
     pub fn contents(&self, flags: &[String]) -> Contents {
+        // Omit free pages if there is another cause, because the text is also shown after a
+        // defragmentation has removed them.
         let conclusions = || {
-            [&self.conclusion]
-                .into_iter()
-                .chain(&self.other_conclusions)
-                // Omit free pages if there is another cause, because the text is also shown after a
-                // defragmentation has removed them.
-                .filter(|conclusion| {
-                    conclusion.kind != Cause::FreePages || self.other_conclusions.is_empty()
-                })
+            self.conclusions()
+                .filter(|it| it.kind != Cause::FreePages || self.other_conclusions.is_empty())
         };
         // A running member does not show the history of deleted keys, which a compaction also discards.
         let may_hide_history = self.source != Source::File

@@ -45,10 +45,8 @@ pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownE
 
 fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let file = FileSource::open(path)?;
-    let meta = read_metas(&file)
-        .into_iter()
-        .flatten()
-        .max_by_key(|meta| meta.txid);
+    let metas = read_metas(&file).into_iter().flatten();
+    let meta = metas.max_by_key(|meta| meta.txid);
     let meta = meta.ok_or_else(|| io::Error::other("it has no valid meta page"))?;
     let page_bytes = u64::from(meta.page_size);
     // bbolt extends the file in advance, but only the pages below this mark count towards the quota.
@@ -79,11 +77,8 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
                     // `etcdutl snapshot restore --bump-revision` writes a record without a key.
                     if !pair.key.is_empty() {
                         tally.roots.learn(pair.key, pair.value);
-                        keys.add(
-                            &pair,
-                            newest.is_tombstone,
-                            offset..offset + value.len() as u64,
-                        );
+                        let record = offset..offset + value.len() as u64;
+                        keys.add(&pair, newest.is_tombstone, record);
                     }
                 } else if name == b"meta" && key == b"finishedCompactRev" {
                     compacted = Revision::parse_main(value)?;
@@ -134,10 +129,8 @@ struct TreeWalker<'a> {
 impl TreeWalker<'_> {
     fn visit_bucket(&mut self, bucket: &[u8], offset: u64, visit: Visit<'_>) -> io::Result<()> {
         let page = offset / self.page_bytes;
-        match BucketHeader::parse(bucket)
-            .ok_or_else(|| damaged_page_error(page))?
-            .root
-        {
+        let header = BucketHeader::parse(bucket).ok_or_else(|| damaged_page_error(page))?;
+        match header.root {
             // An inline bucket has no root page. Its leaf follows the header.
             0 => visit_leaf(
                 &bucket[BucketHeader::BYTES..],

@@ -70,14 +70,10 @@ impl KeyRoots {
 
     /// Returns the length of the root with which `key` starts.
     fn root_bytes(&self, key: &[u8]) -> Option<usize> {
-        let known = KNOWN_ROOTS.iter().find(|root| key.starts_with(root));
-        let custom = || {
-            self.0
-                .iter()
-                .find(|root| key.starts_with(root))
-                .map(Vec::len)
-        };
-        known.map(|root| root.len()).or_else(custom)
+        let known: &[&[u8]] = &KNOWN_ROOTS;
+        let custom = self.0.iter().map(Vec::as_slice);
+        let mut roots = known.iter().copied().chain(custom);
+        Some(roots.find(|root| key.starts_with(root))?.len())
     }
 
     pub fn split_key<'a>(&self, key: &'a [u8]) -> KeyParts<'a> {
@@ -85,9 +81,9 @@ impl KeyRoots {
         let root_bytes = self
             .root_bytes(key)
             .filter(|offset| key[*offset..].contains(&b'/'));
-        let end = root_bytes.map_or_else(
-            || first_segment(key).len(),
-            |offset| {
+        let end = match root_bytes {
+            None => first_segment(key).len(),
+            Some(offset) => {
                 let first = segment(&key[offset..]);
                 let second = segment(&key[offset + first.len()..]);
                 let is_service =
@@ -97,8 +93,8 @@ impl KeyRoots {
                     true => offset + first.len() + second.len(),
                     false => offset + first.len(),
                 }
-            },
-        );
+            }
+        };
         let (prefix, rest) = key.split_at(end);
         let (namespace, name) = rest.split_at(segment(rest).len());
         KeyParts {

@@ -31,10 +31,8 @@ fn namespace_flag(resource: &str, namespace: Option<&str>) -> Option<String> {
 
 pub(crate) fn list(resource: &str, namespace: Option<&str>) -> Option<String> {
     let flag = namespace_flag(resource, namespace)?;
-    Some(format!(
-        "kubectl get {resource}{} | head",
-        if flag.is_empty() { " -A" } else { &flag }
-    ))
+    let scope = if flag.is_empty() { " -A" } else { &flag };
+    Some(format!("kubectl get {resource}{scope} | head"))
 }
 
 /// Shows which fields each manager writes, without their values.
@@ -60,10 +58,8 @@ pub(crate) fn delete(
         && !resource.ends_with(".k8s.io")
         && !resource.ends_with(".x-k8s.io");
     // Helm's releases are the only record of what is installed.
-    let prefix = group
-        .name_prefix
-        .as_ref()
-        .filter(|it| is_valid_name(it) && !it.starts_with("sh.helm."));
+    let prefix = group.name_prefix.as_ref();
+    let prefix = prefix.filter(|it| is_valid_name(it) && !it.starts_with("sh.helm."));
     let name_filter = match resource {
         // Events expire anyway, and their names can contain what xargs would split.
         "events" => return Some(format!("kubectl delete events{flag} --all --wait=false")),
@@ -111,11 +107,8 @@ impl Conclusion {
 impl Report {
     /// Adds the user's access flags to all commands.
     pub fn add_flags(&mut self, flags: &[String]) {
-        for conclusion in self
-            .other_conclusions
-            .iter_mut()
-            .chain([&mut self.conclusion])
-        {
+        let others = self.other_conclusions.iter_mut();
+        for conclusion in others.chain([&mut self.conclusion]) {
             conclusion.commands = with_flags(&conclusion.commands, flags);
             conclusion.delete = conclusion.delete_commands(flags);
         }

@@ -98,31 +98,21 @@ impl Metadata {
             None => None,
         };
         let meta = object.and_then(|it| it.metadata).unwrap_or_default();
-        let newest = meta.managed_fields.iter().map(|it| it.time).max();
+        let managers = &meta.managed_fields;
+        let newest = managers.iter().map(|it| it.time).max();
         // Times are whole seconds, so several managers can be the newest.
-        let managers = meta
-            .managed_fields
-            .iter()
-            .filter(|it| Some(it.time) == newest);
-        let mut names = Vec::from_iter(
-            managers
-                .map(|it| it.manager.as_str())
-                .filter(|it| !it.is_empty()),
-        );
+        let writers = managers.iter().filter(|it| Some(it.time) == newest);
+        let mut names = Vec::from_iter(writers.map(|it| it.manager.as_str()));
+        names.retain(|name| !name.is_empty());
         names.sort_unstable();
         names.dedup();
         let truncate = |name: String| name.chars().take(MAX_NAME_CHARS).collect::<String>();
+        let owner = meta.owner_references.first();
+        let creator = managers.first().filter(|it| !it.manager.is_empty());
         Self {
             writer: (!names.is_empty()).then(|| truncate(names.join(" or "))),
-            owner: meta
-                .owner_references
-                .first()
-                .map(|it| truncate(format!("{}/{}", it.kind, it.name))),
-            creator: meta
-                .managed_fields
-                .first()
-                .map(|it| truncate(it.manager.clone()))
-                .filter(|it| !it.is_empty()),
+            owner: owner.map(|it| truncate(format!("{}/{}", it.kind, it.name))),
+            creator: creator.map(|it| truncate(it.manager.clone())),
             is_encrypted: value.starts_with(ENCRYPTED_PREFIX),
         }
     }

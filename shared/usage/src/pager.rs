@@ -83,12 +83,10 @@ impl Pager {
     pub fn advance(&mut self, keys: &[(&[u8], u64)], in_range: u64, resource: &[u8]) {
         let Some(page) = self.next.take() else { return };
         let count = keys.len() as u64;
-        let keys_left_before = if page.end.is_none() {
-            in_range
-        } else {
-            self.keys_left
-        };
-        self.keys_left = keys_left_before.saturating_sub(count);
+        if page.end.is_none() {
+            self.keys_left = in_range;
+        }
+        self.keys_left = self.keys_left.saturating_sub(count);
         self.page_first_keys.extend(
             keys.first()
                 .map(|(key, _)| crate::keys::truncate_key(key).to_vec()),
@@ -135,17 +133,11 @@ impl Pager {
 /// Returns a range end about `factor` times as far after `start` as `start` is after `earlier`.
 /// For example, `pod-a7` and `pod-d2` are three letters apart, which is rounded up to give `pod-h`.
 fn extrapolate_end(earlier: &[u8], start: &[u8], factor: u8) -> Option<Vec<u8>> {
-    let common_prefix_bytes = earlier
-        .iter()
-        .zip(start)
-        .take_while(|(a, b)| a == b)
-        .count();
+    let pairs = earlier.iter().zip(start);
+    let common_prefix_bytes = pairs.take_while(|(a, b)| a == b).count();
     // Keep a UTF-8 key valid by using only ASCII, because it may become an argument of etcdctl.
-    let highest = if str::from_utf8(start).is_ok() {
-        0x7f
-    } else {
-        0xff
-    };
+    let is_utf8 = str::from_utf8(start).is_ok();
+    let highest = if is_utf8 { 0x7f } else { 0xff };
     let index = start
         .iter()
         .take(common_prefix_bytes + 1)

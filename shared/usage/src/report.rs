@@ -41,6 +41,11 @@ pub struct Report {
 }
 
 impl Report {
+    /// Returns the main conclusion and then the others.
+    pub(crate) fn conclusions(&self) -> impl Iterator<Item = &Conclusion> {
+        std::iter::once(&self.conclusion).chain(&self.other_conclusions)
+    }
+
     pub fn to_json(&self) -> String {
         #[derive(Serialize)]
         struct Printed<'a> {

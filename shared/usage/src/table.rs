@@ -61,11 +61,8 @@ pub(crate) fn table(
         }
     }));
     let total_width = |widths: &[usize]| {
-        widths
-            .iter()
-            .filter(|it| **it > 0)
-            .map(|it| it + GAP.len())
-            .sum::<usize>()
+        let shown = widths.iter().filter(|it| **it > 0);
+        shown.map(|it| it + GAP.len()).sum::<usize>()
     };
     // Narrow the widest name until the table fits. `total_width` also counts a gap after the last column.
     while width.is_some_and(|width| total_width(&widths) > width + GAP.len()) {
@@ -77,11 +74,8 @@ pub(crate) fn table(
         widths[widest] -= 1;
     }
     let line = |row: &[String]| {
-        let cells = row
-            .iter()
-            .zip(columns)
-            .zip(&widths)
-            .filter(|(_, width)| **width > 0);
+        let cells = row.iter().zip(columns).zip(&widths);
+        let cells = cells.filter(|(_, width)| **width > 0);
         let cells = cells.map(|((cell, (_, kind)), &width)| match kind {
             Column::Name => format!("{:width$}", shorten(&printable(cell), width)),
             Column::Number | Column::Bar(_) => format!("{cell:>width$}"),
@@ -90,10 +84,8 @@ pub(crate) fn table(
     };
     let titles = Vec::from_iter(columns.iter().map(|it| it.0.to_uppercase()));
     let heading = (!rows.is_empty()).then(|| Style::Heading.paint(line(&titles)));
-    heading
-        .into_iter()
-        .chain(rows.iter().map(|row| line(row)))
-        .collect()
+    let body = rows.iter().map(|row| line(row));
+    heading.into_iter().chain(body).collect()
 }
 
 fn labelled_row(columns: &[(&str, Column)], row: &[String]) -> String {
@@ -102,11 +94,8 @@ fn labelled_row(columns: &[(&str, Column)], row: &[String]) -> String {
         .zip(row)
         .filter(|((title, _), cell)| !title.is_empty() && !cell.is_empty());
     let cells = cells.map(|((title, _), cell)| {
-        format!(
-            "{}: {}",
-            title.replace("/s", " per second"),
-            printable(cell)
-        )
+        let label = title.replace("/s", " per second");
+        format!("{label}: {}", printable(cell))
     });
     Vec::from_iter(cells).join(", ") + "."
 }
@@ -118,11 +107,8 @@ fn shorten(name: &str, width: usize) -> String {
         return name.to_owned();
     }
     // A name such as `widgets.example.com` loses its end instead, because the API group matters least.
-    let tail = if name.contains('.') && !name.contains(['/', ' ']) {
-        0
-    } else {
-        width / 3
-    };
+    let has_api_group = name.contains('.') && !name.contains(['/', ' ']);
+    let tail = if has_api_group { 0 } else { width / 3 };
     name.chars()
         .take(width - tail - 1)
         .chain(['…'])

@@ -106,10 +106,8 @@ impl Tally {
             if let Some(weight) = sums.add(stored) {
                 // A generated name such as `backup-x7k2p` votes for `backup-`.
                 let end = parts.name.iter().rposition(|byte| *byte == b'-');
-                sums.name_prefixes.add(
-                    end.map(|end| lossy_string(&parts.name[..=end])).as_deref(),
-                    weight,
-                );
+                let prefix = end.map(|end| lossy_string(&parts.name[..=end]));
+                sums.name_prefixes.add(prefix.as_deref(), weight);
                 sums.writers.add(metadata.writer.as_deref(), weight);
                 sums.creators.add(metadata.creator.as_deref(), weight);
                 sums.owners.add(metadata.owner.as_deref(), weight);
@@ -127,9 +125,8 @@ impl Tally {
         self.largest.offer(stored.current_bytes, &object);
         self.most_history.offer(stored.history_bytes, &object);
         if parts.prefix.ends_with(b"/masterleases/") {
-            self.history_seconds = self
-                .history_seconds
-                .max(Some(stored.old_revisions * MASTER_LEASE_SECONDS));
+            let seconds = stored.old_revisions * MASTER_LEASE_SECONDS;
+            self.history_seconds = self.history_seconds.max(Some(seconds));
         }
     }
 
@@ -137,10 +134,8 @@ impl Tally {
     pub fn add_write(&mut self, key: &[u8], value: &[u8], change: Change) {
         self.roots.learn(key, value);
         let parts = self.roots.split_key(key);
-        let (bytes, writer) = (
-            (key.len() + value.len()) as u64,
-            Metadata::from_stored_value(value).writer,
-        );
+        let bytes = (key.len() + value.len()) as u64;
+        let writer = Metadata::from_stored_value(value).writer;
         self.update_sums(&parts, &mut |sums| {
             sums.writes.add(change, bytes, writer.as_deref())
         });
@@ -150,10 +145,8 @@ impl Tally {
             _ => [parts.prefix, parts.namespace, b"*"].concat(),
         };
         if self.writes_by_key.len() < MAX_WRITTEN_KEYS || self.writes_by_key.contains_key(&row) {
-            self.writes_by_key
-                .entry(row)
-                .or_default()
-                .add(change, bytes, writer.as_deref());
+            let writes = self.writes_by_key.entry(row).or_default();
+            writes.add(change, bytes, writer.as_deref());
         }
     }
 
@@ -183,11 +176,8 @@ impl Tally {
         });
         let resource = &mut self.resources[index];
         change(&mut resource.total);
-        let Some(namespace) = parts
-            .namespace
-            .strip_suffix(b"/")
-            .filter(|_| !is_over_limit)
-        else {
+        let namespace = parts.namespace.strip_suffix(b"/");
+        let Some(namespace) = namespace.filter(|_| !is_over_limit) else {
             return;
         };
         if let Some(sums) = resource.namespaces.get_mut(namespace) {
@@ -201,15 +191,12 @@ impl Tally {
     /// Completes a report that has the figures of the whole database, and draws the conclusion.
     pub fn finish(self, mut report: Report) -> Report {
         let seconds = report.sample_seconds;
-        report.resources = self
-            .resources
-            .iter()
-            .map(|it| it.resource(seconds))
-            .collect();
+        let resources = || self.resources.iter();
+        report.resources = resources().map(|it| it.resource(seconds)).collect();
         report
             .resources
             .sort_by_key(|it| Reverse(it.total.total_bytes()));
-        let totals = || self.resources.iter().map(|it| &it.total);
+        let totals = || resources().map(|it| &it.total);
         let current: u64 = totals().map(|it| it.current_bytes).sum();
         let history: u64 = totals().map(|it| it.history_bytes).sum();
         (report.current_bytes, report.history_bytes) = (Some(current), Some(history));
@@ -222,32 +209,21 @@ impl Tally {
         report.most_written =
             seconds.map_or_else(|| most_history.clone(), |it| self.most_written(it));
         let mut names = BTreeSet::new();
-        let mut resources = self
-            .resources
-            .iter()
-            .filter_map(|it| it.kubernetes_name.as_ref());
+        let mut kubernetes_names = resources().filter_map(|it| it.kubernetes_name.as_ref());
         // A resource appears twice only if API servers with different key prefixes store it.
-        let has_several_clusters = resources.any(|name| !names.insert(name));
-        let notes = [
-            (
-                self.has_encrypted,
-                "Some values are encrypted, so their writers are unknown.",
-            ),
-            (
-                self.namespace_count >= MAX_NAMESPACES,
-                "There are too many namespaces to count each one separately.",
-            ),
-            (
-                has_several_clusters,
+        let has_several_clusters = kubernetes_names.any(|name| !names.insert(name));
+        let mut note = |text: &str| report.notes.push(text.to_owned());
+        if self.has_encrypted {
+            note("Some values are encrypted, so their writers are unknown.");
+        }
+        if self.namespace_count >= MAX_NAMESPACES {
+            note("There are too many namespaces to count each one separately.");
+        }
+        if has_several_clusters {
+            note(
                 "Several clusters share this etcd, so no kubectl command is given. `-o json` shows their key prefixes.",
-            ),
-        ];
-        report.notes.extend(
-            notes
-                .iter()
-                .filter(|(applies, _)| *applies)
-                .map(|&(_, note)| note.to_owned()),
-        );
+            );
+        }
         report.conclude(&most_history, !has_several_clusters);
         report
     }
@@ -267,22 +243,18 @@ impl Tally {
 
 impl ResourceSums {
     fn resource(&self, seconds: Option<f64>) -> Resource {
-        let mut namespaces = Vec::from_iter(
-            self.namespaces
-                .iter()
-                .map(|(name, sums)| sums.usage(lossy_string(name), seconds)),
-        );
+        let mut namespaces = Vec::new();
+        for (name, sums) in &self.namespaces {
+            namespaces.push(sums.usage(lossy_string(name), seconds));
+        }
         namespaces.sort_by_key(|it| Reverse(it.total_bytes()));
-        let path = if self.prefix.is_empty() {
-            "(other keys)"
-        } else {
-            &self.prefix
+        let name = match self.kubernetes_name.as_deref() {
+            Some(name) => name,
+            None if self.prefix.is_empty() => "(other keys)",
+            None => &self.prefix,
         };
         Resource {
-            total: self.total.usage(
-                self.kubernetes_name.as_deref().unwrap_or(path).to_owned(),
-                seconds,
-            ),
+            total: self.total.usage(name.to_owned(), seconds),
             prefix: Some(self.prefix.clone()),
             is_kubernetes: self.kubernetes_name.is_some(),
             namespaces,
@@ -309,12 +281,10 @@ impl Sums {
             current_bytes: Some(self.current_bytes),
             history_bytes: Some(self.history_bytes),
             rates: seconds.map(|seconds| self.writes.rates(seconds)),
-            writer: if self.objects == 0 && self.writes.count > 0 {
-                &self.writes.writers
-            } else {
-                &self.writers
-            }
-            .majority(),
+            writer: match self.objects == 0 && self.writes.count > 0 {
+                true => self.writes.writers.majority(),
+                false => self.writers.majority(),
+            },
             creator: self.creators.majority(),
             owner: self.owners.majority(),
             name_prefix: self.name_prefixes.majority(),

@@ -32,18 +32,10 @@ pub fn render(report: &Report, width: Option<usize>, plain: bool) -> String {
         screen.largest(),
         screen.most_written(),
     ];
-    let conclusions = [&report.conclusion]
-        .into_iter()
-        .chain(&report.other_conclusions);
-    blocks.extend(conclusions.map(|it| screen.conclusion(it)));
+    blocks.extend(report.conclusions().map(|it| screen.conclusion(it)));
     blocks.push(screen.notes());
-    Vec::from_iter(
-        blocks
-            .iter()
-            .filter(|it| !it.is_empty())
-            .map(|it| it.join("\n")),
-    )
-    .join("\n\n")
+    blocks.retain(|lines| !lines.is_empty());
+    Vec::from_iter(blocks.iter().map(|it| it.join("\n"))).join("\n\n")
 }
 
 struct Screen<'a> {
@@ -59,28 +51,20 @@ impl Screen<'_> {
 
     fn summary(&self) -> Vec<String> {
         let report = self.report;
-        let objects = report
-            .resources
-            .iter()
-            .map(|it| it.total.objects)
-            .fold(0, u64::saturating_add);
+        let counts = report.resources.iter().map(|it| it.total.objects);
+        let objects = counts.fold(0, u64::saturating_add);
         let mut title = format!("etcd holds {}", pluralize(objects, "object"));
         if let Some(file) = report.file_bytes {
             title += &format!(" in {}", format_size(file));
-            title.extend(report.quota_bytes.map(|quota| {
-                format!(
-                    ", {} of its {} quota",
-                    percent(file, quota),
-                    format_size(quota)
-                )
-            }));
+            if let Some(quota) = report.quota_bytes {
+                let share = percent(file, quota);
+                title += &format!(", {share} of its {} quota", format_size(quota));
+            }
         }
         let mut lines = vec![Style::Heading.paint(title + ".")];
-        lines.extend(
-            report
-                .has_alarm
-                .then(|| Style::Bad.paint("The NOSPACE alarm is active, so etcd rejects writes.")),
-        );
+        if report.has_alarm {
+            lines.push(Style::Bad.paint("The NOSPACE alarm is active, so etcd rejects writes."));
+        }
         let (Some(current), Some(history), Some(other), Some(free)) = (
             report.current_bytes,
             report.history_bytes,
@@ -125,16 +109,10 @@ impl Screen<'_> {
             };
             groups.push((format!("({} more)", rest.len()), group));
         }
-        let largest_bytes = groups
-            .iter()
-            .map(|it| it.1.total_bytes())
-            .max()
-            .unwrap_or(0);
-        let bar_width = if self.width.is_some_and(|it| it < 100) {
-            6
-        } else {
-            12
-        };
+        let sizes = groups.iter().map(|(_, group)| group.total_bytes());
+        let largest_bytes = sizes.max().unwrap_or(0);
+        let is_narrow = self.width.is_some_and(|it| it < 100);
+        let bar_width = if is_narrow { 6 } else { 12 };
         let rows = Vec::from_iter(groups.into_iter().map(|(resource, group)| {
             let parts = [group.current_bytes, group.history_bytes];
             let [current, history] = parts.map(|it| it.map(format_size).unwrap_or_default());
@@ -169,32 +147,21 @@ impl Screen<'_> {
     }
 
     fn largest(&self) -> Vec<String> {
-        self.object_table(
-            ["Largest", "current", "history"],
-            &self.report.largest,
-            &|it| {
-                [
-                    it.current_bytes.map(format_size),
-                    it.history_bytes.map(format_size),
-                ]
-            },
-        )
+        let titles = ["Largest", "current", "history"];
+        self.object_table(titles, &self.report.largest, &|it| {
+            [it.current_bytes, it.history_bytes].map(|bytes| bytes.map(format_size))
+        })
     }
 
     fn most_written(&self) -> Vec<String> {
         let objects = &self.report.most_written;
         if self.report.sample_seconds.is_none() {
             let total_history = self.report.history_bytes.unwrap_or(0);
-            return self.object_table(
-                ["Most written", "old revisions", "share of history"],
-                objects,
-                &|it| {
-                    [
-                        it.old_revisions.map(|it| it.to_string()),
-                        it.history_bytes.map(|it| percent(it, total_history)),
-                    ]
-                },
-            );
+            let titles = ["Most written", "old revisions", "share of history"];
+            return self.object_table(titles, objects, &|it| {
+                let share = it.history_bytes.map(|it| percent(it, total_history));
+                [it.old_revisions.map(|it| it.to_string()), share]
+            });
         }
         if objects.is_empty() {
             return vec!["Nothing was written during the sample.".to_owned()];
@@ -216,12 +183,8 @@ impl Screen<'_> {
     ) -> Vec<String> {
         let rows = Vec::from_iter(objects.iter().take(OBJECT_ROWS).map(|object| {
             let [first, second] = figures(object).map(Option::unwrap_or_default);
-            vec![
-                object.label(),
-                first,
-                second,
-                object.writer.clone().unwrap_or_default(),
-            ]
+            let writer = object.writer.clone().unwrap_or_default();
+            vec![object.label(), first, second, writer]
         }));
         let columns = [
             (titles[0], Name),
@@ -265,11 +228,9 @@ impl Screen<'_> {
             Source::Member => format!("Read from member {name}. History is estimated."),
             Source::ApiServer => format!("Read from the metrics of {name}."),
         };
-        text.extend(
-            report
-                .sample_seconds
-                .map(|it| format!(" Writes were sampled for {it:.1} s.")),
-        );
+        if let Some(seconds) = report.sample_seconds {
+            text += &format!(" Writes were sampled for {seconds:.1} s.");
+        }
         let lines = [&text]
             .into_iter()
             .chain(&report.notes)

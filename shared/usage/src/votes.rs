@@ -16,11 +16,7 @@ impl MajorityVote {
     pub fn add(&mut self, name: Option<&str>, weight: u64) {
         self.total += weight;
         let Some(name) = name else { return };
-        if let Some((_, sum)) = self
-            .candidates
-            .iter_mut()
-            .find(|(candidate, _)| candidate == name)
-        {
+        if let Some((_, sum)) = self.candidates.iter_mut().find(|(known, _)| known == name) {
             *sum += weight;
         } else if self.candidates.len() < MAX_CANDIDATES {
             self.candidates.push((name.to_owned(), weight));
@@ -30,10 +26,8 @@ impl MajorityVote {
     }
 
     pub fn majority(&self) -> Option<String> {
-        let winner = self
-            .candidates
-            .iter()
-            .find(|(_, sum)| *sum > self.total / 2);
+        let half = self.total / 2;
+        let winner = self.candidates.iter().find(|(_, sum)| *sum > half);
         winner.map(|(name, _)| name.clone())
     }
 }

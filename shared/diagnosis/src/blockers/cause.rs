@@ -75,10 +75,8 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     let process = member.observed.process.as_ref()?;
     let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
     let start = view.commands().start_command(process);
-    refusal.commands.splice(
-        ..0,
-        start.filter(|_| is_stopped && view.may_start_members()),
-    );
+    let start = start.filter(|_| is_stopped && view.may_start_members());
+    refusal.commands.splice(..0, start);
     Some(refusal)
 }
 
@@ -92,17 +90,15 @@ fn would_fail_refusal(
         return None;
     }
     // A changed address also causes TLS errors, so it is checked before the connections.
-    let Cause {
-        description,
-        remedy,
-    } = runtime_cause(view, member)
+    let cause = runtime_cause(view, member)
         .or_else(|| moved_node_cause(view, member))
         .or_else(|| logged_cause(member, Origin::Node, is_running))
         .or_else(|| address_cause(view, member, process, is_running))
         .or_else(|| connection_cause(view, member, is_running))?;
     let sentence = format!(
-        "member {} fails for a reason that new data does not fix: {description}",
-        member.label()
+        "member {} fails for a reason that new data does not fix: {}",
+        member.label(),
+        cause.description
     );
     let next = match view.repair_precaution(member) {
         Some(_) => {
@@ -110,7 +106,7 @@ fn would_fail_refusal(
         }
         None => "Then make sure that the member is started, and check it again.",
     };
-    let mut remedy = format!("{remedy} {next}");
+    let mut remedy = format!("{} {next}", cause.remedy);
     remedy.extend(view.unread_data_warning(member));
     let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
         .with_commands([view.commands().health_command()]);

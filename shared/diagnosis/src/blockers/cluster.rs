@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use base::shell::quote;
 
 use super::{Candidate, Check};
-use crate::model::{AlarmKind, ListedMember, MemberId, ProcessKind, Refusal, RefusalId};
+use crate::model::{Alarm, AlarmKind, ListedMember, MemberId, ProcessKind, Refusal, RefusalId};
 use crate::releases::{PANICS_AFTER_LEARNER_REMOVAL, PANICS_AFTER_REMOVAL};
 use crate::view::{MemberView, cluster_id, format_member_list, group_labels_by, labels};
 
@@ -35,10 +35,8 @@ fn unstarted_member(candidate: &Candidate<'_>) -> Option<Refusal> {
         other.label()
     );
     let remedy = "Start that member first, or remove it.";
-    Some(
-        Refusal::new(RefusalId::UnstartedMember, sentence, remedy)
-            .with_commands(candidate.remove_command(other.id)),
-    )
+    let refusal = Refusal::new(RefusalId::UnstartedMember, sentence, remedy);
+    Some(refusal.with_commands(candidate.remove_command(other.id)))
 }
 
 fn other_learner(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -47,15 +45,11 @@ fn other_learner(candidate: &Candidate<'_>) -> Option<Refusal> {
         .remaining_members()
         .find(|m| m.listed().is_some_and(is_learner))?;
     let (remedy, command) = if other.health.is_healthy() {
-        (
-            "Promote it first, or remove it.",
-            candidate.view.try_promote_command(other).ok(),
-        )
+        let promote = candidate.view.try_promote_command(other).ok();
+        ("Promote it first, or remove it.", promote)
     } else {
-        (
-            "Repair and promote it first, or remove it.",
-            candidate.remove_command(other.id()),
-        )
+        let remove = candidate.remove_command(other.id());
+        ("Repair and promote it first, or remove it.", remove)
     };
     let sentence = format!("member {} is a learner", other.label());
     Some(Refusal::new(RefusalId::AnotherLearner, sentence, remedy).with_commands(command))
@@ -88,14 +82,8 @@ fn duplicate_urls(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (url, first, second) = first_duplicate(urls)?;
     let sentence = format!("members {first} and {second} both have the peer URL {url}");
     let update = candidate.etcdctl(&format!("member update {second} --peer-urls=URL"));
-    Some(
-        Refusal::new(
-            RefusalId::DuplicatePeerUrls,
-            sentence,
-            "Correct one of them.",
-        )
-        .with_commands([update]),
-    )
+    let remedy = "Correct one of them.";
+    Some(Refusal::new(RefusalId::DuplicatePeerUrls, sentence, remedy).with_commands([update]))
 }
 
 pub(super) fn lists_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -123,10 +111,8 @@ fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
     let sentence = format!("member {} runs with `--force-new-cluster`", member.label());
     let remedy = "Remove the flag from its configuration first, then restart it. If the cluster \
                   cannot tolerate another failure, it is unavailable during that restart.";
-    Some(
-        Refusal::new(RefusalId::SurvivorForceNewCluster, sentence, remedy)
-            .with_commands(is_container.then_some(command)),
-    )
+    let refusal = Refusal::new(RefusalId::SurvivorForceNewCluster, sentence, remedy);
+    Some(refusal.with_commands(is_container.then_some(command)))
 }
 
 /// Refuses if the voters hold different data, unless the target alone differs from the majority.
@@ -151,11 +137,8 @@ pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let backups = candidate
         .survivors()
         .flat_map(|m| builder.backup_commands(m.observed));
-    Some(
-        Refusal::new(RefusalId::HashUnequal, sentence, remedy)
-            .with_commands(backups)
-            .with_commands(candidate.health_command()),
-    )
+    let refusal = Refusal::new(RefusalId::HashUnequal, sentence, remedy).with_commands(backups);
+    Some(refusal.with_commands(candidate.health_command()))
 }
 
 impl Candidate<'_> {
@@ -182,10 +165,8 @@ fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
         member.label()
     );
     let remedy = "Try again in a moment. For a large database, raise `--command-timeout`.";
-    Some(
-        Refusal::new(RefusalId::HashUnknown, sentence, remedy)
-            .with_commands(candidate.health_command()),
-    )
+    let refusal = Refusal::new(RefusalId::HashUnknown, sentence, remedy);
+    Some(refusal.with_commands(candidate.health_command()))
 }
 
 /// Refuses if a remaining member has this alarm. A replacement disarms the alarms of removed members.
@@ -196,11 +177,8 @@ fn alarm_refusal(
     remedy: &str,
 ) -> Option<Refusal> {
     let alarms = candidate.view.alarms();
-    let raised = |m: &&MemberView<'_>| {
-        alarms
-            .iter()
-            .any(|a| a.kind == kind && a.member_id == m.id())
-    };
+    let has_alarm = |member_id| alarms.contains(&Alarm { member_id, kind });
+    let raised = |member: &&MemberView<'_>| has_alarm(member.id());
     let name = candidate.remaining_members().find(raised)?.label();
     let sentence = format!("member {name} has a {kind} alarm");
     Some(Refusal::new(id, sentence, remedy).with_commands(candidate.health_command()))
@@ -214,12 +192,8 @@ fn nospace_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 fn corrupt_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
     let remedy = "Replace that member first, or stop it and name it in `--also-remove`.";
-    alarm_refusal(
-        candidate,
-        AlarmKind::Corrupt,
-        RefusalId::CorruptSurvivor,
-        remedy,
-    )
+    let id = RefusalId::CorruptSurvivor;
+    alarm_refusal(candidate, AlarmKind::Corrupt, id, remedy)
 }
 
 /// Refuses if a survivor's release can panic at its next restart after this removal.
@@ -252,10 +226,8 @@ fn version_skew(candidate: &Candidate<'_>) -> Option<Refusal> {
     }
     let versions = || candidate.survivor_versions();
     let Some((low, high)) = versions().min().zip(versions().max()) else {
-        let (id, remedy) = (
-            RefusalId::VersionUnknown,
-            "Check that your etcd user may call Maintenance.Status.",
-        );
+        let id = RefusalId::VersionUnknown;
+        let remedy = "Check that your etcd user may call Maintenance.Status.";
         return Some(Refusal::new(id, id.title(), remedy));
     };
     let sentence = format!("the healthy members run etcd {low} and {high}");

@@ -39,14 +39,9 @@ pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
                 machine.";
     let kind = "machines.cluster.x-k8s.io";
     let command = match machine {
-        Some(it) => join([
-            "kubectl",
-            "delete",
-            kind,
-            "--namespace",
-            &it.namespace,
-            &it.name,
-        ]),
+        Some(ClusterApiMachine { namespace, name }) => {
+            join(["kubectl", "delete", kind, "--namespace", namespace, name])
+        }
         None => format!("kubectl get {kind} --all-namespaces"),
     };
     managed_list_refusal("Cluster API", text, vec![command])
@@ -70,23 +65,16 @@ fn managed_list_refusal(owner: &str, text: &str, commands: Vec<String>) -> Refus
 impl Candidate<'_> {
     /// The Kubernetes name of the target's node. Most distributions name a member after its node.
     pub fn node_name(&self) -> String {
-        let node = self
-            .member()
-            .and_then(|member| member.observed.node.as_ref());
-        let name = self
-            .view
-            .observation
-            .procedures()
-            .node_of(&self.target.name);
+        let node = self.member().and_then(|it| it.observed.node.as_ref());
+        let procedures = self.view.observation.procedures();
+        let name = procedures.node_of(&self.target.name);
         node.map_or(name.unwrap_or(&self.target.name), |node| &node.name)
             .to_owned()
     }
 
     /// The distribution that would undo a replacement by the plugin. `None` for a plain Docker container.
     pub fn managed_by(&self) -> Option<Distribution> {
-        let process = self
-            .member()
-            .and_then(|member| member.observed.process.as_ref());
+        let process = self.member().and_then(|it| it.observed.process.as_ref());
         let is_container = process
             .is_some_and(|p| p.kind == ProcessKind::DockerContainer && !p.is_kubelet_managed());
         let distribution = self.view.observation.distribution();
@@ -116,46 +104,25 @@ impl Candidate<'_> {
     pub(super) fn managed_membership_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
         let repair = RepairContext::new(&self.view, member, self.most_advanced()?)?;
         let Some(owner) = self.managed_by() else {
-            let machine = member
-                .observed
-                .node
-                .as_ref()
-                .and_then(|it| it.machine.as_ref());
-            return self
-                .view
-                .observation
-                .has_cluster_api()
-                .then(|| cluster_api_refusal(machine));
+            let node = member.observed.node.as_ref();
+            let machine = node.and_then(|it| it.machine.as_ref());
+            let is_managed = self.view.observation.has_cluster_api();
+            return is_managed.then(|| cluster_api_refusal(machine));
         };
-        let remedy = owner
-            .procedures()
-            .member_procedures()?
-            .remove_member(&repair);
-        Some(managed_list_refusal(
-            owner.name(),
-            &remedy.text,
-            remedy.commands,
-        ))
+        let procedures = owner.procedures().member_procedures()?;
+        let Remedy { text, commands, .. } = procedures.remove_member(&repair);
+        Some(managed_list_refusal(owner.name(), &text, commands))
     }
 
     fn removal_context<'s>(&'s self, node: &'s str) -> RemovalContext<'s> {
-        RemovalContext::new(
-            &self.view,
-            &self.target,
-            node,
-            self.most_advanced(),
-            self.join_command(),
-        )
+        let peer = self.most_advanced();
+        RemovalContext::new(&self.view, &self.target, node, peer, self.join_command())
     }
 
     /// The numbered steps that add a machine in place of the removed target, whose node was `node`.
     pub fn steps_after_removal(&self, node: &str) -> Vec<String> {
-        with_caveat(
-            self.view
-                .observation
-                .procedures()
-                .add_machine(&self.removal_context(node)),
-        )
+        let procedures = self.view.observation.procedures();
+        with_caveat(procedures.add_machine(&self.removal_context(node)))
     }
 
     /// Returns the steps that retire `node` after the cluster was made smaller on purpose.
@@ -166,10 +133,8 @@ impl Candidate<'_> {
 
     /// The command that joins a machine which already has its etcd definition and certificates.
     pub fn join_command(&self) -> String {
-        let command = self
-            .view
-            .commands()
-            .with_access_flags("kubectl etcd-replace node NEW_NAME");
+        let commands = self.view.commands();
+        let command = commands.with_access_flags("kubectl etcd-replace node NEW_NAME");
         match self.view.observation.access.via {
             crate::model::Via::Docker => format!("{command} --docker-host URL"),
             via => format!(

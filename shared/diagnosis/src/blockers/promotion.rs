@@ -40,11 +40,8 @@ impl Candidate<'_> {
     pub fn promotion_blockers(&self) -> Vec<Refusal> {
         let managed = self.managed_by().map(|owner| {
             let sentence = format!("the member list is managed by {}", owner.name());
-            Refusal::new(
-                RefusalId::NotOursToChange,
-                sentence,
-                "Check its log to see why it has not promoted the learner.",
-            )
+            let remedy = "Check its log to see why it has not promoted the learner.";
+            Refusal::new(RefusalId::NotOursToChange, sentence, remedy)
         });
         let blockers = [
             quorum::no_quorum_refusal(self),
@@ -72,9 +69,7 @@ impl Candidate<'_> {
         };
         let sentence = format!("the learner {} {state}", self.target.name);
         let remedy = "The health report shows its state and the next step.";
-        Some(
-            Refusal::new(RefusalId::LearnerNotReady, sentence, remedy)
-                .with_commands(self.health_command()),
-        )
+        let refusal = Refusal::new(RefusalId::LearnerNotReady, sentence, remedy);
+        Some(refusal.with_commands(self.health_command()))
     }
 }

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Blockers that concern the quorum, and what to do when it is lost.
+//!
+//! A *blocker* is a reason to refuse the replacement of a member, the *target*. The *survivors* are
+//! the healthy voters that stay.
 
 use base::shell::quote;
 
@@ -58,15 +61,14 @@ impl ClusterView<'_> {
     pub fn recover_command_with(&self, options: &str) -> String {
         let command = &format!("kubectl etcd-replace recover{options}");
         let mut flags = self.observation.access.flags.iter();
-        match self.observation.access.via {
-            Via::Ssh | Via::Docker => self.commands().with_access_flags(command),
-            Via::Local if self.quorum.voters == 1 && !self.has_diverged() => {
-                self.commands().with_access_flags(command)
-            }
-            _ if flags.any(|flag| flag.starts_with("--docker-host")) => {
-                self.commands().with_access_flags(command)
-            }
-            _ => self.commands().over_ssh(command),
+        let reaches_nodes = match self.observation.access.via {
+            Via::Ssh | Via::Docker => true,
+            Via::Local if self.quorum.voters == 1 && !self.has_diverged() => true,
+            _ => flags.any(|flag| flag.starts_with("--docker-host")),
+        };
+        match reaches_nodes {
+            true => self.commands().with_access_flags(command),
+            false => self.commands().over_ssh(command),
         }
     }
 
@@ -120,6 +122,12 @@ impl ClusterView<'_> {
             commands.push(self.recover_dry_run_command());
             return Remedy::new(text, commands);
         }
+        self.restart_remedy(intact)
+    }
+
+    /// Says how to bring back those of the `intact` voters that are down.
+    fn restart_remedy(&self, intact: Vec<&MemberView<'_>>) -> Remedy {
+        let builder = self.commands();
         let down = intact
             .into_iter()
             .filter(|m| !m.answers_as_listed && !self.waits_for_quorum(m))
@@ -199,11 +207,8 @@ pub(crate) fn no_quorum_refusal(candidate: &Candidate<'_>) -> Option<Refusal> {
     let Remedy {
         mut text, commands, ..
     } = view.quorum_remedy();
-    if candidate.is_new_member
-        && candidate
-            .entry()
-            .is_some_and(|e| !e.is_started() && !e.is_learner)
-    {
+    let is_unstarted_voter = |entry: &ListedMember| !entry.is_started() && !entry.is_learner;
+    if candidate.is_new_member && candidate.entry().is_some_and(is_unstarted_voter) {
         text += " Starting the new member may also restore the quorum: on its node, move the old \
                  container or manifest aside and run `rescue-after.sh` from the journal.";
     }
@@ -248,22 +253,15 @@ fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let sentence = format!(
         "a quorum needs {needed} healthy members, but the cluster has {healthy} without {name}"
     );
-    Some(
-        Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy)
-            .with_commands(candidate.health_command()),
-    )
+    let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
+    Some(refusal.with_commands(candidate.health_command()))
 }
 
 /// Refuses if the other voters may be unable to elect a leader, because they only reach the target.
 pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusal> {
     let mut pairs = candidate.view.disconnected_followers();
-    pairs.retain(|pair| {
-        pair.iter().all(|member| {
-            candidate
-                .survivors()
-                .any(|survivor| survivor.id() == member.id())
-        })
-    });
+    let survives = |id| candidate.survivors().any(|member| member.id() == id);
+    pairs.retain(|pair| pair.iter().all(|member| survives(member.id())));
     let [a, b] = pairs.first()?;
     let leader_stays = candidate
         .survivors()
@@ -279,26 +277,17 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
         candidate.target.name
     );
     let remedy = "Repair that first. Check their peer URLs and any firewall between them.";
-    Some(
-        Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy)
-            .with_commands(candidate.health_command()),
-    )
+    let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
+    Some(refusal.with_commands(candidate.health_command()))
 }
 
 /// Refuses to give up a working member's files while other voters run on deleted or moved ones.
 pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> {
     let target = candidate.view.member_of(&candidate.target)?;
-    let displaced = labels(
-        candidate
-            .survivors()
-            .filter(|member| member.displaced_database().is_some()),
-    );
-    if displaced.is_empty()
-        || !target.is_voter()
-        || !target.health.is_healthy()
-        || target.displaced_database().is_some()
-        || candidate.view.has_wrong_data(target.id())
-    {
+    let is_displaced = |member: &MemberView<'_>| member.displaced_database().is_some();
+    let displaced = labels(candidate.survivors().filter(|member| is_displaced(member)));
+    let is_sound_voter = target.is_voter() && target.health.is_healthy() && !is_displaced(target);
+    if displaced.is_empty() || !is_sound_voter || candidate.view.has_wrong_data(target.id()) {
         return None;
     }
     let sentence = format!(
@@ -306,10 +295,8 @@ pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> 
         target.label()
     );
     let remedy = format!("Replace {displaced} first.");
-    Some(
-        Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy)
-            .with_commands(candidate.health_command()),
-    )
+    let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
+    Some(refusal.with_commands(candidate.health_command()))
 }
 
 fn second_voter_would_stall(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -342,10 +329,8 @@ pub(crate) fn voters_needed_for_add(version: Version, voters: usize) -> usize {
 /// Refuses if `--also-remove` names a member that must stay, or etcd would reject the new member.
 fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     let id = RefusalId::ChangeWouldBeRefused;
-    if let Some(member) = candidate
-        .remaining_members()
-        .find(|m| candidate.is_named_in_also_remove(m))
-    {
+    let mut remaining = candidate.remaining_members();
+    if let Some(member) = remaining.find(|m| candidate.is_named_in_also_remove(m)) {
         let sentence = format!(
             "`--also-remove` names {}, which may be running or hold newer data",
             member.label()
@@ -362,17 +347,15 @@ fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     if !candidate.will_add_member() || healthy >= needed {
         return None;
     }
-    let names = labels(candidate.unhealthy_voters());
+    let unhealthy = || candidate.unhealthy_voters();
+    let names = labels(unhealthy());
     let sentence = format!(
         "etcd {version} adds a member only while {needed} voting members are connected; not \
          healthy: {names}"
     );
     let mut remedy = format!("Bring back {names} first.");
     if healthy >= candidate.view.quorum.quorum {
-        for member in candidate
-            .unhealthy_voters()
-            .filter(|m| candidate.is_removable(m))
-        {
+        for member in unhealthy().filter(|m| candidate.is_removable(m)) {
             let name = quote(&member.cli_name());
             remedy += &format!(
                 " If {name} cannot start, add `--also-remove {name}` and replace it afterwards."
@@ -380,10 +363,7 @@ fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
         }
     }
     // `--also-remove` cannot know that an unreachable machine is gone, but its operator may.
-    for member in candidate
-        .unhealthy_voters()
-        .filter(|m| m.health.is_unknown())
-    {
+    for member in unhealthy().filter(|m| m.health.is_unknown()) {
         if let Some(command) = candidate.view.remove_command(member) {
             remedy += &format!(
                 " If the machine of {} is permanently gone, run `{command}`.",

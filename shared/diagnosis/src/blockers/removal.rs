@@ -30,13 +30,10 @@ impl<'a> ClusterView<'a> {
             peer.observed.reports_connection_to(member.id())
                 && member.observed.is_heard_by_peers != Some(false)
         };
+        let follows_it =
+            |peer: &MemberView<'_>| peer.health.is_healthy() && peer.leader() == Some(member.id());
         match labels(self.responding_members().filter(is_connected)).as_str() {
-            "" if self
-                .responding_members()
-                .any(|peer| peer.health.is_healthy() && peer.leader() == Some(member.id())) =>
-            {
-                Some("it is the leader".to_owned())
-            }
+            "" if self.responding_members().any(follows_it) => Some("it is the leader".to_owned()),
             "" => None,
             peers => Some(format!("it is connected to {peers}")),
         }
@@ -88,13 +85,9 @@ impl Candidate<'_> {
     pub fn removal_blockers(&self, machine: MachineAccess) -> Vec<Refusal> {
         let Some(member) = self.member().filter(|member| member.listed().is_some()) else {
             // The target has already left the member list, so only its process and its data remain.
-            return [
-                quorum::no_quorum_refusal(self),
-                target::newer_data_refusal(self),
-            ]
-            .into_iter()
-            .flatten()
-            .collect();
+            let mut blockers = Vec::from_iter(quorum::no_quorum_refusal(self));
+            blockers.extend(target::newer_data_refusal(self));
+            return blockers;
         };
         let removing = Self {
             removes: Some(member.id()),
@@ -136,10 +129,8 @@ impl Candidate<'_> {
         let sentence = format!(
             "after the removal, a quorum would need {needed} healthy members, but there would be {healthy}"
         );
-        let remedy = format!(
-            "Bring back or remove {} first.",
-            labels(self.unhealthy_voters())
-        );
+        let unhealthy = labels(self.unhealthy_voters());
+        let remedy = format!("Bring back or remove {unhealthy} first.");
         let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
         (healthy < needed && self.view.quorum_holds())
             .then(|| refusal.with_commands(self.health_command()))
@@ -162,10 +153,8 @@ impl Candidate<'_> {
             let sentence = format!("{name} may still be joining the cluster: {evidence}");
             let remedy =
                 "Wait for the join to finish. To cancel it, stop etcd on that machine first.";
-            return Some(
-                Refusal::new(RefusalId::JoinInProgress, sentence, remedy)
-                    .with_commands(self.health_command()),
-            );
+            let refusal = Refusal::new(RefusalId::JoinInProgress, sentence, remedy);
+            return Some(refusal.with_commands(self.health_command()));
         }
         match (machine, evidence) {
             (MachineAccess::Reached, _) | (MachineAccess::Destroyed, None) => None,

@@ -49,10 +49,8 @@ fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     };
     let sentence = format!("member {} {state}", member.label());
     let remedy = "Check that you named the right member. The health report shows which members have problems.";
-    Some(
-        Refusal::new(RefusalId::TargetHealthy, sentence, remedy)
-            .with_commands(candidate.health_command()),
-    )
+    let refusal = Refusal::new(RefusalId::TargetHealthy, sentence, remedy);
+    Some(refusal.with_commands(candidate.health_command()))
 }
 
 fn target_is_paused(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -77,11 +75,8 @@ fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
             "the process at {urls} is named \"{}\", but the member there is \"{name}\"",
             target.name
         );
-        return Some(Refusal::new(
-            id,
-            sentence,
-            "Check that you named the right node, and check its `--name`.",
-        ));
+        let remedy = "Check that you named the right node, and check its `--name`.";
+        return Some(Refusal::new(id, sentence, remedy));
     }
     if target.has_any_peer_url(&entry.peer_urls) {
         return None;
@@ -113,10 +108,8 @@ fn unrelated_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
     );
     let remedy = "If that cluster does not need it, stop it, rename `member` in its data directory, \
                   and check again.";
-    Some(
-        Refusal::new(RefusalId::NotTheMember, sentence, remedy)
-            .with_commands(candidate.health_command()),
-    )
+    let refusal = Refusal::new(RefusalId::NotTheMember, sentence, remedy);
+    Some(refusal.with_commands(candidate.health_command()))
 }
 
 /// Refuses if the target may hold data that the running cluster lacks.
@@ -164,9 +157,6 @@ fn invalid_certificate(candidate: &Candidate<'_>) -> Option<Refusal> {
         .find_map(|tls| tls.value()?.verified.as_ref().err())?;
     let sentence = format!("the certificate of {} is not valid: {why}", seen.label);
     let remedy = "Renew it with the tools of your distribution first.";
-    Some(Refusal::new(
-        RefusalId::CertificateAddress,
-        sentence,
-        remedy,
-    ))
+    let id = RefusalId::CertificateAddress;
+    Some(Refusal::new(id, sentence, remedy))
 }

@@ -23,21 +23,13 @@ impl Procedures for Canonical {
 impl MemberProcedures for Canonical {
     fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let RepairContext { broken, suffix, .. } = repair;
-        let (data, arguments) = (
-            "/var/snap/k8s/common/var/lib/etcd/data/member",
-            "/var/snap/k8s/common/args/etcd",
-        );
-        let ListedMember {
-            id,
-            name,
-            peer_urls,
-            ..
-        } = broken.entry;
+        let data = "/var/snap/k8s/common/var/lib/etcd/data/member";
+        let arguments = "/var/snap/k8s/common/args/etcd";
+        let ListedMember { id, name, .. } = broken.entry;
+        let peer_urls = broken.entry.peer_urls.join(",");
         let pairs = repair.view.listed().flat_map(|(entry, _)| {
-            entry
-                .peer_urls
-                .iter()
-                .map(|url| format!("{}={url}", entry.name))
+            let urls = entry.peer_urls.iter();
+            urls.map(|url| format!("{}={url}", entry.name))
         });
         let cluster = format!("--initial-cluster={}", pairs.collect::<Vec<_>>().join(","));
         let text = "Canonical Kubernetes manages this member. Take a backup and run these commands. \
@@ -52,13 +44,7 @@ impl MemberProcedures for Canonical {
                  -e /^--initial-cluster=/d -e /^--initial-cluster-state=/d {arguments}",
                 quote(&format!("1i {cluster}"))
             )),
-            repair.etcdctl(&join([
-                "member",
-                "add",
-                name,
-                "--peer-urls",
-                &peer_urls.join(","),
-            ])),
+            repair.etcdctl(&join(["member", "add", name, "--peer-urls", &peer_urls])),
             broken.ssh("snap start --enable k8s.etcd"),
         ];
         Remedy::new(text, [chain(commands)])
@@ -66,12 +52,7 @@ impl MemberProcedures for Canonical {
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Remove the node through a healthy one. This also deletes the node's data if it is reachable.";
-        Remedy::new(
-            text,
-            [repair.peer.ssh(&format!(
-                "k8s remove-node --force {}",
-                quote(repair.broken.node)
-            ))],
-        )
+        let remove = format!("k8s remove-node --force {}", quote(repair.broken.node));
+        Remedy::new(text, [repair.peer.ssh(&remove)])
     }
 }

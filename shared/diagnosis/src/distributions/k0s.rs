@@ -35,12 +35,7 @@ impl Procedures for K0s {
 
 impl MemberProcedures for K0s {
     fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
-        let RepairContext {
-            broken,
-            peer,
-            suffix,
-            ..
-        } = repair;
+        let (broken, peer, suffix) = (&repair.broken, &repair.peer, &repair.suffix);
         let text = format!(
             "k0s manages this member. Take a backup and run these commands. They stop before any \
              change unless k0scontroller.service on {} has `--token-file`, because k0s creates a \
@@ -60,10 +55,7 @@ impl MemberProcedures for K0s {
             ),
             // `k0s stop` fails if the service has already stopped.
             broken.ssh("systemctl stop k0scontroller"),
-            peer.ssh(&format!(
-                "k0s etcd leave --peer-address {}",
-                quote(broken.address)
-            )),
+            leave_command(repair),
             broken.ssh(&format!(
                 "mv -T /var/lib/k0s/etcd /var/lib/k0s/etcd.{suffix}"
             )),
@@ -74,12 +66,12 @@ impl MemberProcedures for K0s {
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Stop k0s on that node if it is running, and remove the member through a healthy controller.";
-        Remedy::new(
-            text,
-            [repair.peer.ssh(&format!(
-                "k0s etcd leave --peer-address {}",
-                quote(repair.broken.address)
-            ))],
-        )
+        Remedy::new(text, [leave_command(repair)])
     }
+}
+
+fn leave_command(repair: &RepairContext<'_>) -> String {
+    let address = quote(repair.broken.address);
+    let leave = format!("k0s etcd leave --peer-address {address}");
+    repair.peer.ssh(&leave)
 }

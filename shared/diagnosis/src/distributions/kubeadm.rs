@@ -67,10 +67,9 @@ impl Procedures for Kubeadm {
             view.backup_file_command(DIRECTORY),
             "kubeadm certs renew all".to_owned(),
         ];
-        commands.extend(
-            due.iter()
-                .map(|(member, _)| view.script_on_member(member, &renew)),
-        );
+        for (member, _) in due {
+            commands.push(view.script_on_member(member, &renew));
+        }
         // etcd reads its certificate at every handshake, but its CA only at startup.
         let etcd = if includes_ca(due) { "etcd|" } else { "" };
         let mut members = Vec::from_iter(due.iter().map(|(member, _)| *member));
@@ -107,10 +106,8 @@ impl Procedures for Kubeadm {
         edit: String,
     ) -> Vec<String> {
         // `DIRECTORY` is copied as a whole, because the kubelet would also run a backup beside a manifest.
-        let outside = files
-            .iter()
-            .map(String::as_str)
-            .filter(|it| !it.starts_with(DIRECTORY));
+        let paths = files.iter().map(String::as_str);
+        let outside = paths.filter(|it| !it.starts_with(DIRECTORY));
         let copies = outside
             .chain([DIRECTORY])
             .map(|it| view.backup_file_command(it));

@@ -34,22 +34,13 @@ impl Procedures for OpenShift {
 
 impl MemberProcedures for OpenShift {
     fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
-        let RepairContext {
-            broken,
-            peer,
-            suffix,
-            ..
-        } = repair;
+        let (broken, peer, suffix) = (&repair.broken, &repair.peer, &repair.suffix);
         let text = "OpenShift's etcd operator manages this member. Take a backup and run these commands. \
                 Newer releases also turn off the quorum guard and delete the member's secrets before \
                 the last one: see \"Replacing an unhealthy etcd member\" for your release.";
         let oc = oc(repair);
-        let on_node = |command: String| {
-            format!(
-                "{oc}debug node/{} -- chroot /host {command}",
-                quote(broken.node)
-            )
-        };
+        let node = quote(broken.node);
+        let on_node = |command: String| format!("{oc}debug node/{node} -- chroot /host {command}");
         let commands = [
             on_node(format!(
                 "mv -T /etc/kubernetes/manifests/etcd-pod.yaml /var/lib/etcd-pod.yaml.{suffix}"
@@ -72,18 +63,13 @@ impl MemberProcedures for OpenShift {
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Delete its Machine and its Node. The etcd operator then removes the member.";
-        Remedy::new(
-            text,
-            [oc(repair) + "get machines --namespace openshift-machine-api -o wide"],
-        )
+        let list_machines = oc(repair) + "get machines --namespace openshift-machine-api -o wide";
+        Remedy::new(text, [list_machines])
     }
 }
 
 /// Returns `oc` and the flags that select the cluster, which are the same as kubectl's.
 fn oc(repair: &RepairContext<'_>) -> String {
-    repair
-        .view
-        .commands()
-        .kubectl("")
-        .replacen("kubectl", "oc", 1)
+    let kubectl = repair.view.commands().kubectl("");
+    kubectl.replacen("kubectl", "oc", 1)
 }

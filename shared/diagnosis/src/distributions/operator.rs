@@ -27,9 +27,7 @@ impl MemberProcedures for Operator {
     }
 
     fn remove_member(&self, _: &RepairContext<'_>) -> Remedy {
-        Remedy::new(
-            "Change the number of replicas as its documentation describes.",
-            [],
-        )
+        let text = "Change the number of replicas as its documentation describes.";
+        Remedy::new(text, [])
     }
 }

@@ -67,20 +67,15 @@ pub trait Procedures {
         view: &ClusterView<'a>,
         due: &[DueCertificates<'_, 'a>],
     ) -> Remedy {
-        match view
-            .observation
-            .distribution()
-            .filter(|_| self.member_procedures().is_some())
-        {
-            Some(owner) => Remedy::new(
-                format!(
-                    "They are managed by {}, so follow its procedure for rotating certificates.",
-                    owner.name()
-                ),
-                [],
-            ),
-            None => view.renew_with_openssl(due),
-        }
+        let distribution = view.observation.distribution();
+        let Some(owner) = distribution.filter(|_| self.member_procedures().is_some()) else {
+            return view.renew_with_openssl(due);
+        };
+        let text = format!(
+            "They are managed by {}, so follow its procedure for rotating certificates.",
+            owner.name()
+        );
+        Remedy::new(text, [])
     }
 
     /// Returns `Some` if a member's address cannot be changed by editing its files.

@@ -91,11 +91,8 @@ impl Procedures for Rancher {
             false => ("restart --no-block", "all together"),
         };
         let systemctl = |verb: &str, (member, _): &DueCertificates<'_, '_>| {
-            let unit = member
-                .host()
-                .and_then(|host| host.unit.as_deref())
-                .unwrap_or(unit);
-            let command = format!("systemctl {verb} {}", quote(unit));
+            let seen_unit = member.host().and_then(|host| host.unit.as_deref());
+            let command = format!("systemctl {verb} {}", quote(seen_unit.unwrap_or(unit)));
             view.commands().on_member(member.observed, &command)
         };
         let mut commands: Vec<_> = due.iter().map(|it| systemctl(restart, it)).collect();
@@ -106,13 +103,9 @@ impl Procedures for Rancher {
         let first = due.first().map(|(member, _)| *member);
         let address = first.and_then(|first| crate::view::host(first.endpoint()));
         // The server's kubeconfig points at 127.0.0.1, so the copy gets the server's address instead.
-        let copy = format!(
-            "sed {} /etc/rancher/{program}/{program}.yaml",
-            quote(&format!(
-                "s/127.0.0.1/{}/",
-                bracket_ipv6(address.unwrap_or("127.0.0.1"))
-            ))
-        );
+        let address = bracket_ipv6(address.unwrap_or("127.0.0.1"));
+        let substitution = quote(&format!("s/127.0.0.1/{address}/"));
+        let copy = format!("sed {substitution} /etc/rancher/{program}/{program}.yaml");
         commands.extend(view.save_kubeconfig(due, &copy));
         let mut text = format!(
             "A server renews its certificates when it starts, so restart the servers {order}. \

@@ -21,11 +21,8 @@ pub struct MemberLocation<'a> {
 impl<'a> MemberLocation<'a> {
     fn new(view: &ClusterView<'a>, member: &MemberView<'a>) -> Option<Self> {
         let entry = member.listed()?;
-        let node = member
-            .observed
-            .node
-            .as_ref()
-            .map_or(&entry.name, |node| &node.name);
+        let node = member.observed.node.as_ref();
+        let node = node.map_or(&entry.name, |node| &node.name);
         Some(Self {
             entry,
             node,
@@ -139,10 +136,8 @@ impl<'a> RemovalContext<'a> {
     ) -> Vec<String> {
         let delete = self.known_old_node().map(|node| {
             let delete = format!("delete node --ignore-not-found {}", quote(node));
-            step(
-                "Delete the old Node:",
-                [self.view.commands().kubectl(&delete)],
-            )
+            let command = self.view.commands().kubectl(&delete);
+            step("Delete the old Node:", [command])
         });
         delete.into_iter().chain(steps).collect()
     }

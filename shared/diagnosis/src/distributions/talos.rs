@@ -41,16 +41,11 @@ impl MemberProcedures for Talos {
          including any local volumes, so drain the node and copy what you need first.",
             broken.node
         );
-        let on = |member: &MemberLocation<'_>, command: &str| {
-            format!("talosctl --nodes {} {command}", quote(member.address))
-        };
+        let reset = "reset --graceful=false --reboot --system-labels-to-wipe=EPHEMERAL";
         let commands = [
-            on(peer, &format!("etcd snapshot etcd-{}.db", repair.suffix)),
-            on(peer, &format!("etcd remove-member {}", broken.entry.id)),
-            on(
-                broken,
-                "reset --graceful=false --reboot --system-labels-to-wipe=EPHEMERAL",
-            ),
+            talosctl(peer, &format!("etcd snapshot etcd-{}.db", repair.suffix)),
+            talosctl(peer, &format!("etcd remove-member {}", broken.entry.id)),
+            talosctl(broken, reset),
         ];
         Remedy::new(text, [chain(commands)])
     }
@@ -58,13 +53,11 @@ impl MemberProcedures for Talos {
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text =
             "If the node works, run `talosctl etcd leave` on it. If it is gone, run this command.";
-        Remedy::new(
-            text,
-            [format!(
-                "talosctl --nodes {} etcd remove-member {}",
-                quote(repair.peer.address),
-                repair.broken.entry.id
-            )],
-        )
+        let remove = format!("etcd remove-member {}", repair.broken.entry.id);
+        Remedy::new(text, [talosctl(&repair.peer, &remove)])
     }
+}
+
+fn talosctl(member: &MemberLocation<'_>, command: &str) -> String {
+    format!("talosctl --nodes {} {command}", quote(member.address))
 }

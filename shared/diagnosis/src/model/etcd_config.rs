@@ -53,10 +53,8 @@ impl EtcdConfig {
             if let Some((name, value)) = pair.split_once('=')
                 && let Some(rest) = name.strip_prefix("ETCD_")
             {
-                config.flags.insert(
-                    rest.to_ascii_lowercase().replace('_', "-"),
-                    value.to_owned(),
-                );
+                let flag = rest.to_ascii_lowercase().replace('_', "-");
+                config.flags.insert(flag, value.to_owned());
             }
         }
         let mut words = words.into_iter().peekable();
@@ -126,11 +124,7 @@ mod tests {
             ],
             ["ETCD_NAME=b", "ETCD_INITIAL_CLUSTER_TOKEN=t", "PATH=/x"],
         );
-        let got: Vec<_> = config
-            .flags
-            .iter()
-            .map(|(k, v)| format!("{k}={v}"))
-            .collect();
+        let got = Vec::from_iter(config.flags.iter().map(|(k, v)| format!("{k}={v}")));
         assert_eq!(
             got,
             [

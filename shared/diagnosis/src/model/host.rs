@@ -43,11 +43,8 @@ impl HostFacts {
     /// Whether a certificate is due for renewal, or names only addresses that the machine lacks.
     pub fn may_need_certificate(&self, now: jiff::Timestamp) -> bool {
         self.certificates.iter().any(|file| {
-            let certified = file
-                .facts
-                .ip_addresses
-                .iter()
-                .flat_map(|it| it.parse::<IpAddr>());
+            let addresses = file.facts.ip_addresses.iter();
+            let certified = addresses.flat_map(|it| it.parse::<IpAddr>());
             let certified = Vec::from_iter(certified.filter(|it| !it.is_loopback()));
             let mut own = self.addresses.iter();
             let matches_host = own.any(|it| certified.contains(&it.address));

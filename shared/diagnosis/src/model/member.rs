@@ -33,13 +33,10 @@ impl ListedMember {
 
     /// The name, or for an unstarted member its peer URL.
     pub fn label(&self) -> String {
-        if self.is_started() {
-            self.name.clone()
-        } else {
-            self.peer_urls
-                .first()
-                .cloned()
-                .unwrap_or_else(|| self.id.to_string())
+        match self.peer_urls.first() {
+            _ if self.is_started() => self.name.clone(),
+            Some(url) => url.clone(),
+            None => self.id.to_string(),
         }
     }
 }
@@ -103,10 +100,8 @@ pub struct MemberObservation {
 impl MemberObservation {
     /// Returns the listed id, or else the id that the process reports.
     pub fn id(&self) -> Option<MemberId> {
-        self.listed
-            .as_ref()
-            .map(|m| m.id)
-            .or_else(|| self.status.value().map(|s| s.header.member_id))
+        let listed = self.listed.as_ref().map(|entry| entry.id);
+        listed.or_else(|| self.status.value().map(|s| s.header.member_id))
     }
 
     pub fn is_learner(&self) -> bool {
@@ -120,10 +115,8 @@ impl MemberObservation {
 
     /// Returns a response header, which identifies the member and cluster at the endpoint.
     pub fn header(&self) -> Option<ResponseHeader> {
-        let read = self
-            .linearizable_read
-            .value()
-            .or(self.serializable_read.value());
+        let linearizable = self.linearizable_read.value();
+        let read = linearizable.or(self.serializable_read.value());
         read.map(|read| read.header)
             .or(self.status.value().map(|status| status.header))
     }

@@ -78,13 +78,11 @@ impl Refusal {
         }
         hint.extend(self.caveat());
         let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).with_hint(hint);
-        match self
-            .override_flag
-            .as_ref()
-            .filter(|_| self.choices.is_empty())
-        {
-            Some(flag) => error.with_hint(format!("To continue anyway, add `{flag}`.")),
-            None => error,
+        match &self.override_flag {
+            Some(flag) if self.choices.is_empty() => {
+                error.with_hint(format!("To continue anyway, add `{flag}`."))
+            }
+            _ => error,
         }
     }
 

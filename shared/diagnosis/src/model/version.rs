@@ -57,11 +57,7 @@ impl FromStr for Version {
         let major = next()?.ok_or_else(bad)?;
         let minor = next()?.ok_or_else(bad)?;
         let patch = next()?.unwrap_or(0);
-        Ok(Self {
-            major,
-            minor,
-            patch,
-        })
+        Ok(Self::new(major, minor, patch))
     }
 }
 

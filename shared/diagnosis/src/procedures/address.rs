@@ -44,22 +44,7 @@ impl<'a> ClusterView<'a> {
         if has_new_address {
             text += " The following steps keep the new address, and all data.";
         }
-        // Signing is the most likely step to fail, so it comes before every other change.
-        let mut commands = Vec::new();
-        for (member, moved) in moves {
-            let lacking = member
-                .certificates_missing_hosts(|role| self.hosts_after_move(member, moved, role));
-            let lacking = lacking.iter();
-            commands.extend(lacking.filter_map(|(file, new)| self.reissue(member, file, new)));
-        }
-        for (member, moved) in moves {
-            if self.quorum_holds() && moved.is_listed_at_old {
-                commands.extend(self.member_update_command(member, moved));
-            }
-            if moved.has_old_settings {
-                commands.push(self.rewrite_settings(member, moved, moves));
-            }
-        }
+        let mut commands = self.address_change_commands(moves);
         let needs_recovery = self.have_all_moved() && !self.quorum_holds();
         let mut check = None;
         if needs_recovery && self.quorum.voters > 1 {
@@ -79,6 +64,27 @@ impl<'a> ClusterView<'a> {
         }
         text.extend(procedures.caveat());
         Remedy::new(text, chain_if_any(commands).into_iter().chain(check))
+    }
+
+    /// Returns the commands that update the certificates, the member list and the settings.
+    fn address_change_commands(&self, moves: &[(&MemberView<'a>, AddressChange)]) -> Vec<String> {
+        // Signing is the most likely step to fail, so it comes before every other change.
+        let mut commands = Vec::new();
+        for (member, moved) in moves {
+            let lacking = member
+                .certificates_missing_hosts(|role| self.hosts_after_move(member, moved, role));
+            let lacking = lacking.iter();
+            commands.extend(lacking.filter_map(|(file, new)| self.reissue(member, file, new)));
+        }
+        for (member, moved) in moves {
+            if self.quorum_holds() && moved.is_listed_at_old {
+                commands.extend(self.member_update_command(member, moved));
+            }
+            if moved.has_old_settings {
+                commands.push(self.rewrite_settings(member, moved, moves));
+            }
+        }
+        commands
     }
 
     /// The step for which no command can be printed.
@@ -130,14 +136,11 @@ impl<'a> ClusterView<'a> {
         role: CertificateRole,
     ) -> Vec<String> {
         // RKE2 and k3s add the node's address themselves when they start.
-        let is_automatic = self
-            .observation
-            .distribution()
-            .is_some_and(Distribution::joins_automatically);
+        let distribution = self.observation.distribution();
+        let is_automatic = distribution.is_some_and(Distribution::joins_automatically);
         let is_served = match role {
             CertificateRole::ApiServer => {
-                self.observation.distribution() == Some(Distribution::Kubeadm)
-                    && !is_loopback(&moved.old)
+                distribution == Some(Distribution::Kubeadm) && !is_loopback(&moved.old)
             }
             role => !member.hosts_to_certify(role).is_empty(),
         };
@@ -170,10 +173,8 @@ impl<'a> ClusterView<'a> {
         own: &AddressChange,
         moves: &[(&MemberView<'_>, AddressChange)],
     ) -> String {
-        let all = moves
-            .iter()
-            .map(|(_, change)| change)
-            .filter(|change| !is_loopback(&change.old));
+        let changes = moves.iter().map(|(_, change)| change);
+        let all = changes.filter(|change| !is_loopback(&change.old));
         // If nodes have swapped addresses, one substitution would undo another, so only `own` is applied.
         let is_chained = all
             .clone()
@@ -211,13 +212,11 @@ impl<'a> ClusterView<'a> {
 fn substitution(old: &str, new: &str) -> Option<String> {
     // Both become part of a sed script inside double quotes.
     let is_plain = |c: char| c.is_ascii_alphanumeric() || ".:-".contains(c);
-    old.chars()
-        .chain(new.chars())
-        .all(is_plain)
-        .then(|| match old.contains(':') {
-            true => format!(r"s/(^|[^0-9a-f:]){old}\b($|[^:])/\1{new}\2/gI"),
-            false => format!(r"s/\b{}\b/{new}/g", old.replace('.', r"\.")),
-        })
+    let is_safe = old.chars().chain(new.chars()).all(is_plain);
+    is_safe.then(|| match old.contains(':') {
+        true => format!(r"s/(^|[^0-9a-f:]){old}\b($|[^:])/\1{new}\2/gI"),
+        false => format!(r"s/\b{}\b/{new}/g", old.replace('.', r"\.")),
+    })
 }
 
 // The nodes have GNU sed.

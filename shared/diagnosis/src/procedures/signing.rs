@@ -59,20 +59,15 @@ impl ClusterView<'_> {
             let mut of_same_ca = files.filter(|it| it.facts.issuer == file.facts.issuer);
             Some((other, of_same_ca.find_map(|it| it.signing.as_ref())?))
         })?;
+        let request = self.commands().on_member(member.observed, &request);
+        let sign = self.script_on_member(signer, &[sign_command(file, signing, new_hosts)?]);
+        let install =
+            self.script_on_member(member, &self.install_commands(file, ca, "openssl x509"));
         // Each ssh may ask for a password, so they run one after another and not as a pipeline.
         Some(chain([
-            format!(
-                "request=$({})",
-                self.commands().on_member(member.observed, &request)
-            ),
-            format!(
-                "signed=$(echo \"$request\" | {})",
-                self.script_on_member(signer, &[sign_command(file, signing, new_hosts)?])
-            ),
-            format!(
-                "echo \"$signed\" | {}",
-                self.script_on_member(member, &self.install_commands(file, ca, "openssl x509"))
-            ),
+            format!("request=$({request})"),
+            format!("signed=$(echo \"$request\" | {sign})"),
+            format!("echo \"$signed\" | {install}"),
         ]))
     }
 
@@ -84,13 +79,10 @@ impl ClusterView<'_> {
             CertificateRole::Ca => r#"diff <(openssl x509 -noout -pubkey -in "$f") <(openssl x509 -noout -pubkey -in "$new")"#.to_owned(),
             _ => format!(r#"openssl verify -partial_chain -CAfile {} "$new""#, quote(ca)),
         };
+        let (path, suffix) = (quote(&file.path), self.temporary_suffix());
         vec![
             format!("pem=$({issue})"),
-            format!(
-                "f=$(realpath {}); new=$f{}",
-                quote(&file.path),
-                self.temporary_suffix()
-            ),
+            format!("f=$(realpath {path}); new=$f{suffix}"),
             r#"cp -a "$f" "$new"; echo "$pem" > "$new""#.to_owned(),
             verify,
             self.backup_file_command(&file.path),
@@ -113,12 +105,9 @@ fn sign_command(
         return (facts.subject == facts.issuer)
             .then(|| format!("openssl x509 -signkey {ca_key} -days {days}"));
     }
-    let names = facts
-        .dns_names
-        .iter()
-        .chain(&facts.ip_addresses)
-        .chain(new_hosts);
-    let names: Vec<_> = names
+    let old_names = facts.dns_names.iter().chain(&facts.ip_addresses);
+    let names: Vec<_> = old_names
+        .chain(new_hosts)
         .map(|name| match name.parse::<IpAddr>() {
             Ok(_) => format!("IP:{name}"),
             Err(_) => format!("DNS:{name}"),
@@ -152,12 +141,8 @@ impl<'a> MemberView<'a> {
             CertificateRole::Server => "advertise-client-urls",
             _ => return Vec::new(),
         };
-        let mut urls = Vec::from_iter(
-            self.observed
-                .process
-                .iter()
-                .flat_map(|p| p.config.urls(flag)),
-        );
+        let process = self.observed.process.as_ref();
+        let mut urls = process.map_or_else(Vec::new, |it| it.config.urls(flag));
         urls.retain(|url| url.starts_with("https://"));
         hosts(&urls)
     }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The reasons in the members' files not to recover.
+//! Finds the reasons in the members' files to refuse a recovery.
+//!
+//! The *source* is the data that would be restored. A *salvage* rebuilds it from damaged files.
 
 use std::collections::BTreeSet;
 
@@ -21,11 +23,7 @@ impl Evidence {
     }
 
     fn different_clusters(&self) -> Option<Refusal> {
-        let ids: BTreeSet<_> = self
-            .candidates
-            .iter()
-            .filter_map(|m| m.cluster_id)
-            .collect();
+        let ids = BTreeSet::from_iter(self.candidates.iter().filter_map(|m| m.cluster_id));
         let groups = ids.iter().map(|id| {
             let names = self.names_where(|member| member.cluster_id == Some(*id));
             format!("{id} ({})", names.join(", "))
@@ -79,10 +77,7 @@ impl Evidence {
 
     /// Whether no member with sound files is at its listed address, so that starting them is no repair.
     pub fn have_all_moved(&self) -> bool {
-        let mut sound = self
-            .candidates
-            .iter()
-            .filter(|m| m.has_sound_files && m.role == Role::Voter);
+        let mut sound = self.voters().filter(|member| member.has_sound_files);
         sound.clone().count() > 0 && sound.all(|member| member.has_moved)
     }
 
@@ -90,8 +85,7 @@ impl Evidence {
         if self.have_all_moved() {
             return None;
         }
-        let voters = self.candidates.iter().filter(|m| m.role == Role::Voter);
-        let intact = voters.filter(|member| member.is_intact);
+        let intact = self.voters().filter(|member| member.is_intact);
         let running = self.names_where(|member| {
             member.role == Role::Voter
                 && member.has_sound_files
@@ -103,10 +97,8 @@ impl Evidence {
                 "check the network and the certificates, both between the members and from this machine".to_owned(),
             )
         } else if intact.clone().count() >= self.quorum().max(1) && !self.is_source_given() {
-            let best = intact
-                .clone()
-                .filter_map(|m| m.log)
-                .max_by_key(|log| log.end);
+            let logs = intact.clone().filter_map(|member| member.log);
+            let best = logs.max_by_key(|log| log.end);
             let is_lossless = best.is_some_and(|log| self.holds_every_write(log));
             let down = intact.filter(|member| member.presence == Presence::Down);
             let down: Vec<_> = down.map(|member| member.name.as_str()).collect();
@@ -175,9 +167,7 @@ impl Evidence {
 
     fn unfit_source(&self, accepts_data_loss: bool) -> Option<Refusal> {
         let Some(source) = self.source() else {
-            let name = self
-                .requested_source
-                .map(|member| &self.candidates[member].name);
+            let name = self.requested_source.map(|at| &self.candidates[at].name);
             let (sentence, remedy) = match name {
                 Some(name) if self.snapshot.is_some() => (
                     format!("the log of {name} does not continue the snapshot"),
@@ -208,6 +198,19 @@ impl Evidence {
         if ahead.is_empty() || accepts_data_loss {
             return None;
         }
+        let keep = self.advice_to_keep_newer_data();
+        let negation = match self.is_split() {
+            true => "is not known to",
+            false => "does not",
+        };
+        let names = ahead.join(", ");
+        let sentence = format!("there is data on {names} that the source {negation} contain");
+        let remedy = format!("{keep}. To recover without that data, add `--accept-data-loss`");
+        Some(Refusal::new(RefusalId::NewerDataExists, sentence, remedy))
+    }
+
+    /// Says how to keep the data that the source lacks, or why that is impossible.
+    fn advice_to_keep_newer_data(&self) -> String {
         let automatic = Self {
             snapshot: None,
             salvage: None,
@@ -218,7 +221,7 @@ impl Evidence {
             self.replay_source(*member)
                 .is_some_and(|other| self.members_ahead_of(other).is_empty())
         });
-        let keep = if self.is_split() {
+        if self.is_split() {
             "the histories differ and cannot be merged. The files of those members are set aside, not deleted".to_owned()
         } else if automatic
             .source()
@@ -231,19 +234,6 @@ impl Evidence {
         } else {
             "if that member still responds, take a snapshot of it and use `--snapshot FILE`"
                 .to_owned()
-        };
-        Some(Refusal::new(
-            RefusalId::NewerDataExists,
-            format!(
-                "there is data on {} that the source {} contain",
-                ahead.join(", "),
-                if self.is_split() {
-                    "is not known to"
-                } else {
-                    "does not"
-                }
-            ),
-            format!("{keep}. To recover without that data, add `--accept-data-loss`"),
-        ))
+        }
     }
 }

@@ -8,6 +8,16 @@ use super::candidate::{Candidate, Lineage};
 use super::decision::Evidence;
 use crate::model::Choice;
 
+/// What a recovery from one member would give.
+struct Outcome<'e> {
+    /// The member's position in [`Evidence::candidates`].
+    position: usize,
+    member: &'e Candidate,
+    evidence: &'e Evidence,
+    /// The names of the members whose writes would be lost.
+    lost: Vec<String>,
+}
+
 /// One choice for each history. `outcomes` is the evidence with each member as the source, and
 /// `command` builds the recovery from the member with a given name.
 pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<Choice> {
@@ -19,32 +29,35 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
         if is_ambiguous {
             return None;
         }
-        let lost = evidence.members_ahead_of(source);
-        Some((position, member, evidence, lost))
+        Some(Outcome {
+            position,
+            member,
+            evidence,
+            lost: evidence.members_ahead_of(source),
+        })
     });
     // Each history is represented by the member that loses the fewest other members' writes, and then by
     // the most advanced log, which is a better guide than the size of the database.
     let mut usable: Vec<_> = usable.collect();
-    usable.sort_by_key(|(_, member, _, lost)| (lost.len(), Reverse(member.log.map(|log| log.end))));
-    let mut chosen: Vec<(&Candidate, &Evidence, Vec<String>)> = Vec::new();
-    for (position, member, evidence, lost) in usable {
-        let is_covered = chosen.iter().any(|(source, earlier, _)| {
-            let seen = &earlier.candidates[position];
-            source.history == Lineage::Same
+    usable.sort_by_key(|it| (it.lost.len(), Reverse(it.member.log.map(|log| log.end))));
+    let mut chosen: Vec<Outcome<'_>> = Vec::new();
+    for outcome in usable {
+        let is_covered = chosen.iter().any(|earlier| {
+            let seen = &earlier.evidence.candidates[outcome.position];
+            earlier.member.history == Lineage::Same
                 && seen.history == Lineage::Same
                 && !seen.has_other_database
         });
         if !is_covered {
-            chosen.push((member, evidence, lost));
+            chosen.push(outcome);
         }
     }
     // The choices that lose nothing come first, and then those with the most data.
-    chosen.sort_by_key(|(member, _, lost)| (!lost.is_empty(), Reverse(member.extent)));
-    let choice = |(member, evidence, lost): (&Candidate, &Evidence, Vec<String>)| {
-        let others = evidence
-            .candidates
-            .iter()
-            .filter(|it| lost.contains(&it.name));
+    chosen.sort_by_key(|it| (!it.lost.is_empty(), Reverse(it.member.extent)));
+    let choice = |outcome: Outcome<'_>| {
+        let (member, evidence) = (outcome.member, outcome.evidence);
+        let members = evidence.candidates.iter();
+        let others = members.filter(|it| outcome.lost.contains(&it.name));
         let others: Vec<_> = others.map(Candidate::label).collect();
         let label = format!("Put the data of {} on every member.", member.label());
         Choice::new(label, [command(&member.name)]).with_loss(match others.is_empty() {

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Which data a recovery restores, and what that may lose.
+//!
+//! The *source* is a database, called the *base*, and optionally a member's write-ahead log that is
+//! replayed on top of it. A *salvage* rebuilds a database from damaged files.
 
 use super::candidate::{Candidate, Database, Lineage, Log, Role};
 use super::loss::{Loss, Uncertainty};
@@ -67,14 +70,12 @@ impl Evidence {
                 None => Some(alone(BaseData::Snapshot)),
             };
         }
+        let is_eligible = |member: &usize| match self.requested_source {
+            Some(wanted) => wanted == *member,
+            None => self.candidates[*member].history != Lineage::Different,
+        };
         // The order is reversed so that the first member wins a tie in `max_by_key`.
-        let members =
-            (0..self.candidates.len())
-                .rev()
-                .filter(|member| match self.requested_source {
-                    Some(wanted) => wanted == *member,
-                    None => self.candidates[*member].history != Lineage::Different,
-                });
+        let members = (0..self.candidates.len()).rev().filter(is_eligible);
         let replay = members
             .clone()
             .filter_map(|member| Some((member, self.log(member)?.end, self.replay_source(member)?)))
@@ -118,24 +119,21 @@ impl Evidence {
                 .contains(&snapshot.applied_index)
                 .then(|| source(BaseData::Snapshot));
         }
-        let fitting = self
-            .candidates
-            .iter()
-            .enumerate()
-            .filter_map(|(other, owner)| {
-                let applied = owner.database?.applied_index;
-                // Above its commit index, a stale log can hold other entries than the database applied.
-                let is_same_history = applied <= log.commit
-                    || owner.log.is_some_and(|own| {
-                        own.end.term == log.end.term && applied <= own.end.index
-                    })
-                    || self.holds_every_write(log);
-                let fits = reach.contains(&applied) && is_same_history;
-                let is_related = other == member
-                    || (owner.history != Lineage::Different && !owner.has_other_database);
-                let rank = (owner.is_database_verified, other == member, applied, other);
-                (fits && is_related).then_some(rank)
-            });
+        let owners = self.candidates.iter().enumerate();
+        let fitting = owners.filter_map(|(other, owner)| {
+            let applied = owner.database?.applied_index;
+            // Above its commit index, a stale log can hold other entries than the database applied.
+            let is_same_history = applied <= log.commit
+                || owner
+                    .log
+                    .is_some_and(|own| own.end.term == log.end.term && applied <= own.end.index)
+                || self.holds_every_write(log);
+            let fits = reach.contains(&applied) && is_same_history;
+            let is_related = other == member
+                || (owner.history != Lineage::Different && !owner.has_other_database);
+            let rank = (owner.is_database_verified, other == member, applied, other);
+            (fits && is_related).then_some(rank)
+        });
         // Prefer a verified database, then a replay of the whole log, and only then an unverified database.
         match fitting.max() {
             Some((true, .., other)) => Some(source(BaseData::Member(other))),
@@ -147,9 +145,8 @@ impl Evidence {
     /// The best member for a procedure that starts from one member's own files.
     pub fn best_intact_member(&self) -> Option<&Candidate> {
         let intact = self
-            .candidates
-            .iter()
-            .filter(|member| member.has_sound_files && member.role == Role::Voter)
+            .voters()
+            .filter(|member| member.has_sound_files)
             .filter(|member| self.requested_source.is_none() || !member.has_other_database);
         intact.max_by_key(|member| member.log.map(|log| log.end))
     }
@@ -236,10 +233,7 @@ impl Evidence {
     /// of the logs that were read has it. By raft's election rule, so does every log that is at
     /// least as advanced.
     pub(super) fn holds_every_write(&self, log: Log) -> bool {
-        let voters = self
-            .candidates
-            .iter()
-            .filter(|member| self.may_vote(member));
+        let voters = self.candidates.iter().filter(|it| self.may_vote(it));
         let mut logs = voters.filter_map(|member| member.log);
         self.uncertainty.is_none()
             && self.covers_every_quorum(has_complete_log)
@@ -258,10 +252,8 @@ impl Evidence {
     /// The members that are known to hold entries which the source lacks.
     pub(super) fn members_ahead_of(&self, source: Source) -> Vec<String> {
         let base = self.base(source);
-        let end = source
-            .log
-            .and_then(|member| self.log(member))
-            .map(|log| log.end);
+        let replayed_log = source.log.and_then(|member| self.log(member));
+        let end = replayed_log.map(|log| log.end);
         let is_different = |member: &Candidate| member.history == Lineage::Different;
         let is_source_different = match (source.log, source.base) {
             (Some(member), _) | (None, BaseData::Member(member)) => {
@@ -286,18 +278,14 @@ impl Evidence {
             log.is_some_and(|log| log.end.index > base.applied_index)
                 || databases_of(member).any(|database| database.revision > base.revision)
         };
+        let has_newer_database = |it: &Candidate| it.has_other_database && it.has_own_writes;
         // `end` is the end of the log that is replayed, or `None` if the base is restored alone.
         self.names_where(|member| match end {
             _ if member.has_own_writes && is_incomparable(member) => true,
             // Writes that it shares with the source's log are kept only if that log is replayed.
             None if is_incomparable(member) && is_past_base(member) => true,
             _ if is_different(member) != is_source_different => member.has_own_writes,
-            _ if member.has_other_database
-                && member.has_own_writes
-                && self.requested_source.is_some() =>
-            {
-                true
-            }
+            _ if has_newer_database(member) && self.requested_source.is_some() => true,
             _ if source.base == BaseData::Salvaged => self.salvage.iter().any(|salvage| {
                 member.last_committed_write > salvage.applied_index
                     || databases_of(member).any(|db| db.applied_index > salvage.applied_index)
@@ -311,9 +299,8 @@ impl Evidence {
                 let counts = member.role != Role::Learner
                     || !self.is_membership_settled
                     || !self.covers_every_quorum(has_complete_log);
-                member
-                    .log
-                    .is_some_and(|log| (counts && log.end > end) || log.commit > end.index)
+                let is_ahead = |log: Log| (counts && log.end > end) || log.commit > end.index;
+                member.log.is_some_and(is_ahead)
                     || member.last_committed_write > end.index
                     || databases_of(member).any(|database| database.applied_index > end.index)
             }
@@ -326,7 +313,11 @@ impl Evidence {
     }
 
     pub(super) fn quorum(&self) -> usize {
-        quorum_size(self.names_where(|member| member.role == Role::Voter).len())
+        quorum_size(self.voters().count())
+    }
+
+    pub(super) fn voters(&self) -> impl Iterator<Item = &Candidate> + Clone {
+        self.candidates.iter().filter(|it| it.role == Role::Voter)
     }
 
     fn log(&self, member: usize) -> Option<Log> {

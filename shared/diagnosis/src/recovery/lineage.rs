@@ -94,11 +94,8 @@ impl MemberFacts<'_> {
     /// no measure, because health checks also raise it.
     pub(super) fn estimated_revision(&self) -> u64 {
         let databases = self.sound_database().map(|database| database.state);
-        let revision = databases
-            .iter()
-            .chain(&self.live)
-            .map(|db| db.revision)
-            .max();
+        let revisions = databases.iter().chain(&self.live).map(|db| db.revision);
+        let revision = revisions.max().map(i64::unsigned_abs);
         let estimate = || {
             let history = self.history()?;
             let writes = history
@@ -106,20 +103,14 @@ impl MemberFacts<'_> {
                 .filter(|(_, e)| e.kind == EntryKind::Write);
             Some(history.offset().saturating_add(writes.count() as u64))
         };
-        revision
-            .map(i64::unsigned_abs)
-            .or_else(estimate)
-            .unwrap_or(0)
+        revision.or_else(estimate).unwrap_or(0)
     }
 
     /// Whether it may hold writes that are not part of `history`.
     pub(super) fn has_writes_outside(&self, history: Option<&WalHistory>) -> bool {
         let pair = self.history().zip(history);
         if let Some((own, other)) = pair.filter(|(own, other)| share_their_past(own, other)) {
-            let mut comparable = own.entries().filter(|(index, _)| *index > other.offset());
-            return comparable.any(|(index, entry)| {
-                entry.kind == EntryKind::Write && other.entry(index) != Some(entry)
-            });
+            return count_writes_outside(own, other) > 0;
         }
         let has_keys = |database: &Database| database.revision > crate::view::EMPTY_REVISION;
         self.history().is_some_and(WalHistory::has_writes)
@@ -141,6 +132,11 @@ pub fn writes_lost_by_force(
     }) {
         return 0;
     }
+    count_writes_outside(own, cluster)
+}
+
+/// Counts the writes in `own` that `cluster` lacks, apart from those before its first entry.
+fn count_writes_outside(own: &WalHistory, cluster: &WalHistory) -> usize {
     let comparable = own.entries().filter(|(index, _)| *index > cluster.offset());
     comparable
         .filter(|(index, entry)| {
@@ -209,14 +205,12 @@ mod tests {
         let mut history = WalHistory::from_first_segment();
         for (index, &checksum) in (1..).zip(checksums) {
             let (term, kind) = (2, EntryKind::Write);
-            history.add_entry(
-                index,
-                LogEntry {
-                    term,
-                    checksum,
-                    kind,
-                },
-            );
+            let entry = LogEntry {
+                term,
+                checksum,
+                kind,
+            };
+            history.add_entry(index, entry);
         }
         history
     }

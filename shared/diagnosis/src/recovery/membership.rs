@@ -52,10 +52,8 @@ impl Survey<'_> {
 
 impl<'s> Membership<'s> {
     pub(super) fn new(survey: &'s Survey<'s>, lineages: &Lineages) -> Self {
-        let members = survey
-            .members
-            .iter()
-            .zip(lineages.by_member.iter().copied());
+        let by_member = lineages.by_member.iter().copied();
+        let members = survey.members.iter().zip(by_member);
         let related = members
             .clone()
             .filter(|(_, lineage)| *lineage != Lineage::Different);
@@ -182,22 +180,13 @@ impl<'s> Membership<'s> {
     /// Whether `added` has joined a single member whose log is whole. That member is part of every
     /// quorum, before and after the change.
     fn joined_sole_member(&self, added: MemberId) -> bool {
-        let others: Vec<_> = self
-            .entries
-            .iter()
-            .filter(|entry| entry.id != added)
-            .collect();
+        let others = Vec::from_iter(self.entries.iter().filter(|entry| entry.id != added));
         let [first] = others[..] else {
             return false;
         };
         let log = self.holder_of(first).and_then(|member| member.log);
-        log.is_some_and(|log| {
-            log.ending == Ending::Clean
-                && self
-                    .logs
-                    .iter()
-                    .any(|known| std::ptr::eq(*known, log.history))
-        })
+        log.filter(|log| log.ending == Ending::Clean)
+            .is_some_and(|log| self.logs.iter().any(|it| std::ptr::eq(*it, log.history)))
     }
 
     /// Finds a member's entry by the id in its log, which survives a move, or else by address.
@@ -212,11 +201,7 @@ impl<'s> Membership<'s> {
 
     /// Whether any member's database lists it as a voter that no quorum has removed.
     pub(super) fn votes_elsewhere(&self, member: &MemberFacts<'_>) -> bool {
-        let databases = self
-            .survey
-            .members
-            .iter()
-            .filter_map(MemberFacts::sound_database);
+        let databases = self.survey.sound_databases();
         let removed: Vec<_> = (databases.clone().flat_map(|db| &db.removed))
             .filter(|id| !self.was_forced_out(**id))
             .collect();
@@ -233,8 +218,7 @@ impl<'s> Membership<'s> {
         let (Some(log), None) = (member.log, member.sound_database()) else {
             return false;
         };
-        let members = self.survey.members.iter();
-        let mut databases = members.filter_map(MemberFacts::sound_database);
+        let mut databases = self.survey.sound_databases();
         let is_removed =
             databases.any(|db| db.removed.contains(&log.owner)) && !self.was_forced_out(log.owner);
         !is_removed
@@ -270,10 +254,8 @@ impl<'s> Membership<'s> {
             if lineages[position] == Lineage::Same {
                 continue;
             }
-            if never_started
-                .clone()
-                .any(|c| member.has_any_peer_url(&c.peer_urls))
-            {
+            let has_its_url = |change: &&MemberChange| member.has_any_peer_url(&change.peer_urls);
+            if never_started.clone().any(has_its_url) {
                 absent.push(position);
                 continue;
             } else if self.entry_of(member).is_some() {
@@ -287,9 +269,7 @@ impl<'s> Membership<'s> {
                 Some(id) if self.removed.contains(&id) => {}
                 Some(_) => absent.push(position),
                 None if self.other_entries.iter().copied().any(is_at) => absent.push(position),
-                None if changes
-                    .iter()
-                    .any(|c| member.has_any_peer_url(&c.peer_urls)) => {}
+                None if changes.iter().any(has_its_url) => {}
                 None => unexplained.push(position),
             }
         }

@@ -4,6 +4,7 @@
 
 use etcd_files::EntryKind;
 
+use super::assess::changes;
 use super::candidate::{Candidate, Lineage};
 use super::lineage::have_conflicting_revisions;
 use super::logged::logged_members;
@@ -39,22 +40,14 @@ impl Survey<'_> {
                 .log
                 .map(|log| logged_members(log.history, log.ending));
             let list = stored.filter(|list| !list.is_empty()).or(logged.as_ref());
-            let changes = member
-                .history()
-                .into_iter()
-                .flat_map(|log| log.member_changes());
+            let mut logged_urls = changes(member).flat_map(|change| &change.peer_urls);
             list.is_some_and(|list| list_matches_nodes(list, &member.peer_urls, &urls))
-                || changes
-                    .flat_map(|change| &change.peer_urls)
-                    .any(|url| urls.contains(url))
+                || logged_urls.any(|url| urls.contains(url))
         });
         let cluster = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
         let mut ids = self.members.iter().filter_map(cluster);
-        ids.all(|id| {
-            related
-                .iter()
-                .any(|at| cluster(&self.members[*at]) == Some(id))
-        })
+        let related_ids = Vec::from_iter(related.iter().map(|at| cluster(&self.members[*at])));
+        ids.all(|id| related_ids.contains(&Some(id)))
     }
 
     pub(super) fn databases_differ(&self, a: usize, b: usize) -> bool {
@@ -103,13 +96,9 @@ impl MemberFacts<'_> {
         let log = self
             .log
             .filter(|log| log.ending.has_all_entries() && log.history.offset() <= 1)?;
-        let writes = log
-            .history
-            .entries()
-            .filter(|(_, entry)| entry.kind == EntryKind::Write);
-        Some((
-            writes.count().try_into().ok()?,
-            self.sound_database()?.state.revision,
-        ))
+        let entries = log.history.entries();
+        let writes = entries.filter(|(_, entry)| entry.kind == EntryKind::Write);
+        let revision = self.sound_database()?.state.revision;
+        Some((writes.count().try_into().ok()?, revision))
     }
 }

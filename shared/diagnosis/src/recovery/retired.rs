@@ -14,8 +14,7 @@ impl Survey<'_> {
         let changes = logs.clone().flat_map(|log| log.member_changes());
         let added =
             Vec::from_iter(changes.filter(|change| node.has_any_peer_url(&change.peer_urls)));
-        let databases = self.members.iter().filter_map(MemberFacts::sound_database);
-        let listed = databases.flat_map(|database| &database.members);
+        let listed = self.sound_databases().flat_map(|db| &db.members);
         let ids = listed
             .filter(|entry| node.has_any_peer_url(&entry.peer_urls))
             .map(|entry| entry.id)
@@ -24,10 +23,8 @@ impl Survey<'_> {
         let (removed, others): (Vec<_>, Vec<_>) = ids.partition(|id| self.was_removed(*id));
         // A restore with an outdated `--initial-cluster` lists the node again, under a new id. So
         // does a start with empty data, which has joined nothing until it hears from a leader.
-        let is_blank = !node.has_writes_outside(None)
-            && node
-                .history()
-                .is_some_and(|log| log.end().term == BOOTSTRAP_TERM);
+        let last_term = node.history().map(|log| log.end().term);
+        let is_blank = !node.has_writes_outside(None) && last_term == Some(BOOTSTRAP_TERM);
         let is_only_configured = |id: &MemberId| {
             (is_blank || node.wal_member_id() != Some(*id))
                 && logs.clone().all(|log| log.first_start_term(id.0).is_none())
@@ -47,7 +44,7 @@ impl Survey<'_> {
             })
         });
         let lists = |db: &DatabaseFacts, id: MemberId| db.members.iter().any(|it| it.id == id);
-        let databases = self.members.iter().filter_map(MemberFacts::sound_database);
+        let databases = self.sound_databases();
         let mut after_removal = databases.clone().filter(|db| db.removed.contains(&id));
         // A database also records removals by `--force-new-cluster`, which leaves only one member. If
         // several of the earlier members remain, a quorum made the removal.

@@ -89,6 +89,12 @@ pub struct SalvageFacts {
     pub leaves_out_writes: bool,
 }
 
+impl Survey<'_> {
+    pub(super) fn sound_databases(&self) -> impl Iterator<Item = &DatabaseFacts> + Clone {
+        self.members.iter().filter_map(MemberFacts::sound_database)
+    }
+}
+
 impl MemberFacts<'_> {
     pub(super) fn has_any_peer_url(&self, peer_urls: &[String]) -> bool {
         self.peer_urls.iter().any(|url| peer_urls.contains(url))

@@ -27,11 +27,8 @@ pub struct Answer {
 impl EtcdctlOutput {
     /// Whether any request succeeded. If none did, etcdctl's own flags may be at fault.
     pub fn reached_etcd(&self) -> bool {
-        !self.members.is_empty()
-            || self
-                .answers
-                .iter()
-                .any(|answer| answer.status().is_some() || answer.health == Some(Ok(())))
+        let succeeded = |it: &Answer| it.status().is_some() || it.health == Some(Ok(()));
+        !self.members.is_empty() || self.answers.iter().any(succeeded)
     }
 }
 
@@ -97,11 +94,7 @@ impl Roster {
         let newest_leader = statuses_naming_leader
             .max_by_key(|status| status.raft_term)
             .map(|status| status.leader);
-        let mut states = Vec::from_iter(
-            answers
-                .iter()
-                .filter_map(|answer| Some((*answer, answer.state()?))),
-        );
+        let mut states = Vec::from_iter(answers.iter().filter_map(|it| Some((*it, it.state()?))));
         // Apply failed connections first, so that an answer on another node overwrites them.
         states.sort_by_key(|(_, (state, _))| *state != SavedState::Unreachable);
         for (answer, (state, detail)) in states {
@@ -154,10 +147,8 @@ impl Roster {
     /// Returns the only member with this client URL.
     fn member_id_at(&self, endpoint: &str) -> Option<MemberId> {
         let has_url = |member: &&SavedMember| {
-            member
-                .client_urls
-                .iter()
-                .any(|url| strip_scheme(url) == strip_scheme(endpoint))
+            let mut urls = member.client_urls.iter();
+            urls.any(|url| strip_scheme(url) == strip_scheme(endpoint))
         };
         match Vec::from_iter(self.members.iter().filter(has_url))[..] {
             [only] => only.id,

@@ -45,11 +45,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         };
     };
     roster.members.sort_by(|a, b| a.name.cmp(&b.name));
-    let alarms = Vec::from_iter(
-        outputs
-            .iter()
-            .flat_map(|output| output.alarms.iter().copied()),
-    );
+    let alarms = Vec::from_iter(outputs.iter().flat_map(|output| &output.alarms).copied());
     let observation = roster.observation(&alarms);
     let view = ClusterView::new(&observation);
     let findings = roster.findings(&view);
@@ -83,10 +79,8 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
     if let Some((worse, problem)) = problem.filter(|_| verdict != Verdict::QuorumLost) {
         (verdict, summary) = (worse, format!("{summary}; {problem}"));
     } else if verdict == Verdict::Healthy && worst_log > Some(etcd_logs::Verdict::Sound) {
-        (verdict, summary) = (
-            Verdict::Unknown,
-            format!("{summary}; a log is inconclusive"),
-        );
+        verdict = Verdict::Unknown;
+        summary += "; a log is inconclusive";
     }
     Conclusion {
         verdict,
@@ -105,22 +99,12 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
         .iter()
         .filter(|output| logs.is_empty() || output.reached_etcd());
     let mut answers = Vec::from_iter(usable.flat_map(|output| &output.answers));
-    let log_cluster_id = |log: &MemberLog| {
-        log.diagnosis
-            .identity
-            .cluster_id
-            .as_ref()?
-            .parse::<ClusterId>()
-            .ok()
-    };
     let answer_cluster_id =
         |answer: &Answer| Some(answer.status()?.header.cluster_id).filter(|id| id.0 != 0);
+    let logged_ids = logs.iter().filter_map(|log| log_cluster_id(log));
+    let answered_ids = answers.iter().filter_map(|it| answer_cluster_id(it));
     let mut counts = BTreeMap::<ClusterId, usize>::new();
-    for id in logs.iter().filter_map(|log| log_cluster_id(log)).chain(
-        answers
-            .iter()
-            .filter_map(|answer| answer_cluster_id(answer)),
-    ) {
+    for id in logged_ids.chain(answered_ids) {
         *counts.entry(id).or_default() += 1;
     }
     let most = counts.values().max().copied();
@@ -129,20 +113,14 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
         return None;
     }
     let is_foreign = |id: Option<ClusterId>| id.is_some_and(|id| !counts.contains_key(&id));
-    let mut foreign = Vec::from_iter(
-        logs.extract_if(.., |log| is_foreign(log_cluster_id(log)))
-            .map(|log| (log.id.map(MemberId), member_name(log))),
-    );
-    foreign.extend(
-        answers
-            .extract_if(.., |answer| is_foreign(answer_cluster_id(answer)))
-            .map(|answer| {
-                (
-                    answer.status().map(|status| status.header.member_id),
-                    answer.endpoint.as_str(),
-                )
-            }),
-    );
+    let mut foreign = Vec::new();
+    for log in logs.extract_if(.., |log| is_foreign(log_cluster_id(log))) {
+        foreign.push((log.id.map(MemberId), member_name(log)));
+    }
+    for answer in answers.extract_if(.., |answer| is_foreign(answer_cluster_id(answer))) {
+        let id = answer.status().map(|status| status.header.member_id);
+        foreign.push((id, answer.endpoint.as_str()));
+    }
 
     let mut roster = Roster::default();
     let lists = outputs.iter().map(|output| output.members.as_slice());
@@ -151,9 +129,8 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
     roster.add_answers(&answers);
     // Healthy logs do not disprove etcdctl's failure: if all members lose power at once, none logs an
     // error.
-    if outputs.iter().any(|output| !output.answers.is_empty())
-        && !outputs.iter().any(EtcdctlOutput::reached_etcd)
-    {
+    let has_sent_requests = outputs.iter().any(|output| !output.answers.is_empty());
+    if has_sent_requests && !outputs.iter().any(EtcdctlOutput::reached_etcd) {
         roster.doubts.push(
             "etcdctl reached no member, so either its flags were wrong or the members were down"
                 .to_owned(),
@@ -173,6 +150,10 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
     Some(roster)
 }
 
+fn log_cluster_id(log: &MemberLog) -> Option<ClusterId> {
+    log.diagnosis.identity.cluster_id.as_ref()?.parse().ok()
+}
+
 fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> Option<String> {
     let names_with_role = |is_voter: bool| {
         let members = roster
@@ -190,12 +171,10 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
         return (Verdict::Degraded, summary.clone());
     }
     if let Some(names) = names_in_state(roster, |state| state == SavedState::Conflicting) {
-        return (
-            Verdict::Unknown,
-            format!(
-                "the input shows a leader, but the files disagree about {names}; they may have been saved at different times, or the cluster may be split"
-            ),
+        let summary = format!(
+            "the input shows a leader, but the files disagree about {names}; they may have been saved at different times, or the cluster may be split"
         );
+        return (Verdict::Unknown, summary);
     }
     if let Some(names) = names_in_state(roster, SavedState::is_failing) {
         let has_failed = |state: SavedState| state.is_failing() && state != SavedState::Unreachable;
@@ -221,29 +200,22 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
         );
     }
     if !roster.doubts.is_empty() {
-        return (
-            Verdict::Unknown,
-            format!("the input shows a leader, but {}", roster.doubts.join("; ")),
-        );
+        let summary = format!("the input shows a leader, but {}", roster.doubts.join("; "));
+        return (Verdict::Unknown, summary);
     }
     let count = roster.voters().count();
     let members = pluralize(count as u64, "working member");
     // One member or an even number suggests that some are missing: `endpoint status` asks one member by
     // default, and reports a failed member only on stderr.
     let seems_partial = !roster.is_complete && (count == 1 || count.is_multiple_of(2));
-    let caveat = if roster.is_complete {
-        ""
-    } else {
-        "; the input has no member list, so there may be others"
-    };
-    (
-        if seems_partial {
-            Verdict::Unknown
-        } else {
-            Verdict::Healthy
-        },
-        format!("the cluster has a leader and {members}{caveat}"),
-    )
+    let mut summary = format!("the cluster has a leader and {members}");
+    if !roster.is_complete {
+        summary += "; the input has no member list, so there may be others";
+    }
+    match seems_partial {
+        true => (Verdict::Unknown, summary),
+        false => (Verdict::Healthy, summary),
+    }
 }
 
 fn verdict_without_leader(roster: &Roster, view: &ClusterView<'_>) -> (Verdict, String) {

@@ -42,10 +42,8 @@ fn lost_peers(log: &MemberLog) -> impl Iterator<Item = (MemberId, &Finding)> {
         .current_findings()
         .filter(|found| log.diagnosis.exit.is_none() && PEER_FAILURES.contains(&found.id.as_str()));
     failures.flat_map(|found| {
-        found
-            .peers
-            .iter()
-            .filter_map(move |peer| Some((peer.parse().ok()?, found)))
+        let peers = found.peers.iter();
+        peers.filter_map(move |peer| Some((peer.parse().ok()?, found)))
     })
 }
 
@@ -72,12 +70,8 @@ fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
 
 /// Prefers the name that etcd logged, unless it is etcd's default. The file name is the last resort.
 pub(super) fn member_name(log: &MemberLog) -> &str {
-    let name = log
-        .diagnosis
-        .identity
-        .name
-        .as_ref()
-        .filter(|name| *name != "default");
+    let logged = log.diagnosis.identity.name.as_ref();
+    let name = logged.filter(|name| *name != "default");
     name.or(log.member.as_ref())
         .or(log.files.last())
         .map_or("", String::as_str)
@@ -157,10 +151,8 @@ impl Roster {
             let own = BTreeSet::from_iter(log.voters.iter().copied().map(MemberId));
             let member = &mut self.members[*position];
             if member.state == SavedState::Working && !own.is_empty() && own != voters {
-                member.set_state(
-                    SavedState::Conflicting,
-                    "has a log that ends with a different member list",
-                );
+                let detail = "has a log that ends with a different member list";
+                member.set_state(SavedState::Conflicting, detail);
                 names.push(member_name(log));
             }
         }
@@ -199,10 +191,8 @@ impl Roster {
             };
             let member = &mut self.members[*position];
             if member.state.shows_leader() && !losses.iter().all(outlasts) {
-                member.set_state(
-                    SavedState::Unknown,
-                    "has a log that ends too early to show its current state",
-                );
+                let detail = "has a log that ends too early to show its current state";
+                member.set_state(SavedState::Unknown, detail);
             }
         }
     }
@@ -226,22 +216,15 @@ impl Roster {
                 let member = &mut self.members[position];
                 let may_be_gone = member.state == SavedState::Unknown
                     || (member.state == SavedState::Working && !is_witness_cut_off);
-                if may_be_gone
-                    && log.is_none_or(|log| {
-                        is_silent(log) || log.diagnosis.state == MemberState::Starting
-                    })
-                {
-                    let ends = log
-                        .and_then(|log| end_time(log))
-                        .map(|time| format!(", and its own log ends at {time:.0}"));
-                    member.set_state(
-                        SavedState::Unreachable,
-                        format!(
-                            "is unreachable from {}{}",
-                            member_name(witness),
-                            ends.unwrap_or_default()
-                        ),
-                    );
+                let shows_no_life = log.is_none_or(|log| {
+                    is_silent(log) || log.diagnosis.state == MemberState::Starting
+                });
+                if may_be_gone && shows_no_life {
+                    let mut detail = format!("is unreachable from {}", member_name(witness));
+                    if let Some(time) = log.and_then(|log| end_time(log)) {
+                        detail += &format!(", and its own log ends at {time:.0}");
+                    }
+                    member.set_state(SavedState::Unreachable, detail);
                 }
                 if log.is_some() || is_witness_cut_off {
                     continue;
@@ -254,10 +237,8 @@ impl Roster {
                         && lost_peers(other).next().is_none()
                         && is_silent(other)
                     {
-                        member.set_state(
-                            SavedState::Unknown,
-                            format!("has a log without a member ID, and may be {id}"),
-                        );
+                        let detail = format!("has a log without a member ID, and may be {id}");
+                        member.set_state(SavedState::Unknown, detail);
                     }
                 }
             }
@@ -267,11 +248,8 @@ impl Roster {
 
 fn state_from_own_log(log: &MemberLog) -> (SavedState, String) {
     let diagnosis = &log.diagnosis;
-    let cause = diagnosis
-        .cause
-        .as_ref()
-        .map(|cause| format!(" [{}]", cause.id))
-        .unwrap_or_default();
+    let cause = diagnosis.cause.as_ref();
+    let cause = cause.map_or_else(String::new, |cause| format!(" [{}]", cause.id));
     match diagnosis.state {
         MemberState::Crashed => (SavedState::Down, format!("has exited{cause}")),
         MemberState::Stopped => (SavedState::Down, "was stopped".to_owned()),

@@ -46,14 +46,10 @@ impl Roster {
         // alarm gets the ID 0, which names no member.
         let is_known =
             |id| self.is_complete || self.members.iter().any(|member| member.id == Some(id));
-        let alarms = Vec::from_iter(alarms.iter().map(|alarm| Alarm {
-            member_id: if is_known(alarm.member_id) {
-                alarm.member_id
-            } else {
-                MemberId(0)
-            },
-            ..*alarm
-        }));
+        let mut alarms = alarms.to_vec();
+        for alarm in alarms.iter_mut().filter(|it| !is_known(it.member_id)) {
+            alarm.member_id = MemberId(0);
+        }
         let members = self
             .members
             .iter()
@@ -115,13 +111,11 @@ fn observe(member: &SavedMember, fallback_id: MemberId, alarms: &[Alarm]) -> Mem
     if let Some(status) = &mut status {
         status.header.cluster_id = ClusterId::default();
     }
-    let header = status.as_ref().map_or(
-        ResponseHeader {
-            member_id: id,
-            ..ResponseHeader::default()
-        },
-        |status| status.header,
-    );
+    let id_only = ResponseHeader {
+        member_id: id,
+        ..ResponseHeader::default()
+    };
+    let header = status.as_ref().map_or(id_only, |status| status.header);
     let read = answered(ReadProbe { header });
     let failed = |kind| Probe::failed(kind, &member.detail);
     let (linearizable_read, serializable_read) = match member.state {

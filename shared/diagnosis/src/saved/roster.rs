@@ -84,11 +84,8 @@ pub(super) struct Roster {
 impl Roster {
     /// Returns the position of the member with this ID, or else with this name. Adds it if it is new.
     pub(super) fn index_or_insert(&mut self, id: Option<MemberId>, name: &str) -> usize {
-        let position = self
-            .members
-            .iter()
-            .position(|member| member.matches(id, name))
-            .unwrap_or(self.members.len());
+        let known = self.members.iter().position(|it| it.matches(id, name));
+        let position = known.unwrap_or(self.members.len());
         match self.members.get_mut(position) {
             // The member was known only by its ID, which served as its name until now.
             Some(member) if member.id.is_some_and(|id| id.to_string() == member.name) => {
@@ -116,9 +113,7 @@ impl Roster {
     }
 
     pub(super) fn shows_leader(&self) -> bool {
-        self.members
-            .iter()
-            .any(|member| member.state.shows_leader())
+        self.members.iter().any(|it| it.state.shows_leader())
     }
 
     pub(super) fn voters(&self) -> impl Iterator<Item = &SavedMember> {
@@ -127,10 +122,7 @@ impl Roster {
 
     /// Whether too few voters are left for a quorum without those in these states.
     pub(super) fn lacks_quorum_without(&self, is_lost: impl Fn(SavedState) -> bool) -> bool {
-        let left = self
-            .voters()
-            .filter(|member| !is_lost(member.state))
-            .count();
+        let left = self.voters().filter(|it| !is_lost(it.state)).count();
         // Without a member list, assume at least three voters, and that the unseen ones are working.
         let unseen = if self.is_complete {
             0

@@ -40,10 +40,8 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn address_change(&self, member: &MemberView<'_>) -> Option<AddressChange> {
         let listed = hosts(&member.listed()?.peer_urls);
         let advertised = member.configured_hosts("initial-advertise-peer-urls");
-        if let Some(old) = advertised
-            .iter()
-            .find(|host| self.has_lost_address(member, host))
-        {
+        let is_lost = |host: &&String| self.has_lost_address(member, host);
+        if let Some(old) = advertised.iter().find(is_lost) {
             // The operator may already have changed the member list or a listen URL.
             let listening = member.configured_hosts("listen-peer-urls");
             let mut changed = listed.iter().chain(&listening);
@@ -195,11 +193,9 @@ impl<'a> MemberView<'a> {
         };
         let mut candidates = self.node_addresses();
         candidates.retain(|address| address.is_ipv4() == old.is_ipv4() && !is_virtual(address));
-        if candidates
-            .iter()
-            .any(|address| share_network_prefix(*address, old))
-        {
-            candidates.retain(|address| share_network_prefix(*address, old));
+        let is_in_old_network = |address: &IpAddr| share_network_prefix(*address, old);
+        if candidates.iter().any(is_in_old_network) {
+            candidates.retain(is_in_old_network);
         }
         // Among several, choose the address through which the node was reached. The others are usually
         // floating addresses.
@@ -230,8 +226,5 @@ pub(crate) fn hosts(urls: &[String]) -> Vec<String> {
 }
 
 pub(crate) fn is_loopback(host: &str) -> bool {
-    host == "localhost"
-        || host
-            .parse()
-            .is_ok_and(|address: IpAddr| address.is_loopback())
+    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }

@@ -21,10 +21,8 @@ impl ClusterView<'_> {
     /// The cluster that lists the target, if that is not the observed one. The target's own list does
     /// not count, because it may have formed a cluster by mistake.
     pub fn other_cluster_of(&self, target: &Target) -> Option<ClusterId> {
-        if self
-            .listed()
-            .any(|(entry, _)| target.has_any_peer_url(&entry.peer_urls))
-        {
+        let mut listed = self.listed();
+        if listed.any(|(entry, _)| target.has_any_peer_url(&entry.peer_urls)) {
             return None;
         }
         let lists_target = |member: &&MemberObservation| {
@@ -42,12 +40,7 @@ impl ClusterView<'_> {
     pub fn other_clusters(&self) -> impl Iterator<Item = ClusterId> {
         let members = self.observation.members.iter();
         members
-            .filter(|member| {
-                member
-                    .member_list
-                    .value()
-                    .is_some_and(|list| list.len() > 1)
-            })
+            .filter(|it| it.member_list.value().is_some_and(|list| list.len() > 1))
             .filter_map(|member| Some(member.header()?.cluster_id))
             .filter(|cluster| Some(*cluster) != self.observation.cluster_id)
     }

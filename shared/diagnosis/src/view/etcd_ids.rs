@@ -32,10 +32,8 @@ pub fn parse_initial_cluster(text: &str) -> BTreeMap<String, Vec<String>> {
     let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for part in text.split(',') {
         if let Some((name, url)) = part.trim().split_once('=') {
-            members
-                .entry(name.to_owned())
-                .or_default()
-                .push(url.trim().to_owned());
+            let urls = members.entry(name.to_owned()).or_default();
+            urls.push(url.trim().to_owned());
         }
     }
     members
@@ -45,11 +43,8 @@ pub fn parse_initial_cluster(text: &str) -> BTreeMap<String, Vec<String>> {
 pub fn cluster_id(members: impl IntoIterator<Item = MemberId>) -> ClusterId {
     let mut ids: Vec<_> = members.into_iter().collect();
     ids.sort_unstable();
-    let mut hash = Sha1::new();
-    for id in ids {
-        hash.update(id.0.to_be_bytes());
-    }
-    ClusterId(first_eight_bytes(hash))
+    let bytes = Vec::from_iter(ids.iter().flat_map(|id| id.0.to_be_bytes()));
+    ClusterId(sha1_prefix(&bytes))
 }
 
 /// The ids that a `new` start with these flags creates; `None` without `--initial-cluster`.
@@ -58,37 +53,26 @@ pub fn bootstrap_ids(config: &EtcdConfig) -> Option<BootstrapIds> {
     if list.is_empty() {
         return None;
     }
-    let token = config
-        .get("initial-cluster-token")
-        .unwrap_or(DEFAULT_TOKEN)
-        .to_owned();
-    let members: Vec<_> = list
-        .into_iter()
-        .map(|(name, mut urls)| {
-            urls.sort();
-            let mut hash = Sha1::new();
-            for url in &urls {
-                hash.update(url.as_bytes());
-            }
-            hash.update(token.as_bytes());
-            (name, MemberId(first_eight_bytes(hash)))
-        })
-        .collect();
+    let token = config.get("initial-cluster-token").unwrap_or(DEFAULT_TOKEN);
+    let mut members = Vec::new();
+    for (name, mut urls) in list {
+        urls.sort();
+        let id = sha1_prefix((urls.concat() + token).as_bytes());
+        members.push((name, MemberId(id)));
+    }
     let own_name = config.get("name").unwrap_or("default");
+    let own = members.iter().find(|(name, _)| name == own_name);
     Some(BootstrapIds {
         cluster: cluster_id(members.iter().map(|(_, id)| *id)),
-        member: members
-            .iter()
-            .find(|(name, _)| name == own_name)
-            .map(|(_, id)| *id),
+        member: own.map(|(_, id)| *id),
         members,
-        token,
+        token: token.to_owned(),
     })
 }
 
-fn first_eight_bytes(hash: Sha1) -> u64 {
-    let digest = hash.finalize();
-    digest
+/// Returns the first 8 bytes of the SHA-1 as a big-endian number.
+fn sha1_prefix(bytes: &[u8]) -> u64 {
+    Sha1::digest(bytes)
         .iter()
         .take(8)
         .fold(0, |value, byte| value << 8 | u64::from(*byte))

@@ -56,17 +56,13 @@ fn health_by_identity(
     let Some(cluster_id) = observation.cluster_id else {
         return unknown("answers, but the id of the cluster is not known");
     };
-    if read.header.cluster_id != cluster_id {
-        return unhealthy(format!(
-            "answers as a member of another cluster, {}",
-            read.header.cluster_id
-        ));
+    let (its_cluster, its_id) = (read.header.cluster_id, read.header.member_id);
+    if its_cluster != cluster_id {
+        let reason = format!("answers as a member of another cluster, {its_cluster}");
+        return unhealthy(reason);
     }
-    if read.header.member_id != listed.id {
-        return unhealthy(format!(
-            "answers as another member, {}",
-            read.header.member_id
-        ));
+    if its_id != listed.id {
+        return unhealthy(format!("answers as another member, {its_id}"));
     }
     if is_split_off(observation, member) {
         return unhealthy("runs as a separate single-member cluster");
@@ -196,11 +192,8 @@ pub(crate) fn listens_only_on_loopback(member: &MemberObservation) -> bool {
     let Some(listed) = &member.listed else {
         return false;
     };
-    let is_loopback = |url: &String| {
-        ["://127.", "://localhost", "://[::1]"]
-            .iter()
-            .any(|host| url.contains(host))
-    };
+    let loopbacks = ["://127.", "://localhost", "://[::1]"];
+    let is_loopback = |url: &String| loopbacks.iter().any(|host| url.contains(host));
     // A member that was queried at a loopback address is on this machine.
     let is_here = member.endpoint.as_ref().is_some_and(is_loopback);
     !is_here && !listed.client_urls.is_empty() && listed.client_urls.iter().all(is_loopback)

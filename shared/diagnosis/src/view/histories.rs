@@ -73,9 +73,8 @@ impl<'v> History<'v> {
 /// node itself, which a restore lists at localhost by default.
 pub fn list_matches_nodes(list: &[ListedMember], own: &[String], other: &[String]) -> bool {
     let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
-    list.iter()
-        .flat_map(|entry| &entry.peer_urls)
-        .any(|url| other.contains(url))
+    let mut listed_urls = list.iter().flat_map(|entry| &entry.peer_urls);
+    listed_urls.any(|url| other.contains(url))
         || matches!(list, [only] if hosts(&only.peer_urls).iter().all(is_here))
 }
 
@@ -147,10 +146,8 @@ impl<'a> ClusterView<'a> {
 
     /// Whether the member is listed, or is configured as one cluster with a listed member.
     pub(crate) fn is_related(&self, member: &MemberView<'_>) -> bool {
-        member.listed().is_some()
-            || self
-                .listed()
-                .any(|(_, m)| self.are_configured_as_peers(member, m))
+        let mut listed = self.listed();
+        member.listed().is_some() || listed.any(|(_, m)| self.are_configured_as_peers(member, m))
     }
 
     /// Whether the member answers with the member list of a cluster on other nodes.
@@ -212,9 +209,7 @@ impl<'a> ClusterView<'a> {
     fn is_restored_alone(&self, member: &MemberView<'_>) -> bool {
         let is_local = |urls: &[String]| hosts(urls).iter().all(|host| is_loopback(host));
         lists_only_itself(member.observed)
-            && member
-                .listed()
-                .is_some_and(|entry| is_local(&entry.peer_urls))
+            && member.listed().is_some_and(|it| is_local(&it.peer_urls))
             && !is_local(&member.target().peer_urls)
             && self.silent_related_members().next().is_some()
     }
@@ -253,13 +248,8 @@ impl MemberView<'_> {
     }
 
     fn logged_cluster(&self) -> Option<ClusterId> {
-        self.log()?
-            .diagnosis
-            .identity
-            .cluster_id
-            .as_ref()?
-            .parse()
-            .ok()
+        let identity = &self.log()?.diagnosis.identity;
+        identity.cluster_id.as_ref()?.parse().ok()
     }
 
     /// Returns the name and URLs with which the member is started.

@@ -79,10 +79,8 @@ impl<'a> ClusterView<'a> {
             return Responder::Nobody;
         };
         let port = |url: &str| {
-            url.trim_end_matches('/')
-                .rsplit(':')
-                .next()
-                .map(str::to_owned)
+            let url = url.trim_end_matches('/');
+            url.rsplit(':').next().map(str::to_owned)
         };
         let mut ports = target.client_urls.iter().map(|url| port(url));
         if is_split_off(self.observation, member.observed) {
@@ -136,11 +134,8 @@ impl<'a> ClusterView<'a> {
 
     /// The highest revision among this cluster's members.
     pub fn revision(&self) -> Option<i64> {
-        self.members
-            .iter()
-            .filter(|m| m.answers_as_listed)
-            .filter_map(MemberView::revision)
-            .max()
+        let answering = self.members.iter().filter(|m| m.answers_as_listed);
+        answering.filter_map(MemberView::revision).max()
     }
 }
 

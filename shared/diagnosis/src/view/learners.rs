@@ -32,10 +32,7 @@ pub(crate) fn stall_reason(view: &ClusterView<'_>, member: &MemberView<'_>) -> O
     if fraction_of_leader_index(view, member).is_none_or(|share| share >= READY_SHARE) {
         return is_overdue.then_some(Stall::NotPromoted);
     }
-    match disconnection_evidence(view, member) {
-        Some((source, text)) => Some(Stall::CutOff { source, text }),
-        None => is_overdue.then_some(Stall::Behind),
-    }
+    disconnection(view, member).or(is_overdue.then_some(Stall::Behind))
 }
 
 /// Whether the member is a learner whose promotion etcd would accept.
@@ -51,16 +48,13 @@ pub(crate) fn is_stalled_learner(view: &ClusterView<'_>, member: &MemberView<'_>
     member.observed.is_learner() && stall_reason(view, member).is_some()
 }
 
-/// Returns the source and text of evidence that the leader cannot reach the learner.
-fn disconnection_evidence(
-    view: &ClusterView<'_>,
-    member: &MemberView<'_>,
-) -> Option<(String, String)> {
+/// Returns [`Stall::CutOff`] if there is evidence that the leader cannot reach the learner.
+fn disconnection(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Stall> {
     if let Some(error) = member.observed.peer_tls.error() {
-        return Some((
-            format!("peer port of {}", member.label()),
-            error.message.clone(),
-        ));
+        return Some(Stall::CutOff {
+            source: format!("peer port of {}", member.label()),
+            text: error.message.clone(),
+        });
     }
     // From 3.4 on, the leader's metrics count its connections to each peer.
     let id = member.observed.id()?;
@@ -70,11 +64,9 @@ fn disconnection_evidence(
     let (name, streams) = metrics.now.values.iter().find(|(name, _)| {
         name.starts_with("etcd_network_active_peers") && name.contains(&remote)
     })?;
-    (*streams < 1.0).then(|| {
-        (
-            format!("metrics of {}", leader.label()),
-            format!("{name} 0"),
-        )
+    (*streams < 1.0).then(|| Stall::CutOff {
+        source: format!("metrics of {}", leader.label()),
+        text: format!("{name} 0"),
     })
 }
 

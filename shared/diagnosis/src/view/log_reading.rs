@@ -50,12 +50,9 @@ impl LogReading {
 
     /// Whether this finding made the process exit.
     pub(crate) fn is_crash_cause(&self, finding: &LogFinding) -> bool {
+        let cause = self.diagnosis.cause.as_ref();
         self.diagnosis.state == MemberState::Crashed
-            && self
-                .diagnosis
-                .cause
-                .as_ref()
-                .is_some_and(|cause| cause.id == finding.id)
+            && cause.is_some_and(|cause| cause.id == finding.id)
     }
 
     /// Returns the location of a line for use as evidence.

@@ -6,6 +6,7 @@ use base::shell::quote;
 
 use super::{ClusterView, MemberView, Target, host, is_loopback, parse_initial_cluster};
 use crate::model::Via;
+use crate::script::bracket_ipv6;
 
 /// A member that only settings name. Those may be old, so another machine can have its address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,10 +58,8 @@ impl ClusterView<'_> {
     pub fn command_including_node(&self, missing: &MissingMember, command: &str) -> Option<String> {
         let (flag, via) = (missing.flag.as_ref()?, self.observation.access.via);
         // `--via` is dropped, because the added flag may belong to another access method.
-        let command = self
-            .commands()
-            .with_access_flags(command)
-            .replace(&format!(" --via {via}"), "");
+        let command = self.commands().with_access_flags(command);
+        let command = command.replace(&format!(" --via {via}"), "");
         let mut unlisted = self.members.iter().filter(|it| it.listed().is_none());
         let is_named = unlisted.any(|it| {
             let named = host(it.label()).and_then(|host| host.rsplit('@').next());
@@ -100,10 +99,7 @@ impl ClusterView<'_> {
             && target
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
-        let destination = match target.contains(':') {
-            true => format!("{prefix}[{target}]{port}"),
-            false => format!("{prefix}{target}{port}"),
-        };
+        let destination = format!("{prefix}{}{port}", bracket_ipv6(target));
         (is_valid_host && !is_loopback(address)).then(|| format!("{flag} {}", quote(&destination)))
     }
 }

@@ -139,11 +139,8 @@ impl<'a> ClusterView<'a> {
     /// Returns the active alarms without duplicates.
     pub fn alarms(&self) -> Vec<Alarm> {
         let members = self.members.iter().filter(|m| m.answers_as_listed);
-        let mut alarms: Vec<Alarm> = members
-            .filter_map(|m| m.observed.alarms.value())
-            .flatten()
-            .copied()
-            .collect();
+        let reported = members.filter_map(|m| m.observed.alarms.value());
+        let mut alarms: Vec<Alarm> = reported.flatten().copied().collect();
         alarms.sort();
         alarms.dedup();
         alarms
@@ -215,10 +212,8 @@ impl<'a> MemberView<'a> {
 
     /// The state that the runtime reports. The free function [`process_state`] also considers the log.
     pub(crate) fn process_state(&self) -> ProcessState {
-        self.observed
-            .process
-            .as_ref()
-            .map_or(ProcessState::Unknown, |p| p.state)
+        let process = self.observed.process.as_ref();
+        process.map_or(ProcessState::Unknown, |p| p.state)
     }
 
     pub(crate) fn has_force_new_cluster(&self) -> bool {
@@ -251,10 +246,8 @@ impl<'a> MemberView<'a> {
         }
         let process = seen.process.as_ref().and_then(|p| p.config.get("name"));
         let node = seen.node.as_ref().map(|n| n.name.as_str());
-        let address = self
-            .listed()
-            .and_then(|l| l.peer_urls.first())
-            .and_then(|url| host(url));
+        let peer_url = self.listed().and_then(|l| l.peer_urls.first());
+        let address = peer_url.and_then(|url| host(url));
         let name = process.or(node).or(address);
         name.unwrap_or(&seen.label).to_owned()
     }
@@ -338,11 +331,8 @@ pub(crate) fn host(url: &str) -> Option<&str> {
     if let Some(v6) = authority.strip_prefix('[') {
         return v6.split(']').next();
     }
-    Some(
-        authority
-            .rsplit_once(':')
-            .map_or(authority, |(host, _)| host),
-    )
+    let host_and_port = authority.rsplit_once(':');
+    Some(host_and_port.map_or(authority, |(host, _)| host))
 }
 
 /// Formats a member list for comparison, with sorted ids and URLs.

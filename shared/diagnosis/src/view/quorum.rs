@@ -29,10 +29,7 @@ pub(crate) fn quorum_facts<'a>(
 ) -> QuorumFacts {
     let mut facts = QuorumFacts::default();
     for (member, health) in members {
-        let Some(listed) = &member.listed else {
-            continue;
-        };
-        if listed.is_learner {
+        if member.listed.is_none() || member.is_learner() {
             continue;
         }
         facts.voters += 1;

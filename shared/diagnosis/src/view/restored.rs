@@ -10,10 +10,8 @@ use crate::model::{Distribution, ListedMember, ProcessObservation};
 impl<'a> ClusterView<'a> {
     /// The members that are configured as one cluster, but each list only themselves.
     pub(crate) fn separately_restored(&self) -> Vec<&MemberView<'a>> {
-        let mut lists = self
-            .members
-            .iter()
-            .filter_map(|m| m.observed.member_list.value());
+        let members = self.members.iter();
+        let mut lists = members.filter_map(|m| m.observed.member_list.value());
         if lists.any(|list| list.len() > 1) {
             return Vec::new();
         }
@@ -50,10 +48,8 @@ impl<'a> ClusterView<'a> {
         // Add the members whose processes were not seen, but which an `--initial-cluster` names.
         let named = configs.filter_map(|config| config.get("initial-cluster"));
         for (name, peer_urls) in named.flat_map(parse_initial_cluster) {
-            if !entries
-                .iter()
-                .any(|it| it.name == name || it.peer_urls == peer_urls)
-            {
+            let is_same = |it: &ListedMember| it.name == name || it.peer_urls == peer_urls;
+            if !entries.iter().any(is_same) {
                 entries.push(ListedMember {
                     name,
                     peer_urls,

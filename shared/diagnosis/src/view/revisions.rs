@@ -46,15 +46,10 @@ impl ClusterView<'_> {
 
     /// The warning for a command that reads only `source`, if other members are known to differ from it.
     pub fn divergence_warning(&self, source: &MemberView<'_>) -> Option<String> {
-        let separate = labels(
-            self.members
-                .iter()
-                .filter(|it| self.runs_separate_cluster(it)),
-        );
-        let different = labels(
-            self.responding_members()
-                .filter(|it| self.data_differs(source, it)),
-        );
+        let members = self.members.iter();
+        let separate = labels(members.filter(|it| self.runs_separate_cluster(it)));
+        let responding = self.responding_members();
+        let different = labels(responding.filter(|it| self.data_differs(source, it)));
         let problem = match (separate.as_str(), different.as_str()) {
             ("", "") => return None,
             ("", names) => format!("the data of {names} differs"),
@@ -87,10 +82,8 @@ pub(super) fn hashes_differ(a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
 /// pending entry adds at most one. etcd reads a status's revision before its raft indexes, so the raft index
 /// of `other` covers every write in its revision.
 fn is_behind(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
-    let (own, theirs) = (
-        member.observed.status.value()?,
-        other.observed.status.value()?,
-    );
+    let own = member.observed.status.value()?;
+    let theirs = other.observed.status.value()?;
     let revision = match &member.observed.hash_kv {
         // The hash is requested after the status, so its header includes every applied entry.
         Probe::Answered { value, .. } => value.header.revision.max(own.header.revision),

@@ -78,18 +78,12 @@ impl Server {
             );
         }
         let words: Vec<&str> = self.reset_command.iter().map(String::as_str).collect();
-        let copy = sudo(&[
-            "cp",
-            "-aT",
-            &self.path(ETCD_DATA_PATH),
-            &self.backup_path(ETCD_DATA_PATH),
-        ]);
+        let backup = self.backup_path(ETCD_DATA_PATH);
+        let copy = sudo(&["cp", "-aT", &self.path(ETCD_DATA_PATH), &backup]);
         // `mkdir` fails on a second run, and so keeps the reset data from overwriting the copy.
-        let reserve = sudo(&["mkdir", &self.backup_path(ETCD_DATA_PATH)]);
-        self.step(
-            &action,
-            &[reserve, copy, sudo(&words), self.systemctl("start")],
-        )
+        let reserve = sudo(&["mkdir", &backup]);
+        let commands = [reserve, copy, sudo(&words), self.systemctl("start")];
+        self.step(&action, &commands)
     }
 
     /// `recovered` are the servers that are in the new cluster by now.
@@ -119,12 +113,8 @@ impl Server {
         ));
         commands.push(sudo(&["mv", &new, &file]));
         if self.has_data {
-            commands.push(sudo(&[
-                "mv",
-                "-T",
-                &self.path(ETCD_DATA_PATH),
-                &self.backup_path(ETCD_DATA_PATH),
-            ]));
+            let backup = self.backup_path(ETCD_DATA_PATH);
+            commands.push(sudo(&["mv", "-T", &self.path(ETCD_DATA_PATH), &backup]));
         }
         // Otherwise RKE2's kubelet would start the previous etcd pod before the server has joined.
         if self.has_manifest {
@@ -208,13 +198,8 @@ pub fn restore_steps(distribution: Distribution, path: &str) -> Vec<String> {
             "umask 077; unzip -p {path} > {file}.part; mv {file}.part {file}"
         )]);
         // The snapshot is unpacked before the step that stops the servers.
-        steps.insert(
-            1,
-            step(
-                "Unpack the snapshot on the server that will restore it:",
-                [format!("sudo {unpack}")],
-            ),
-        );
+        let text = "Unpack the snapshot on the server that will restore it:";
+        steps.insert(1, step(text, [format!("sudo {unpack}")]));
     }
     steps
 }
