@@ -70,12 +70,8 @@ pub fn check_source(
         can_be_restored_from: false,
     };
     let mut newest_walk = None;
-    let begin_phase = |part| {
-        progress(Progress::PhaseStarted {
-            part,
-            bytes: source.len(),
-        });
-    };
+    let bytes = source.len();
+    let begin_phase = |part| progress(Progress::PhaseStarted { part, bytes });
     if let Some(newest) = valid_metas.first() {
         begin_phase(CheckPhase::Pages);
         let mut walk = walk_state(source, newest, options.hash, options.threads, progress);
@@ -94,7 +90,7 @@ pub fn check_source(
                     is_sound: !older_walk.faults.is_damaged()
                         && check_revisions(&older_walk).is_none(),
                     current_revision: content.map_or(0, |content| content.current_revision),
-                    consistent_index: older_walk.identity().consistent_index,
+                    consistent_index: older_walk.state.identity.consistent_index,
                 }
             });
         } else if let Some(fault) = check_revisions(&walk) {
@@ -103,11 +99,9 @@ pub fn check_source(
         report.state = Some(walk.state.clone());
         newest_walk = Some(walk);
     }
-    report.fault_counts = faults
-        .counts()
-        .iter()
-        .map(|(name, count)| ((*name).to_owned(), *count))
-        .collect();
+    for (&name, &count) in faults.counts() {
+        report.fault_counts.insert(name.to_owned(), count);
+    }
     report.faults = faults.into_faults();
     if let Some(walk) = newest_walk {
         walk.complete_messages(&mut report.faults);

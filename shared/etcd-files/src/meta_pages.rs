@@ -26,16 +26,11 @@ pub fn read_metas(source: &dyn Source) -> [Result<Meta, MetaFault>; 2] {
     };
     let page_bytes = detect_page_size(read).unwrap_or(DEFAULT_PAGE_BYTES);
     let meta = |offset| {
-        read(offset).map_or(Err(MetaFault::Missing), |bytes| {
-            let meta = Meta::parse(&bytes)?;
-            if meta.page_size == page_bytes {
-                Ok(meta)
-            } else {
-                Err(MetaFault::PageSize {
-                    found: meta.page_size,
-                })
-            }
-        })
+        let meta = Meta::parse(&read(offset).ok_or(MetaFault::Missing)?)?;
+        match meta.page_size {
+            found if found != page_bytes => Err(MetaFault::PageSize { found }),
+            _ => Ok(meta),
+        }
     };
     [meta(0), meta(u64::from(page_bytes))]
 }
@@ -56,10 +51,8 @@ pub(crate) fn report_invalid_metas(
     file_bytes: u64,
     faults: &mut FaultLog,
 ) {
-    let page_bytes = metas
-        .iter()
-        .find_map(|meta| meta.ok())
-        .map_or(DEFAULT_PAGE_BYTES, |m| m.page_size);
+    let valid_meta = metas.iter().find_map(|meta| meta.ok());
+    let page_bytes = valid_meta.map_or(DEFAULT_PAGE_BYTES, |m| m.page_size);
     let other_is_valid = metas.iter().any(Result::is_ok);
     // bbolt reads one page, then requires two pages, and then reports the first invalid meta.
     let open_error = if file_bytes < u64::from(DEFAULT_PAGE_BYTES) {
@@ -67,11 +60,8 @@ pub(crate) fn report_invalid_metas(
     } else if file_bytes < 2 * u64::from(page_bytes) {
         "file size too small".to_owned()
     } else {
-        metas
-            .iter()
-            .find_map(|meta| meta.err())
-            .map(|why| why.to_string())
-            .unwrap_or_default()
+        let first_fault = metas.iter().find_map(|meta| meta.err());
+        first_fault.map(|why| why.to_string()).unwrap_or_default()
     };
     for (number, meta) in (0u8..).zip(metas) {
         let Err(why) = *meta else { continue };

@@ -65,61 +65,55 @@ enum Field {
 /// Reads a raft snapshot named `name`: `snappb.Snapshot{crc, data}` around
 /// `raftpb.Snapshot{data, metadata}`. The v2 store inside is not decoded.
 pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
-    let mut snapshot = RaftSnapshot {
-        name: name.to_owned(),
-        index: None,
-        term: None,
-        conf_state: None,
-        fault: None,
-    };
-    let crc_messages = [
-        "snap: crc mismatch",
-        "crc mismatch",
-        "failed to read a snap file",
-    ];
-    match read_metadata(source) {
-        Ok(ReadOutcome::Sound(metadata)) => {
-            let conf = metadata.conf_state.unwrap_or_default();
-            let ids = |ids: Vec<u64>| ids.into_iter().map(|id| format!("{id:x}")).collect();
-            snapshot.index = Some(metadata.index);
-            snapshot.term = Some(metadata.term);
-            snapshot.conf_state = Some(ConfState {
-                voters: ids(conf.voters),
-                learners: ids(conf.learners),
-            });
-            let (term, index) = (metadata.term, metadata.index);
-            if name != format!("{term:016x}-{index:016x}.snap") {
-                let kind = FileFaultKind::SnapshotName { index, term };
-                snapshot.fault = Some(FileFault::new(kind).in_file(name));
-            }
-        }
+    let fault = match read_metadata(source) {
+        Ok(ReadOutcome::Sound(metadata)) => return RaftSnapshot::from_metadata(name, metadata),
         Ok(ReadOutcome::Crc { stored, computed }) => {
-            let kind = FileFaultKind::SnapshotCrc { stored, computed };
-            snapshot.fault = Some(
-                FileFault::new(kind)
-                    .in_file(name)
-                    .with_messages(&crc_messages),
-            );
+            FileFault::new(FileFaultKind::SnapshotCrc { stored, computed }).with_messages(&[
+                "snap: crc mismatch",
+                "crc mismatch",
+                "failed to read a snap file",
+            ])
         }
         Ok(ReadOutcome::Broken(why)) => {
-            let kind = FileFaultKind::SnapshotBroken {
-                why: why.to_owned(),
-            };
-            let messages = [
+            FileFault::new(FileFaultKind::SnapshotBroken { why: why.into() }).with_messages(&[
                 "failed to read a snap file",
                 "snap: empty snapshot",
                 "unexpected EOF",
-            ];
-            snapshot.fault = Some(FileFault::new(kind).in_file(name).with_messages(&messages));
+            ])
         }
-        Err(error) => {
-            let kind = FileFaultKind::Unreadable {
-                error: error.to_string(),
-            };
-            snapshot.fault = Some(FileFault::new(kind).in_file(name));
+        Err(error) => FileFault::unreadable(name, error),
+    };
+    RaftSnapshot::unusable(name, fault)
+}
+
+impl RaftSnapshot {
+    fn from_metadata(name: &str, metadata: Metadata) -> Self {
+        let (term, index) = (metadata.term, metadata.index);
+        let conf = metadata.conf_state.unwrap_or_default();
+        let ids = |ids: Vec<u64>| ids.into_iter().map(|id| format!("{id:x}")).collect();
+        let is_misnamed = name != format!("{term:016x}-{index:016x}.snap");
+        let kind = FileFaultKind::SnapshotName { index, term };
+        Self {
+            name: name.to_owned(),
+            index: Some(index),
+            term: Some(term),
+            conf_state: Some(ConfState {
+                voters: ids(conf.voters),
+                learners: ids(conf.learners),
+            }),
+            fault: is_misnamed.then(|| FileFault::new(kind).in_file(name)),
         }
     }
-    snapshot
+
+    pub(crate) fn unusable(name: &str, fault: FileFault) -> Self {
+        Self {
+            name: name.to_owned(),
+            index: None,
+            term: None,
+            conf_state: None,
+            fault: Some(fault.in_file(name)),
+        }
+    }
 }
 
 enum ReadOutcome {

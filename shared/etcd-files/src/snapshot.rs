@@ -26,9 +26,7 @@ pub(crate) fn compute_trailer(source: &dyn Source) -> io::Result<Trailer> {
     let mut chunk = vec![0; CHUNK_BYTES];
     let mut offset = 0;
     while offset < source.len() {
-        let bytes = usize::try_from(source.len() - offset)
-            .unwrap_or(CHUNK_BYTES)
-            .min(CHUNK_BYTES);
+        let bytes = (source.len() - offset).min(CHUNK_BYTES as u64) as usize;
         let part = chunk.get_mut(..bytes).unwrap_or_default();
         source.read_exact_at(offset, part)?;
         verifier.push(part);
@@ -94,7 +92,7 @@ impl SnapshotVerifier {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

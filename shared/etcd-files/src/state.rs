@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use super::check::{
     BucketTree, DiscardSink, LostRange, Mode, RootBucket, UnitTally, WalkContext, Walker,
-    append_crc, check_freelist, walk_root_bucket,
+    append_crc, check_freelist, fault_location, format_key, walk_root_bucket,
 };
 use super::fault::{BboltVersions, EtcdMessage, Fault, FaultKind, FaultLog, panic_messages};
-use super::identity::{Identity, SmallBucket, SmallBucketSink, read_identity};
+use super::identity::{SmallBucket, SmallBucketSink, read_identity};
 use super::layout::{Meta, PAGE_HEADER_BYTES, PageHeader};
 use super::mvcc::{HashOptions, HashOutcome, KeyContent, scan_keys};
 use super::progress::{CheckPhase, Progress};
@@ -74,23 +74,14 @@ fn walk_once<'a>(
         mut lost,
     } = walk_root_bucket(&context, meta);
     if context.file_pages < context.high_water {
-        let offset = context.page_offset(context.file_pages);
-        let kind = FaultKind::Truncated {
-            file_bytes: source.len(),
-            expected_bytes: context.page_offset(context.high_water),
-        };
-        let lacks_a_meta_page = source.len() < 2 * context.page_bytes;
-        let messages = if lacks_a_meta_page {
-            EtcdMessage::for_all_versions("file size too small")
-        } else {
-            Vec::new()
-        };
-        faults.push(Fault::new(kind, None, offset).with_messages(messages));
+        faults.push(truncation_fault(&context));
     }
+
+    // Walk the small buckets.
     let mut tallies = vec![UnitTally::default(); buckets.len()];
     let mut metadata_buckets: BTreeMap<&str, SmallBucket> = BTreeMap::new();
-    // For each nested bucket, this holds its parent's position, its parent's name and its own name.
-    let mut nested: Vec<(u32, String, Vec<u8>)> = Vec::new();
+    // The parent and the name of each nested bucket.
+    let mut nested: Vec<(&BucketTree, Vec<u8>)> = Vec::new();
     let mut walker = Walker::new(&context, Mode::Verify);
     for (bucket, tally) in buckets.iter().zip(&mut tallies) {
         // The bucket `key` is walked last, because its scan needs the compact revision from `meta`.
@@ -106,84 +97,65 @@ fn walk_once<'a>(
             bucket.walk(&mut walker, &mut DiscardSink)
         };
         let inner = walker.nested_buckets.drain(..);
-        nested.extend(inner.map(|(name, ..)| (bucket.order, bucket.name.clone(), name)));
+        nested.extend(inner.map(|(name, ..)| (bucket, name)));
     }
-    let leases = buckets
-        .iter()
-        .zip(&tallies)
-        .find(|(bucket, _)| bucket.name == "lease");
-    let leases = leases.map_or(0, |(_, tally)| tally.records);
+    let lease_index = buckets.iter().position(|bucket| bucket.name == "lease");
+    let leases = lease_index.map_or(0, |index| tallies[index].records);
     let (identity, compaction) = read_identity(|name| metadata_buckets.get(name), leases);
+
+    // Walk the bucket `key`.
     let key_index = buckets.iter().position(|bucket| bucket.name == "key");
     let mut content = None;
     let mut hash_kv = HashOutcome::NotComputed;
-    if let Some((bucket, tally)) =
-        key_index.and_then(|index| buckets.get(index).zip(tallies.get_mut(index)))
-    {
+    if let Some(index) = key_index {
+        let bucket = &buckets[index];
         let scan = scan_keys(&context, bucket, compaction, hash, threads);
-        *tally = scan.tally;
+        tallies[index] = scan.tally;
         content = Some(scan.content);
         hash_kv = scan.hash;
         faults.merge(scan.faults);
         lost.extend(scan.lost);
-        nested.extend(
-            scan.nested
-                .into_iter()
-                .map(|n| (bucket.order, bucket.name.clone(), n)),
-        );
+        nested.extend(scan.nested.into_iter().map(|n| (bucket, n)));
     }
     faults.merge(walker.faults);
     lost.extend(walker.lost_ranges);
-    for (order, bucket, name) in nested {
-        let kind = FaultKind::NestedBucket {
-            name: super::check::format_key(&bucket, &name),
-        };
-        // Only the bucket is known, so the location has no page path or key range.
-        let place = super::check::fault_location(&bucket, &[], None, None);
-        let messages = EtcdMessage::for_all_versions("index out of range");
-        faults.push(
-            Fault::new(kind, None, 0)
-                .with_location(place, vec![order])
-                .with_messages(messages),
-        );
+
+    // Check the set of buckets, and the free list.
+    for (parent, name) in nested {
+        faults.push(nested_bucket_fault(parent, &name));
     }
     // If the root bucket, whose name is empty, is damaged, its faults already explain a missing bucket.
     let has_all_bucket_names = lost.iter().all(|lost| !lost.bucket.is_empty());
     for name in ["key", "meta"] {
         if has_all_bucket_names && !buckets.iter().any(|bucket| bucket.name == name) {
-            let kind = FaultKind::BucketMissing {
-                name: name.to_owned(),
-            };
+            let kind = FaultKind::BucketMissing { name: name.into() };
             faults.push(Fault::new(kind, None, 0));
         }
     }
     check_freelist(&context, &mut faults);
+
+    // Sum up the state.
     let is_sound = !faults.is_damaged();
     if !is_sound {
         hash_kv = HashOutcome::NotComputed;
     }
+    let tallied = buckets.iter().zip(&tallies);
     let status_hash = is_sound.then(|| {
-        buckets
-            .iter()
-            .zip(&tallies)
-            .fold(0, |hash, (bucket, tally)| {
-                let hash = crc32c::crc32c_append(hash, &bucket.raw_name);
-                append_crc(hash, tally.crc, tally.key_bytes + tally.value_bytes)
-            })
+        tallied.clone().fold(0, |hash, (bucket, tally)| {
+            let hash = crc32c::crc32c_append(hash, &bucket.raw_name);
+            append_crc(hash, tally.crc, tally.key_bytes + tally.value_bytes)
+        })
     });
-    let uses = buckets
-        .iter()
-        .zip(&tallies)
-        .map(|(bucket, tally)| BucketUse {
-            name: bucket.name.clone(),
-            records: tally.records,
-            key_bytes: tally.key_bytes,
-            value_bytes: tally.value_bytes,
-            branch_pages: tally.branch_pages,
-            leaf_pages: tally.leaf_pages,
-            overflow_pages: tally.overflow_pages,
-            is_inline: bucket.root == 0,
-        });
+    let uses = tallied.map(|(bucket, tally)| BucketUse {
+        name: bucket.name.clone(),
+        records: tally.records,
+        key_bytes: tally.key_bytes,
+        value_bytes: tally.value_bytes,
+        branch_pages: tally.branch_pages,
+        leaf_pages: tally.leaf_pages,
+        overflow_pages: tally.overflow_pages,
+        is_inline: bucket.root == 0,
+    });
     let state = DbState {
         txid: meta.txid,
         sizes: sizes(&context),
@@ -200,6 +172,31 @@ fn walk_once<'a>(
         lost_ranges: lost,
         key_bucket: buckets.into_iter().find(|bucket| bucket.name == "key"),
     }
+}
+
+fn truncation_fault(context: &WalkContext<'_>) -> Fault {
+    let source = context.source;
+    let offset = context.page_offset(context.file_pages);
+    let kind = FaultKind::Truncated {
+        file_bytes: source.len(),
+        expected_bytes: context.page_offset(context.high_water),
+    };
+    let lacks_a_meta_page = source.len() < 2 * context.page_bytes;
+    let messages = if lacks_a_meta_page {
+        EtcdMessage::for_all_versions("file size too small")
+    } else {
+        Vec::new()
+    };
+    Fault::new(kind, None, offset).with_messages(messages)
+}
+
+fn nested_bucket_fault(parent: &BucketTree, name: &[u8]) -> Fault {
+    let name = format_key(&parent.name, name);
+    // Only the bucket is known, so the location has no page path or key range.
+    let place = fault_location(&parent.name, &[], None, None);
+    Fault::new(FaultKind::NestedBucket { name }, None, 0)
+        .with_location(place, vec![parent.order])
+        .with_messages(EtcdMessage::for_all_versions("index out of range"))
 }
 
 fn sizes(context: &WalkContext<'_>) -> Sizes {
@@ -222,10 +219,8 @@ impl Walk<'_> {
             let FaultKind::WrongPageId { found } = fault.kind else {
                 continue;
             };
-            let is_reported = fault
-                .etcd_says
-                .iter()
-                .any(|text| text.age == BboltVersions::Before137);
+            let mut predicted = fault.etcd_says.iter();
+            let is_reported = predicted.any(|text| text.age == BboltVersions::Before137);
             if is_reported || !self.context.visited.get(found) {
                 continue;
             }
@@ -245,9 +240,5 @@ impl Walk<'_> {
 
     pub(crate) fn content(&self) -> Option<&KeyContent> {
         self.state.content.as_ref()
-    }
-
-    pub(crate) fn identity(&self) -> &Identity {
-        &self.state.identity
     }
 }

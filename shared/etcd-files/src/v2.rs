@@ -59,10 +59,8 @@ pub fn read_v2_content(
     report: &FilesReport,
 ) -> Result<V2Content, V2Error> {
     let files = find_files(path, wal_dir)?;
-    let state = report
-        .database
-        .as_ref()
-        .and_then(|database| database.state.as_ref());
+    let database = report.database.as_ref();
+    let state = database.and_then(|database| database.state.as_ref());
     let (Some(snap_dir), Some(wal_dir), Some(wal), Some(state)) =
         (&files.snap_dir, &files.wal_dir, &report.wal, state)
     else {
@@ -249,11 +247,8 @@ impl ConfChange {
     /// is copied from `v3` instead, so that the two member lists stay comparable.
     fn replay(&self, index: u64, v3: &Identity, members: &mut BTreeMap<String, bool>) {
         let id = format!("{:x}", self.member);
-        let is_learner_in_v3 = v3
-            .members
-            .iter()
-            .find(|member| member.id == id)
-            .map(|member| member.is_learner);
+        let in_v3 = v3.members.iter().find(|member| member.id == id);
+        let is_learner_in_v3 = in_v3.map(|member| member.is_learner);
         // `None` means that the member is not in the list.
         let is_learner = match self.kind {
             _ if Some(index) > v3.consistent_index => is_learner_in_v3,

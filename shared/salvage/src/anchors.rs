@@ -11,7 +11,7 @@ use std::ops::Range;
 use crate::keys::{ContentDigest, KeyId, KeyInterner, LeaseId};
 use crate::log::Entry;
 use crate::pages::Record;
-use crate::request::{Action, Request};
+use crate::request::{Action, Request, Write, is_below};
 
 /// The entry that wrote a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,17 +55,15 @@ impl<'a> Timeline<'a> {
             if let Request::Revoke(lease) = entry.request {
                 effects.push((Effect::Revoke(lease), position));
             }
-            let writes = entry
-                .request
-                .writes()
-                .iter()
-                .map(|write| match write.action {
+            for write in entry.request.writes() {
+                let effect = match write.action {
                     Action::Put(Some(content)) => Effect::Put(write.key, content),
                     Action::Put(None) => Effect::PutUnknownContent(write.key),
                     Action::Delete => Effect::Delete(write.key),
                     Action::DeleteUntil(_) => Effect::DeleteRange,
-                });
-            effects.extend(writes.map(|effect| (effect, position)));
+                };
+                effects.push((effect, position));
+            }
         }
         effects.sort_unstable();
         let mut timeline = Self {
@@ -147,24 +145,21 @@ impl<'a> Timeline<'a> {
             return has_effect(Effect::Put(record.key, record.content));
         }
         let name = self.keys.name(record.key);
-        // A range that ends at `[0]` has no upper limit.
-        let ranges = self.entries_with(Effect::DeleteRange, window.clone());
+        let deletes_key = |write: &Write| match &write.action {
+            Action::DeleteUntil(end) => name >= self.keys.name(write.key) && is_below(name, end),
+            _ => false,
+        };
+        let mut ranges = self.entries_with(Effect::DeleteRange, window.clone());
         has_effect(Effect::Delete(record.key))
             || (lease != LeaseId::NONE && has_effect(Effect::Revoke(lease)))
-            || ranges.flat_map(|entry| self.entries[entry].request.writes()).any(|write| {
-                matches!(&write.action, Action::DeleteUntil(end) if name >= self.keys.name(write.key) && (**end == [0] || name < &**end))
-            })
+            || ranges.any(|entry| self.entries[entry].request.writes().iter().any(deletes_key))
     }
 
     /// Whether any entry can have stored this value for this key.
     pub fn may_put(&self, record: &Record) -> bool {
-        let effects = [
-            Effect::Put(record.key, record.content),
-            Effect::PutUnknownContent(record.key),
-        ];
-        effects
-            .into_iter()
-            .any(|effect| self.entries_with(effect, 0..usize::MAX).next().is_some())
+        let is_logged = |effect| self.entries_with(effect, 0..usize::MAX).next().is_some();
+        is_logged(Effect::Put(record.key, record.content))
+            || is_logged(Effect::PutUnknownContent(record.key))
     }
 
     /// Whether the log shows that this put was written with another key or value.
@@ -212,9 +207,7 @@ pub(crate) fn revision_bounds(anchors: &[Anchor], end: Anchor, position: usize) 
     let index = anchors.partition_point(|anchor| anchor.entry < position);
     let next = anchors.get(index).filter(|next| next.entry < end.entry);
     let next = next.copied().unwrap_or(end);
-    let previous = index
-        .checked_sub(1)
-        .map_or(0, |index| anchors[index].revision);
+    let previous = anchors[..index].last().map_or(0, |anchor| anchor.revision);
     let distance = next.entry.saturating_sub(position) as i64;
     let lowest = previous.max(next.revision - distance - 1);
     // At distance 0, the entry wrote `next.revision` itself, so the exclusive bound is one higher.

@@ -3,6 +3,8 @@
 //! Finds the users, roles and authentication setting for the base, which is the state on which the
 //! log is replayed. Also checks that the result ends with the cluster's latest such data, so that a
 //! salvage does not silently turn authentication off.
+//!
+//! A file holds one copy of that data for each bucket list, which is a version of bbolt's root bucket.
 
 use std::cmp::Reverse;
 use std::ops::{Range, RangeInclusive};
@@ -96,6 +98,52 @@ pub(crate) fn unchanged_auth_range(entries: &[Entry], applied: usize) -> Range<u
         ..applied + after.iter().take_while(keeps_auth).count()
 }
 
+/// A copy that can supply the authentication data of a base.
+struct Candidate<'a> {
+    copy: AuthCopy<'a>,
+    /// The number of log entries that the base contains with this copy.
+    applied: usize,
+    /// The positions in the log between which the cluster had this data, if they are certain.
+    exact_range: Option<Range<usize>>,
+}
+
+/// Accepts `copy` if it is credible, and the log does not change the data between it and the base.
+fn check_against_log<'a>(
+    copy: AuthCopy<'a>,
+    log: &Log,
+    anchors: &[Anchor],
+    applied: &RangeInclusive<usize>,
+) -> Option<Candidate<'a>> {
+    let (consistent_index, trust) = (copy.list.consistent_index, copy.list.trust);
+    let stored_count = log.count_until(consistent_index.min(log.last_index()))?;
+    let unchanged = unchanged_auth_range(&log.entries, stored_count);
+    let applied = stored_count.clamp(*applied.start(), *applied.end());
+    // An anchor is a write that took effect, so its header shows what etcd required then.
+    let write = anchors
+        .iter()
+        .rfind(|anchor| unchanged.contains(&anchor.entry));
+    // etcd 3.4 can commit a change of this data without its index.
+    let is_exact = consistent_index <= log.last_index()
+        && (unchanged.end == log.entries.len()
+            || write.is_some_and(|write| write.entry >= stored_count));
+    let (is_enabled, revision) = (copy.buckets.is_auth_enabled(), copy.buckets.auth_revision());
+    let is_confirmed = write.map(|write| match log.entries[write.entry].auth_revision {
+        ..=REVISION_WITHOUT_USERS => !is_enabled,
+        sent => sent == revision && (is_enabled || trust > Trust::Unlinked),
+    });
+    let is_credible = match trust {
+        Trust::Unlinked => is_confirmed == Some(true),
+        Trust::HasVerifiedTree => is_confirmed != Some(false) || !is_exact,
+        Trust::PreviousMeta | Trust::CurrentMeta => true,
+    };
+    let holds_at_base = (unchanged.start..=unchanged.end).contains(&applied);
+    (is_credible && holds_at_base).then_some(Candidate {
+        copy,
+        applied,
+        exact_range: is_exact.then_some(unchanged),
+    })
+}
+
 /// Finds the buckets other than `key` for a base. `applied` is the range of how many log entries the base may
 /// contain. Also returns the count in that range for which the authentication data is right.
 pub(crate) fn buckets_at(
@@ -104,83 +152,33 @@ pub(crate) fn buckets_at(
     anchors: &[Anchor],
     applied: RangeInclusive<usize>,
 ) -> Option<(usize, SmallBuckets)> {
-    let all = inputs
-        .databases
-        .iter()
-        .filter(|db| db.has_comparable_indexes)
-        .flat_map(auth_copies);
+    let all = inputs.comparable_databases().flat_map(auth_copies);
     let (earlier, all): (Vec<_>, Vec<_>) =
         all.partition(|candidate| candidate.list.consistent_index < log.index_before_first);
-    let ranked = all.into_iter().filter_map(|candidate| {
-        let BucketList {
-            consistent_index,
-            trust,
-            ..
-        } = *candidate.list;
-        let stored_count = log.count_until(consistent_index.min(log.last_index()))?;
-        let unchanged = unchanged_auth_range(&log.entries, stored_count);
-        let applied = stored_count.clamp(*applied.start(), *applied.end());
-        // An anchor is a write that took effect, so its header shows what etcd required then.
-        let write = anchors
-            .iter()
-            .rfind(|anchor| unchanged.contains(&anchor.entry));
-        // etcd 3.4 can commit a change of this data without its index.
-        let is_exact = consistent_index <= log.last_index()
-            && (unchanged.end == log.entries.len()
-                || write.is_some_and(|write| write.entry >= stored_count));
-        let (is_enabled, revision) = (
-            candidate.buckets.is_auth_enabled(),
-            candidate.buckets.auth_revision(),
-        );
-        let is_confirmed = write.map(|write| match log.entries[write.entry].auth_revision {
-            ..=REVISION_WITHOUT_USERS => !is_enabled,
-            sent => sent == revision && (is_enabled || trust > Trust::Unlinked),
-        });
-        let is_credible = match trust {
-            Trust::Unlinked => is_confirmed == Some(true),
-            Trust::HasVerifiedTree => is_confirmed != Some(false) || !is_exact,
-            Trust::PreviousMeta | Trust::CurrentMeta => true,
-        };
-        let rank = (
-            consistent_index <= log.last_index(),
-            trust,
-            consistent_index,
-            revision,
-            is_enabled,
-        );
-        (is_credible && (unchanged.start..=unchanged.end).contains(&applied)).then_some((
-            rank,
-            is_exact.then_some(unchanged),
-            applied,
-            candidate,
-        ))
+    let check = |copy| check_against_log(copy, log, anchors, &applied);
+    let mut ranked: Vec<Candidate<'_>> = all.into_iter().filter_map(check).collect();
+    ranked.sort_by_cached_key(|Candidate { copy, .. }| {
+        let index = copy.list.consistent_index;
+        let version = (copy.buckets.auth_revision(), copy.buckets.is_auth_enabled());
+        Reverse((index <= log.last_index(), copy.list.trust, index, version))
     });
-    let mut ranked: Vec<_> = ranked.collect();
-    ranked.sort_by_key(|(rank, ..)| Reverse(*rank));
-    let (_, unchanged, applied, best) = ranked.first()?;
-    let must_agree = ranked
-        .iter()
-        .filter(|(_, other_unchanged, _, other)| match unchanged {
-            Some(_) => other_unchanged == unchanged,
-            None => is_same_version(best, other),
-        });
+    let best = ranked.first()?;
+    let must_agree = ranked.iter().filter(|other| match best.exact_range {
+        Some(_) => other.exact_range == best.exact_range,
+        None => is_same_version(&best.copy, &other.copy),
+    });
     // The last part of a damaged log can begin after every other copy, which must still agree.
     let earlier = earlier
         .iter()
-        .filter(|other| other.list.trust > Trust::Unlinked && is_same_version(best, other));
-    let copies: Vec<_> = must_agree
-        .map(|(.., candidate)| candidate)
-        .chain(earlier)
-        .collect();
-    Some((*applied, agreed_buckets(&copies)?))
+        .filter(|other| other.list.trust > Trust::Unlinked && is_same_version(&best.copy, other));
+    let copies: Vec<_> = must_agree.map(|other| &other.copy).chain(earlier).collect();
+    Some((best.applied, agreed_buckets(&copies)?))
 }
 
 /// Orders the versions of the authentication data. Only enabling does not raise its revision.
 fn auth_version(buckets: &SmallBuckets) -> (u64, bool) {
-    (
-        buckets.auth_revision().max(REVISION_WITHOUT_USERS),
-        buckets.is_auth_enabled(),
-    )
+    let revision = buckets.auth_revision().max(REVISION_WITHOUT_USERS);
+    (revision, buckets.is_auth_enabled())
 }
 
 fn is_same_version(a: &AuthCopy<'_>, b: &AuthCopy<'_>) -> bool {
@@ -192,12 +190,8 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
     let mut own_copies: Vec<_> = auth_copies(database)
         .filter(|c| c.list.trust > Trust::Unlinked)
         .collect();
-    own_copies.sort_by_key(|c| {
-        Reverse((
-            c.list.trust,
-            c.list.consistent_index,
-            auth_version(&c.buckets),
-        ))
+    own_copies.sort_by_key(|AuthCopy { list, buckets, .. }| {
+        Reverse((list.trust, list.consistent_index, auth_version(buckets)))
     });
     let best = own_copies.first()?;
     let others = inputs
@@ -218,10 +212,8 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
     let must_agree = own_copies
         .iter()
         .filter(|other| !is_confirmed || is_same_version(best, other));
-    Some((
-        best.list.consistent_index,
-        agreed_buckets(&must_agree.chain(&others).collect::<Vec<_>>())?,
-    ))
+    let copies: Vec<_> = must_agree.chain(&others).collect();
+    Some((best.list.consistent_index, agreed_buckets(&copies)?))
 }
 
 /// What the files require of the authentication data at the end of a salvage.
@@ -248,14 +240,7 @@ pub(crate) struct AuthRequirements {
 impl AuthRequirements {
     /// Derives the requirements. `off_at` is a raft index at which authentication is known to have been off.
     pub fn from_inputs(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
-        let stored = inputs.databases.iter().filter(|db| {
-            db.has_comparable_indexes && db.bolt.meta.is_some() && !inputs.logs.is_empty()
-        });
-        let stored = stored.filter_map(|db| {
-            newest_buckets(inputs, db).filter(|_| db.bucket_lists[0].trust >= Trust::PreviousMeta)
-        });
-        let later = stored
-            .max_by_key(|(index, _)| *index)
+        let later = last_committed_buckets(inputs)
             .filter(|later| matches!(state, AuthState::AtIndex(own_index) if later.0 > own_index));
         if let Some((index, _)) = later {
             state = AuthState::AtIndex(index);
@@ -264,33 +249,16 @@ impl AuthRequirements {
             AuthState::AtIndex(index) => index,
             AuthState::Outdated | AuthState::Lost => 0,
         };
-        let mut log_ranges: Vec<_> = inputs
-            .logs
-            .iter()
-            .map(|log| (log.index_before_first, log.last_index()))
-            .collect();
-        log_ranges.sort_unstable();
-        let mut readable_until = known_index;
-        for (index_before_first, last_index) in log_ranges {
-            if index_before_first <= readable_until {
-                readable_until = readable_until.max(last_index);
-            }
-        }
+        let readable_until = last_readable_index(&inputs.logs, known_index);
         // A later leader has discarded the entries of an earlier term that its own log lacks.
         let end = inputs.logs.first().map_or(0, Log::last_index);
-        let mut unapplied = inputs
-            .logs
-            .iter()
-            .filter(|_| known_index < end)
-            .flat_map(|log| log.entries_after(known_index));
-        let is_lost =
-            state == AuthState::Lost || unapplied.any(|entry| entry.request.changes_auth());
+        let logs = inputs.logs.iter();
+        let mut unapplied = logs.flat_map(|log| log.entries_after(known_index));
+        let is_lost = state == AuthState::Lost
+            || (known_index < end && unapplied.any(|entry| entry.request.changes_auth()));
         let is_uncertain = state == AuthState::Outdated || readable_until < highest_index(inputs);
-        let mut entries = inputs
-            .logs
-            .iter()
-            .take(1)
-            .flat_map(|log| log.entries_after(off_at).iter().rev());
+        let best_log = inputs.logs.iter().take(1);
+        let mut entries = best_log.flat_map(|log| log.entries_after(off_at).iter().rev());
         let mut sent = entries.clone().map(|entry| entry.auth_revision);
         let logged_setting = entries.find_map(|entry| match entry.request {
             Request::Login if known_index <= end => Some(true),
@@ -306,21 +274,8 @@ impl AuthRequirements {
         let enabled = lists
             .map(|(db, list)| list.small_buckets(&db.bolt))
             .filter(SmallBuckets::is_auth_enabled);
-        // A backup with older keys can be from before a restore, which also took back these changes.
-        let recent = inputs.databases.iter().filter(|db| {
-            db.has_comparable_indexes || db.verified.highest_revision >= inputs.confirmed_revision()
-        });
-        let versions = recent.filter_map(|db| {
-            let trust = db.bucket_lists.first()?.trust.max(Trust::HasVerifiedTree);
-            let last = auth_copies(db).filter(|candidate| candidate.list.trust == trust);
-            Some((
-                last.map(|candidate| auth_version(&candidate.buckets))
-                    .max()?,
-                db.path.clone(),
-            ))
-        });
         Self {
-            newest: versions.max(),
+            newest: newest_version(inputs),
             newer_buckets: later.map(|(_, buckets)| buckets),
             is_lost,
             is_uncertain,
@@ -360,6 +315,42 @@ impl AuthRequirements {
             }),
         }
     }
+}
+
+/// The small buckets with the highest index among the databases with an intact meta page, and that index.
+fn last_committed_buckets(inputs: &Inputs) -> Option<(u64, SmallBuckets)> {
+    let databases = inputs.comparable_databases();
+    let databases = databases.filter(|db| db.bolt.meta.is_some() && !inputs.logs.is_empty());
+    let stored = databases.filter_map(|db| {
+        newest_buckets(inputs, db).filter(|_| db.bucket_lists[0].trust >= Trust::PreviousMeta)
+    });
+    stored.max_by_key(|(index, _)| *index)
+}
+
+/// The index up to which the logs continue from `index` without a gap.
+fn last_readable_index(logs: &[Log], mut index: u64) -> u64 {
+    let mut logs = Vec::from_iter(logs);
+    logs.sort_by_key(|log| log.index_before_first);
+    for log in logs {
+        if log.index_before_first <= index {
+            index = index.max(log.last_index());
+        }
+    }
+    index
+}
+
+fn newest_version(inputs: &Inputs) -> Option<((u64, bool), PathBuf)> {
+    // A backup with older keys can be from before a restore, which also took back these changes.
+    let recent = inputs.databases.iter().filter(|db| {
+        db.has_comparable_indexes || db.verified.highest_revision >= inputs.confirmed_revision()
+    });
+    let versions = recent.filter_map(|db| {
+        let trust = db.bucket_lists.first()?.trust.max(Trust::HasVerifiedTree);
+        let last = auth_copies(db).filter(|candidate| candidate.list.trust == trust);
+        let version = last.map(|copy| auth_version(&copy.buckets)).max()?;
+        Some((version, db.path.clone()))
+    });
+    versions.max()
 }
 
 /// The index of the last write that took effect without a user, or 0.

@@ -98,13 +98,8 @@ impl BucketList {
             "members_removed",
             "meta",
         ];
-        SmallBuckets(
-            others
-                .into_iter()
-                .chain(AUTH_BUCKETS)
-                .filter_map(read)
-                .collect(),
-        )
+        let names = others.into_iter().chain(AUTH_BUCKETS);
+        SmallBuckets(names.filter_map(read).collect())
     }
 }
 
@@ -183,10 +178,7 @@ impl SmallBuckets {
 
     /// The ids of the current and the removed members, in hex.
     pub fn member_ids(&self) -> Vec<Vec<u8>> {
-        let buckets = ["members", "members_removed"].map(|name| self.get(name));
-        buckets
-            .into_iter()
-            .flat_map(BucketRecords::into_keys)
-            .collect()
+        let (current, removed) = (self.get("members"), self.get("members_removed"));
+        current.into_keys().chain(removed.into_keys()).collect()
     }
 }

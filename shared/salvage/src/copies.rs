@@ -153,6 +153,27 @@ impl<'a> Version<'a> {
         (self.record.revision, self.record.key)
     }
 
+    /// How much doubt `rival` casts on this version, which was chosen.
+    fn dispute_with(&self, rival: &Self, has_majority: bool) -> Dispute {
+        if rival.revision_and_key() != self.revision_and_key() {
+            let is_credible = rival.is_linked()
+                || !self.is_linked()
+                || (rival.resembles(self) && !self.is_logged);
+            return match is_credible && !has_majority {
+                true => Dispute::Key,
+                false => Dispute::None,
+            };
+        }
+        match has_majority {
+            // The user must still review the key, because members can lose the same page.
+            true if rival.is_linked() && !self.is_repeated => Dispute::UnlinkedValue,
+            true => Dispute::None,
+            false if rival.is_linked() || rival.record.flaw < self.record.flaw => Dispute::Value,
+            false if self.is_repeated && !rival.is_repeated => Dispute::None,
+            false => Dispute::UnlinkedValue,
+        }
+    }
+
     /// Whether the two can be copies of one record. A changed byte alters the key or the value, but
     /// not both. All deletions have the same value, so their keys must have the same length.
     fn resembles(&self, other: &Self) -> bool {
@@ -169,13 +190,8 @@ pub(crate) fn best_copies<'a>(
     timeline: &Timeline<'_>,
 ) -> Result<Vec<FoundRecord<'a>>, SalvageError> {
     let version = |r: &Record| {
-        (
-            r.revision,
-            r.key,
-            r.flaw == Flaw::Certain,
-            r.content,
-            r.counters_checksum,
-        )
+        let is_broken = r.flaw == Flaw::Certain;
+        (r.revision, r.key, is_broken, r.content, r.counters_checksum)
     };
     let order = |r: &Record| (version(r), r.flaw, r.database, r.offset);
     copies.sort_unstable_by(|a, b| {
@@ -187,22 +203,15 @@ pub(crate) fn best_copies<'a>(
     let (mut versions, mut leases) = (Vec::new(), HashMap::new());
     for same_revision in copies.chunk_by(|a, b| !is_before(a.0.revision, b.0.revision)) {
         versions.clear();
-        versions.extend(
-            same_revision
-                .chunk_by(|a, b| version(a.0) == version(b.0))
-                .map(|copies| {
-                    let record = copies[0].0;
-                    let lease = record
-                        .revision
-                        .is_tombstone
-                        .then(|| leases.get(&record.key).copied());
-                    Version::from_copies(
-                        copies,
-                        databases,
-                        timeline.confirms(record, lease.flatten().unwrap_or_default()),
-                    )
-                }),
-        );
+        for equal in same_revision.chunk_by(|a, b| version(a.0) == version(b.0)) {
+            let (record, _) = equal[0];
+            let lease = match record.revision.is_tombstone {
+                true => leases.get(&record.key).copied().unwrap_or(LeaseId::NONE),
+                false => LeaseId::NONE,
+            };
+            let is_logged = timeline.confirms(record, lease);
+            versions.push(Version::from_copies(equal, databases, is_logged));
+        }
         let Some(best) = choose_version(&versions) else {
             continue;
         };
@@ -242,19 +251,11 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
                 && version.revision_and_key() == best_sourced.revision_and_key())
     });
     let best = eligible.max_by_key(|v| {
-        let evidence = (
-            v.is_logged,
-            v.is_intact,
-            v.source.min(RecordEvidence::Linked),
-            Reverse(v.record.flaw),
-            v.votes,
-        );
-        (
-            evidence,
-            v.is_repeated,
-            v.copies,
-            Reverse((v.record.database, v.record.offset)),
-        )
+        let source = v.source.min(RecordEvidence::Linked);
+        let evidence = (v.is_logged, v.is_intact, source, Reverse(v.record.flaw));
+        let earliest_location = Reverse((v.record.database, v.record.offset));
+        let agreement = (v.votes, v.is_repeated, v.copies);
+        (evidence, agreement, earliest_location)
     })?;
     let rivals = versions.iter().filter(|v| {
         let is_credible = v.is_intact && v.record.flaw <= best.record.flaw;
@@ -262,26 +263,7 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
     });
     let rival_votes: usize = rivals.clone().map(|rival| rival.votes).sum();
     let has_majority = best.votes > rival_votes && best.votes >= 2;
-    // In the `true` arms, the rival has another value. In the `false` arms, it is another change.
-    let disputes = rivals.map(
-        |rival| match rival.revision_and_key() == best.revision_and_key() {
-            _ if has_majority && !rival.is_linked() => Dispute::None,
-            // The user must still review the key, because members can lose the same page.
-            true if has_majority && !best.is_repeated => Dispute::UnlinkedValue,
-            _ if has_majority => Dispute::None,
-            true if rival.is_linked() || rival.record.flaw < best.record.flaw => Dispute::Value,
-            true if best.is_repeated && !rival.is_repeated => Dispute::None,
-            true => Dispute::UnlinkedValue,
-            false
-                if rival.is_linked()
-                    || !best.is_linked()
-                    || (rival.resembles(best) && !best.is_logged) =>
-            {
-                Dispute::Key
-            }
-            false => Dispute::None,
-        },
-    );
+    let disputes = rivals.map(|rival| best.dispute_with(rival, has_majority));
     let dispute = disputes.fold(Dispute::None, Dispute::max);
     let is_in_doubt = !best.is_intact || dispute != Dispute::None;
     let alternatives = versions.iter().filter(|v| {
@@ -294,11 +276,10 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
         alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.is_repeated, v.source));
     Some(FoundRecord {
         record: best.record,
-        evidence: best_sourced.source.max(if best.is_logged {
-            RecordEvidence::Logged
-        } else {
-            RecordEvidence::Fragment
-        }),
+        evidence: match best.is_logged {
+            true => best_sourced.source.max(RecordEvidence::Logged),
+            false => best_sourced.source,
+        },
         is_torn: !best.is_intact,
         is_substitute: best_sourced.is_linked() && !best.is_linked() && !best.is_logged,
         dispute,

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! One database among the inputs, and the evidence for its trees and its lists of buckets.
+//!
+//! A list of buckets is one version of bbolt's root bucket. A tree is one version of the bucket `key`,
+//! and is verified if there is enough evidence that etcd wrote it: a client's value can imitate a page.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -93,12 +96,8 @@ impl Database {
     /// Finds the file's real trees, ranks its bucket lists, and compares its raft indexes with the
     /// logs.
     pub fn verify(&mut self, evidence: &LogEvidence<'_>, keys: &KeyInterner) {
-        let logged_at: Vec<_> = self
-            .pages
-            .records
-            .iter()
-            .map(|r| evidence.first_put_index(r))
-            .collect();
+        let records = self.pages.records.iter();
+        let logged_at: Vec<_> = records.map(|r| evidence.first_put_index(r)).collect();
         let logged_records = (0..logged_at.len()).filter(|position| logged_at[*position] > 0);
         self.forget_pages(&self.pages_inside_values(logged_records));
         self.read_lists(evidence.owners);
@@ -128,18 +127,10 @@ impl Database {
                 || list_has_any_member(list, &self.bolt, evidence.owners) == Some(true)
         });
         // Free pages can hold lists from before a restore, whose indexes are higher.
-        let end = evidence
-            .logs
-            .iter()
-            .map(Log::last_index)
-            .max()
-            .unwrap_or(u64::MAX);
+        let end = evidence.logs.iter().map(Log::last_index).max();
         self.bucket_lists.sort_by_key(|list| {
-            Reverse((
-                list.trust,
-                list.consistent_index <= end,
-                list.consistent_index,
-            ))
+            let is_within_logs = end.is_none_or(|end| list.consistent_index <= end);
+            Reverse((list.trust, is_within_logs, list.consistent_index))
         });
         self.has_comparable_indexes = has_comparable_indexes(self, &logged_at, evidence.logs);
     }
@@ -180,10 +171,8 @@ impl Database {
                     .unwrap_or(list.trust > Trust::Unlinked)
             });
         }
-        self.is_sound &= self
-            .bucket_lists
-            .first()
-            .is_some_and(|list| list.trust == Trust::CurrentMeta);
+        let most_trusted = self.bucket_lists.first();
+        self.is_sound &= most_trusted.is_some_and(|list| list.trust == Trust::CurrentMeta);
     }
 
     /// Whether any version of the file's member list has one of `members`. `None` if no version is readable.

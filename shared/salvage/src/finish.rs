@@ -84,10 +84,10 @@ impl Salvage {
             }
             self.write_small_buckets(writer, replayed.as_ref(), bumped)
         })?;
-        let doubts = denied
-            .iter()
-            .map(|key| (*key, ReviewReason::PossiblyDenied));
-        self.plan.keys.doubts.extend(doubts);
+        for &key in &denied {
+            let doubts = &mut self.plan.keys.doubts;
+            doubts.insert(key, ReviewReason::PossiblyDenied);
+        }
         let mut summary = self.verify(&written);
         if let Some((log, _)) = self.entries_to_replay().filter(|_| !denied.is_empty()) {
             summary.case = SalvageCompleteness::Incomplete;
@@ -121,10 +121,8 @@ impl Salvage {
                 .filter(|record_revision| record_revision.main > self.plan.revision)
             {
                 let record = KeyValue::parse(value, value.len() as u64);
-                written.insert(
-                    revision,
-                    record.and_then(|kv| self.inputs.keys.find(kv.key)),
-                );
+                let key_id = record.and_then(|kv| self.inputs.keys.find(kv.key));
+                written.insert(revision, key_id);
             }
             watch(Progress::Bytes(value.len() as u64));
             // `stage` can add an empty record to set etcd's revision. The result does not need it.
@@ -196,11 +194,8 @@ impl Salvage {
     /// Checks that each confirmed record names the same key as the replay, and returns the summary.
     fn verify(&mut self, written: &ReplayedRecords) -> Summary {
         let revision = self.last_revision(written);
-        let expected_records = self
-            .plan
-            .later_records
-            .iter()
-            .filter(|(record_revision, _)| record_revision.main <= revision);
+        let later_records = self.plan.later_records.iter();
+        let expected_records = later_records.filter(|(found, _)| found.main <= revision);
         let differing: Vec<_> = expected_records
             .clone()
             .filter(|(record_revision, key)| written.get(record_revision) != Some(&Some(*key)))

@@ -12,7 +12,15 @@ use crate::anchors::{Anchor, revision_bounds};
 use crate::copies::FoundRecord;
 use crate::keys::{KeyId, KeyInterner, LeaseId};
 use crate::log::Entry;
-use crate::request::{Action, Condition, Request};
+use crate::request::{Action, Condition, Request, is_below};
+
+/// A put in the log. `entry` is its position in the log, and `write` that in the entry.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LoggedPut {
+    pub entry: usize,
+    pub write: usize,
+    pub lease: LeaseId,
+}
 
 /// The last write to a key, according to the log.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -21,12 +29,7 @@ pub(crate) enum Outcome {
     Unknown,
     /// The newest record that was found is the last write.
     MatchesNewestRecord,
-    /// The last write is a put. `entry` is its position in the log, and `write` that in the entry.
-    Put {
-        entry: usize,
-        write: usize,
-        lease: LeaseId,
-    },
+    Put(LoggedPut),
     Deleted {
         is_unconditional: bool,
     },
@@ -95,8 +98,7 @@ pub(crate) fn guess_key_states(
                 sorted_keys.sort_unstable_by_key(|key| keys.name(*key));
             }
             let first = sorted_keys.partition_point(|key| keys.name(*key) < keys.name(request.key));
-            // A range that ends at `[0]` has no upper limit.
-            let in_range = |key: &&KeyId| **end == [0] || keys.name(**key) < &**end;
+            let in_range = |key: &&KeyId| is_below(keys.name(**key), end);
             for key in sorted_keys[first..].iter().take_while(in_range) {
                 guesser.apply(*key, &key_write);
             }
@@ -116,13 +118,11 @@ impl Guesser<'_> {
     fn current_guess(&self, key: KeyId) -> Guess {
         let guess = self.guesses.get(&key).copied().unwrap_or_default();
         let newest = self.newest[key.position()];
+        let stored_lease = newest.map_or(LeaseId::NONE, |f| f.record.content.lease);
         let (lease, is_certain) = match guess.outcome {
-            Outcome::Put { lease, .. } => (lease, guess.is_certain),
+            Outcome::Put(put) => (put.lease, guess.is_certain),
             Outcome::Deleted { .. } => return guess,
-            _ => (
-                newest.map_or(LeaseId::NONE, |f| f.record.content.lease),
-                true,
-            ),
+            _ => (stored_lease, true),
         };
         match self.revoked.get(&lease).filter(|_| lease != LeaseId::NONE) {
             Some(before) => Guess {
@@ -137,21 +137,14 @@ impl Guesser<'_> {
     }
 
     fn apply(&mut self, key: KeyId, key_write: &KeyWrite<'_>) {
-        let guess = self.guess_after(
-            self.current_guess(key),
-            self.newest[key.position()],
-            key_write,
-        );
+        let guess = self.guess_after(key, key_write);
         self.guesses.insert(key, guess);
     }
 
-    /// Returns the guess for a key after one more write. `newest` is its newest record on any page.
-    fn guess_after(
-        &self,
-        guess: Guess,
-        newest: Option<FoundRecord<'_>>,
-        key_write: &KeyWrite<'_>,
-    ) -> Guess {
+    /// Returns the guess for a key after one more write.
+    fn guess_after(&self, key: KeyId, key_write: &KeyWrite<'_>) -> Guess {
+        let guess = self.current_guess(key);
+        let newest = self.newest[key.position()];
         let (lowest, highest) = key_write.bounds;
         let revision = newest.map_or(0, |found| found.record.revision.main);
         let put = newest.filter(|found| !found.record.revision.is_tombstone);
@@ -196,11 +189,11 @@ impl Guesser<'_> {
             }
         };
         let outcome = match content {
-            Some(content) => Outcome::Put {
+            Some(content) => Outcome::Put(LoggedPut {
                 entry: key_write.entry,
                 write: key_write.write,
                 lease: content.lease,
-            },
+            }),
             None => Outcome::Deleted {
                 is_unconditional: key_write.condition == Condition::None,
             },

@@ -18,7 +18,7 @@ use crate::error::SalvageError;
 use crate::input::Inputs;
 use crate::log::Log;
 use crate::overflow::Flaw;
-use crate::pages::{Node, is_before, next_sub_revision};
+use crate::pages::{Node, Record, is_before, next_sub_revision};
 use crate::request::{Action, Request};
 
 /// Unconfirmed records count as a sign of later writes if they continue the history in steps of at
@@ -45,22 +45,9 @@ impl<'a> History<'a> {
         primary: Option<&'a Database>,
         log: Option<&'a Log>,
     ) -> Result<Self, SalvageError> {
-        let records = |is_linked: bool| {
-            let copies = inputs
-                .databases
-                .iter()
-                .filter(|db| db.has_comparable_indexes)
-                .flat_map(|db| copies(db, RecordEvidence::Linked));
-            let copies = copies.filter(move |(_, evidence)| {
-                (*evidence == RecordEvidence::Linked) == is_linked
-                    && *evidence != RecordEvidence::Fragment
-            });
-            copies
-                .map(|copy| copy.0)
-                .filter(|record| record.flaw < Flaw::Certain)
-        };
         let entries = log.map_or(&[][..], |log| &log.entries);
-        let (linked, unlinked) = (records(true), records(false));
+        let linked = anchor_records(inputs, RecordEvidence::Linked);
+        let unlinked = anchor_records(inputs, RecordEvidence::Unlinked);
         let timeline = Timeline::new(entries, &inputs.keys, linked, unlinked);
         let compact_revision = primary.map_or_else(
             || last_compaction(inputs, &timeline),
@@ -68,18 +55,13 @@ impl<'a> History<'a> {
         );
         let best = inputs.authoritative_databases().max_by_key(|db| {
             let tree = &db.verified.tree;
-            (
-                !db.has_checksum_mismatch(),
-                tree.coverage(compact_revision),
-                tree.intact_until(),
-            )
+            let coverage = tree.coverage(compact_revision);
+            (!db.has_checksum_mismatch(), coverage, tree.intact_until())
         });
         let primary = primary.or(best).ok_or(SalvageError::NoRecords)?;
         let source = |database: &Database| {
-            let is_deciding = inputs
-                .authoritative_databases()
-                .chain([primary])
-                .any(|db| std::ptr::eq(db, database));
+            let mut deciding = inputs.authoritative_databases().chain([primary]);
+            let is_deciding = deciding.any(|db| std::ptr::eq(db, database));
             let tree = &database.verified.tree;
             match tree.intact_until().main > compact_revision {
                 _ if !is_deciding => RecordEvidence::Backup,
@@ -88,13 +70,10 @@ impl<'a> History<'a> {
                 false => RecordEvidence::Linked,
             }
         };
-        let all = inputs
-            .databases
-            .iter()
-            .flat_map(|db| copies(db, source(db)));
-        let found = best_copies(all.collect(), &inputs.databases, &timeline)?;
+        let databases = &inputs.databases;
+        let all = databases.iter().flat_map(|db| copies(db, source(db)));
         let mut history = Self {
-            records: found,
+            records: best_copies(all.collect(), databases, &timeline)?,
             timeline,
             compact_revision,
             primary,
@@ -103,34 +82,30 @@ impl<'a> History<'a> {
         let comparable = inputs
             .authoritative_databases()
             .filter(|db| db.verified.compact_revision <= compact_revision);
-        history.compare_with_trees(
-            comparable
-                .clone()
-                .filter(|db| !std::ptr::eq(*db, primary))
-                .chain([primary]),
-        );
+        let others = comparable.clone().filter(|db| !std::ptr::eq(*db, primary));
+        history.compare_with_trees(others.chain([primary]));
         history.compare_with_log();
-        // Damage splits a log into parts, and another member's log can begin earlier.
-        let has_other_entries = |other: &&Log| {
-            log.is_some_and(|log| {
-                other.index_before_first < log.index_before_first
-                    || other.last_index() > log.last_index()
-            })
-        };
-        for other in inputs
-            .logs
-            .iter()
-            .filter(has_other_entries)
-            .take(MAX_OTHER_LOGS)
-        {
-            let (linked, unlinked) = (records(true), std::iter::empty());
-            let timeline = Timeline::new(&other.entries, &inputs.keys, linked, unlinked);
-            for found in &mut history.records {
-                found.is_torn |= timeline.contradicts(found.record);
-            }
+        if let Some(log) = log {
+            history.compare_with_other_logs(inputs, log);
         }
         history.compare_with_unlinked_leaves(comparable);
         Ok(history)
+    }
+
+    /// Marks the values that entries outside `log` contradict. Damage splits a log into parts, and another
+    /// member's log can begin earlier.
+    fn compare_with_other_logs(&mut self, inputs: &Inputs, log: &Log) {
+        let others = inputs.logs.iter().filter(|other| {
+            other.index_before_first < log.index_before_first
+                || other.last_index() > log.last_index()
+        });
+        for other in others.take(MAX_OTHER_LOGS) {
+            let linked = anchor_records(inputs, RecordEvidence::Linked);
+            let timeline = Timeline::new(&other.entries, &inputs.keys, linked, std::iter::empty());
+            for found in &mut self.records {
+                found.is_torn |= timeline.contradicts(found.record);
+            }
+        }
     }
 
     /// The position of the first record at or after `revision`.
@@ -150,19 +125,14 @@ impl<'a> History<'a> {
     fn compare_with_trees(&mut self, databases: impl Iterator<Item = &'a Database>) {
         for database in databases {
             let tree = &database.verified.tree;
-            self.mark_skipped(
-                0,
-                tree.first_revision
-                    .map_or(0, |oldest| self.position(oldest)),
-            );
+            if let Some(oldest) = tree.first_revision {
+                self.mark_skipped(0, self.position(oldest));
+            }
             for run in &tree.runs {
                 let records = database.pages.records[run.records.clone()].iter();
                 let mut index = self.position(run.first);
-                for next in records
-                    .skip(1)
-                    .map(|record| record.revision)
-                    .chain([run.until])
-                {
+                let following = records.skip(1).map(|record| record.revision);
+                for next in following.chain([run.until]) {
                     let next_index = self.position_after(index, next);
                     if let Some(found) = self.records.get_mut(index) {
                         found.ends_revision |= next.main > found.record.revision.main;
@@ -215,11 +185,7 @@ impl<'a> History<'a> {
         // The furthest position that a leaf has directly after each position.
         let mut neighbors = vec![0; self.records.len()];
         for database in databases {
-            let leaves = database
-                .pages
-                .nodes
-                .values()
-                .map(|node| database.pages.records_of(node));
+            let leaves = database.pages.records_by_node();
             for run in leaves.flat_map(|leaf| leaf.chunk_by(|_, next| !next.follows_gap)) {
                 let mut index = self.position(run[0].revision);
                 for pair in run.windows(2) {
@@ -281,12 +247,8 @@ impl<'a> History<'a> {
     /// intact up to the compact revision, or up to a point from which no revision is missing.
     pub fn complete_until(&self) -> Option<i64> {
         let first_uncompacted = Revision::first_of(self.compact_revision.max(1) + 1);
-        let mut expected = self
-            .primary
-            .verified
-            .tree
-            .intact_until()
-            .min(first_uncompacted);
+        let intact_until = self.primary.verified.tree.intact_until();
+        let mut expected = intact_until.min(first_uncompacted);
         let start = self.position(expected);
         let previous = start.checked_sub(1).map(|index| &self.records[index]);
         if previous
@@ -294,10 +256,8 @@ impl<'a> History<'a> {
         {
             expected = Revision::first_of(expected.main + 1);
         }
-        for found in self.records[start..]
-            .iter()
-            .filter(|found| found.is_confirmed())
-        {
+        let later = self.records[start..].iter();
+        for found in later.filter(|found| found.is_confirmed()) {
             let is_usable =
                 !found.is_torn && !found.is_substitute && found.dispute < Dispute::Value;
             if !is_usable || is_before(expected, found.record.revision) {
@@ -357,6 +317,15 @@ impl<'a> History<'a> {
     }
 }
 
+/// The records with this evidence that can be matched with log entries.
+fn anchor_records(inputs: &Inputs, wanted: RecordEvidence) -> impl Iterator<Item = &Record> {
+    inputs
+        .comparable_databases()
+        .flat_map(|db| copies(db, RecordEvidence::Linked))
+        .filter(move |(record, evidence)| *evidence == wanted && record.flaw < Flaw::Certain)
+        .map(|(record, _)| record)
+}
+
 /// The records of a database. Those that its verified trees link get the source `linked`.
 fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = SourcedRecord<'_>> {
     let pages = &database.pages;
@@ -368,12 +337,8 @@ fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = S
         true => (&pages.records[index], linked),
         false => (&pages.records[index], RecordEvidence::Unlinked),
     });
-    in_leaves.chain(
-        pages
-            .fragments
-            .iter()
-            .map(|record| (record, RecordEvidence::Fragment)),
-    )
+    let fragments = pages.fragments.iter();
+    in_leaves.chain(fragments.map(|record| (record, RecordEvidence::Fragment)))
 }
 
 /// Returns the highest compaction that may have reached the files. The page that records it can be

@@ -63,13 +63,9 @@ impl Inputs {
         inputs.log_member_ids = owners.iter().map(|(_, owner)| owner.member_id).collect();
         inputs.log_member_ids.sort_unstable();
         inputs.log_member_ids.dedup();
-        inputs.empty_logs = inputs
-            .logs
-            .extract_if(.., |log| log.entries.is_empty())
-            .collect();
-        inputs
-            .logs
-            .sort_by_key(|log| Reverse((log.last_term_and_index(), log.entries.len())));
+        let logs = &mut inputs.logs;
+        inputs.empty_logs = logs.extract_if(.., |log| log.entries.is_empty()).collect();
+        logs.sort_by_key(|log| Reverse((log.last_term_and_index(), log.entries.len())));
         let evidence = LogEvidence::new(&inputs.logs, &inputs.log_member_ids);
         for database in &mut inputs.databases {
             database.verify(&evidence, &inputs.keys);
@@ -95,9 +91,7 @@ impl Inputs {
     ) -> Result<(), SalvageError> {
         let files = find_files(path, None)?;
         if !report.changed.is_empty() || report.database.iter().any(|db| db.changed_while_read) {
-            return Err(SalvageError::InUse {
-                path: path.to_owned(),
-            });
+            return Err(SalvageError::InUse { path: path.into() });
         }
         if let Some((path, report)) = files.database.as_ref().zip(report.database.as_ref()) {
             let kind = match &report.trailer {
@@ -127,30 +121,18 @@ impl Inputs {
         // A raft snapshot is named `TERM-INDEX.snap` in hex, so its index survives a loss of its content.
         let snapshots = report.raft_snapshots.iter().filter_map(|snapshot| {
             let (_, index) = snapshot.name.strip_suffix(".snap")?.split_once('-')?;
-            let file = files
-                .snap_dir
-                .as_ref()
-                .map_or_else(|| path.to_owned(), |snap| snap.join(&snapshot.name));
+            let snap_dir = files.snap_dir.as_ref();
+            let file = snap_dir.map_or_else(|| path.to_owned(), |snap| snap.join(&snapshot.name));
             Some((file, u64::from_str_radix(index, 16).ok()?))
         });
         self.raft_snapshots
             .extend(snapshots.max_by_key(|(_, index)| *index));
-        match (&files.wal_dir, &report.wal) {
-            (Some(directory), Some(wal)) => {
-                self.logs.extend(Log::read_all(
-                    directory,
-                    &wal.faults,
-                    &mut self.keys,
-                    memory,
-                    watch,
-                )?);
-            }
-            (None, Some(_)) => {
-                return Err(SalvageError::SingleSegment {
-                    path: path.to_owned(),
-                });
-            }
-            _ => {}
+        if let Some(wal) = &report.wal {
+            let Some(directory) = &files.wal_dir else {
+                return Err(SalvageError::SingleSegment { path: path.into() });
+            };
+            let parts = Log::read_all(directory, &wal.faults, &mut self.keys, memory, watch)?;
+            self.logs.extend(parts);
         }
         Ok(())
     }
@@ -190,29 +172,30 @@ impl Inputs {
         let Some((first, identity)) = owners.first() else {
             return Ok(());
         };
-        if let Some((other, _)) = owners
-            .iter()
-            .find(|(_, o)| o.cluster_id != identity.cluster_id)
-        {
-            return Err(SalvageError::different_clusters(first, other));
+        for (other, owner) in owners {
+            if owner.cluster_id != identity.cluster_id {
+                return Err(SalvageError::different_clusters(first, other));
+            }
         }
-        match self
-            .databases
-            .iter()
-            .find(|db| db.has_any_member(&self.log_member_ids) == Some(false))
-        {
-            Some(database) => Err(SalvageError::different_clusters(first, &database.path)),
-            None => Ok(()),
+        for database in &self.databases {
+            if database.has_any_member(&self.log_member_ids) == Some(false) {
+                return Err(SalvageError::different_clusters(first, &database.path));
+            }
         }
+        Ok(())
+    }
+
+    /// The databases whose raft indexes are those of the logs.
+    pub fn comparable_databases(&self) -> impl Iterator<Item = &Database> {
+        self.databases.iter().filter(|db| db.has_comparable_indexes)
     }
 
     /// The databases that can decide the result. One whose place in the logs' history is unknown
     /// only fills gaps, unless no other has any record.
     pub fn authoritative_databases(&self) -> impl Iterator<Item = &Database> + Clone {
         let has_comparable = self
-            .databases
-            .iter()
-            .any(|db| db.has_comparable_indexes && !db.pages.nodes.is_empty());
+            .comparable_databases()
+            .any(|db| !db.pages.nodes.is_empty());
         self.databases
             .iter()
             .filter(move |db| db.has_comparable_indexes || !has_comparable)
@@ -235,11 +218,8 @@ impl Inputs {
         logged.or_else(|| {
             let (path, _) = self.raft_snapshots.iter().max_by_key(|(_, index)| index)?;
             let mut bytes = Vec::new();
-            File::open(path)
-                .ok()?
-                .take(RAFT_SNAPSHOT_BYTES)
-                .read_to_end(&mut bytes)
-                .ok()?;
+            let mut head = File::open(path).ok()?.take(RAFT_SNAPSHOT_BYTES);
+            head.read_to_end(&mut bytes).ok()?;
             MinorVersion::in_raft_snapshot(&bytes)
         })
     }

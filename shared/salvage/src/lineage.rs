@@ -8,69 +8,84 @@ use crate::database::{Database, DatabaseKind};
 use crate::keys::LeaseId;
 use crate::log::Log;
 
-/// A backup that is ahead of a log must hold one of the log's last 16 puts. Clients repeat some puts after a
-/// restore, so a match elsewhere in the log is not enough.
+/// A file that is ahead of a log must hold one of this many puts at the log's end. Clients repeat
+/// some puts after a restore, so a match elsewhere in the log is not enough.
 const LAST_PUTS: usize = 16;
 
-/// Whether `database` belongs to the history that `logs` record. `logged_at` has the index of the
-/// first entry that puts each of its records, or 0.
+/// Whether `database` belongs to the history that `logs` record, with no restore between them.
+///
+/// `logs` begins with the most advanced log. For each record of the database, `logged_at` has the
+/// raft index of the first entry that puts its value, or 0 if no log has such an entry.
 pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], logs: &[Log]) -> bool {
-    let list = database
-        .bucket_lists
-        .first()
-        .filter(|list| list.trust > Trust::Unlinked);
+    // The consistent index comes from the most trusted version of bbolt's root bucket.
+    let lists = &database.bucket_lists;
+    let list = lists.first().filter(|list| list.trust > Trust::Unlinked);
     let Some((list, best_log)) = list.zip(logs.first()) else {
+        // Without a trusted index and a log, nothing can show a restore.
         return true;
     };
-    let index = list.consistent_index;
-    // Ignore puts with a lease, because they can fail or expire without leaving a record.
-    let puts = best_log
-        .indexed_entries()
-        .filter(|(_, entry)| entry.request.puts().any(|put| put.1.lease == LeaseId::NONE));
-    let puts: Vec<_> = puts.map(|(index, _)| index).collect();
-    let has_applied_puts = puts.first().is_some_and(|first| *first <= index);
-    let is_ahead = index > best_log.last_index().max(best_log.commit);
-    let last_logged = logged_at.iter().copied().fold(0, u64::max);
-    let has_logged_record = last_logged > 0;
+    let applied_index = list.consistent_index;
+    let puts = indexes_of_unleased_puts(best_log);
+    let should_hold_logged_put = puts.first().is_some_and(|first| *first <= applied_index);
+    let last_held_put = logged_at.iter().copied().fold(0, u64::max);
+    let holds_logged_put = last_held_put > 0;
+    let is_past_last_entry = applied_index > best_log.last_index();
+    // A log that has lost its last entries can still record a higher commit index.
+    let is_past_known_indexes = is_past_last_entry && applied_index > best_log.commit;
     match database.kind {
+        // The leader sent this snapshot.
         DatabaseKind::Received => true,
-        // Operators also copy an old database into a data directory.
+        // Operators also copy an old database into a data directory. If it holds no logged put, one
+        // further sign rejects it after a restore. Without a restore, both signs are needed.
+        DatabaseKind::Member if holds_logged_put => true,
         DatabaseKind::Member if best_log.is_restored => {
-            has_logged_record || !(is_ahead || has_applied_puts)
+            !(is_past_known_indexes || should_hold_logged_put)
         }
-        DatabaseKind::Member => has_logged_record || !(is_ahead && has_applied_puts),
-        _ if index > best_log.last_index() => {
-            let recent = puts.get(puts.len().saturating_sub(LAST_PUTS));
-            recent.is_some_and(|recent| last_logged >= *recent)
-                && !(best_log.is_restored && is_ahead)
+        DatabaseKind::Member => !(is_past_known_indexes && should_hold_logged_put),
+        // A file from outside a data directory needs evidence that it belongs to this history.
+        DatabaseKind::Single | DatabaseKind::Backup { .. } if is_past_last_entry => {
+            let first_recent_put = puts.get(puts.len().saturating_sub(LAST_PUTS));
+            let holds_recent_put = first_recent_put.is_some_and(|first| last_held_put >= *first);
+            let may_predate_restore = best_log.is_restored && is_past_known_indexes;
+            holds_recent_put && !may_predate_restore
         }
-        _ => {
-            let mut records = database.verified.tree.records();
-            let newest =
-                records.rfind(|position| !database.pages.records[*position].revision.is_tombstone);
+        DatabaseKind::Single | DatabaseKind::Backup { .. } => {
+            let is_put = |record: &usize| !database.pages.records[*record].revision.is_tombstone;
+            let newest_put = database.verified.tree.records().rfind(is_put);
             let is_newest_put_logged =
-                newest.is_some_and(|position| (1..=index).contains(&logged_at[position]));
-            let is_damaged_database = !database.is_backup() && !database.is_sound;
-            let precedes_first_put = index >= best_log.index_before_first && !has_applied_puts;
+                newest_put.is_some_and(|record| (1..=applied_index).contains(&logged_at[record]));
+            let may_have_lost_newest_put = !database.is_backup() && !database.is_sound;
+            let precedes_first_put =
+                applied_index >= best_log.index_before_first && !should_hold_logged_put;
             is_newest_put_logged
-                || (is_damaged_database && has_logged_record)
+                || (may_have_lost_newest_put && holds_logged_put)
                 || (precedes_first_put && !best_log.is_restored)
         }
     }
 }
 
+/// Puts with a lease are left out, because they can fail or expire without leaving a record.
+fn indexes_of_unleased_puts(log: &Log) -> Vec<u64> {
+    let entries = log.indexed_entries().filter(|(_, entry)| {
+        let mut puts = entry.request.puts();
+        puts.any(|(_, content)| content.lease == LeaseId::NONE)
+    });
+    entries.map(|(index, _)| index).collect()
+}
+
 /// Whether two logs differ where raft forbids it: within one term, or at a committed index.
 pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
-    let has_other_start =
-        a.index_before_first == 0 && b.index_before_first == 0 && a.is_restored != b.is_restored;
-    has_other_start
-        || a.indexed_entries().any(|(index, our_entry)| {
-            b.entry(index).is_some_and(|other| {
-                other.checksum != our_entry.checksum
-                    && (our_entry.request.is_replayed() || other.request.is_replayed())
-                    && (other.term == our_entry.term || index <= a.commit.min(b.commit))
-            })
+    let both_start_at_first_entry = a.index_before_first == 0 && b.index_before_first == 0;
+    if both_start_at_first_entry && a.is_restored != b.is_restored {
+        return true;
+    }
+    a.indexed_entries().any(|(index, ours)| {
+        b.entry(index).is_some_and(|theirs| {
+            let must_be_equal = ours.term == theirs.term || index <= a.commit.min(b.commit);
+            let changes_data = ours.request.is_replayed() || theirs.request.is_replayed();
+            must_be_equal && changes_data && ours.checksum != theirs.checksum
         })
+    })
 }
 
 /// Whether two logs are parts of one, or have a request in common. Each request has a unique id.

@@ -91,10 +91,8 @@ impl Log {
             parts.push(Self::default());
         }
         if let Some(last) = parts.last_mut() {
-            let end = last
-                .entries
-                .last()
-                .map(|entry| (&names[entry.segment], entry.offset));
+            let last_entry = last.entries.last();
+            let end = last_entry.map(|entry| (&names[entry.segment], entry.offset));
             let mut faults = faults.iter().filter(|fault| hides_entries(fault));
             last.has_unreadable_end = faults
                 .any(|fault| reader.has_skipped || fault.file.as_ref().zip(fault.offset) > end);
@@ -247,10 +245,8 @@ impl Reader<'_> {
             });
         }
         let (request, auth_revision) = Request::from_entry(entry, self.keys);
-        let overwritten = self
-            .overwritten
-            .remove(&entry.index)
-            .filter(|_| !request.is_replayed());
+        let removed = self.overwritten.remove(&entry.index);
+        let overwritten = removed.filter(|_| !request.is_replayed());
         let is_overwritten = overwritten.is_some();
         // With `i64::MAX` as the compact revision, this finds every read at a given revision.
         let reads_past =
@@ -280,10 +276,8 @@ impl Reader<'_> {
     fn add_snapshot(&mut self, snapshot: &SnapshotRecord) {
         // Only `snapshot restore` records one before the first election.
         self.is_restored |= snapshot.term == BOOTSTRAP_TERM;
-        let local_entry = self
-            .parts
-            .last()
-            .and_then(|part| part.entry(snapshot.index));
+        let last_part = self.parts.last();
+        let local_entry = last_part.and_then(|part| part.entry(snapshot.index));
         if snapshot.index > self.commit
             && local_entry.is_none_or(|entry| entry.term != snapshot.term)
         {
@@ -294,11 +288,8 @@ impl Reader<'_> {
 
     /// Drops the entries after `index`.
     fn truncate(&mut self, index: u64) {
-        while self
-            .parts
-            .pop_if(|part| part.index_before_first >= index)
-            .is_some()
-        {}
+        let begins_later = |part: &mut Log| part.index_before_first >= index;
+        while self.parts.pop_if(begins_later).is_some() {}
         if let Some(part) = self.parts.last_mut()
             && let Some(count) = part.count_until(index)
         {

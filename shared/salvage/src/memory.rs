@@ -51,12 +51,10 @@ impl MemoryBudget {
     pub fn reserve(&mut self, bytes: usize, keys: &KeyInterner) -> Result<(), SalvageError> {
         self.used_bytes += bytes as u64;
         let available_bytes = self.available_bytes;
-        match self.used_bytes + keys.count() as u64 * KEY_BYTES + keys.name_bytes {
-            needed if needed > available_bytes => {
-                Err(SalvageError::OutOfMemory { available_bytes })
-            }
-            _ => Ok(()),
+        if self.used_bytes + keys.count() as u64 * KEY_BYTES + keys.name_bytes > available_bytes {
+            return Err(SalvageError::OutOfMemory { available_bytes });
         }
+        Ok(())
     }
 }
 

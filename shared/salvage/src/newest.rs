@@ -44,11 +44,8 @@ impl<'a> NewestRecords<'a> {
         let mut lasting_doubts: Vec<_> = ambiguous_keys
             .map(|key| (*key, ReviewReason::Disputed))
             .collect();
-        for found in history
-            .records
-            .iter()
-            .take_while(|found| found.record.revision.main <= revision)
-        {
+        let records = history.records.iter();
+        for found in records.take_while(|found| found.record.revision.main <= revision) {
             let record = found.record;
             if is_complete && found.is_confirmed() {
                 // After the compact revision, an update or a deletion needs an existing key, and a creation
@@ -130,10 +127,8 @@ impl<'a> NewestRecords<'a> {
             ReviewReason::Withheld
         };
         self.doubts.insert(key, doubt);
-        let record = found
-            .alternative
-            .filter(|_| found.is_torn)
-            .unwrap_or(record);
+        let intact_copy = found.alternative.filter(|_| found.is_torn);
+        let record = intact_copy.unwrap_or(record);
         if record.flaw < Flaw::Certain {
             self.withheld.insert(key, record);
         }

@@ -17,15 +17,12 @@ use crate::summary::Omission;
 /// The raft indexes that the cluster is known to have reached, each with the file that shows it.
 fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
     let logs = inputs.logs.iter().chain(&inputs.empty_logs);
-    let snapshots = inputs
-        .raft_snapshots
-        .iter()
-        .map(|(path, index)| (path.as_path(), *index));
+    let snapshots = inputs.raft_snapshots.iter();
+    let snapshots = snapshots.map(|(path, index)| (path.as_path(), *index));
     // Without a log, nothing shows that two databases count their indexes alike.
     let databases = inputs
-        .databases
-        .iter()
-        .filter(|db| db.has_comparable_indexes && !inputs.logs.is_empty());
+        .comparable_databases()
+        .filter(|_| !inputs.logs.is_empty());
     let stored = databases.filter_map(|db| {
         let list = db
             .bucket_lists
@@ -44,6 +41,16 @@ pub(crate) fn highest_index(inputs: &Inputs) -> u64 {
     reached_indexes(inputs)
         .map(|(_, index)| index)
         .fold(end, u64::max)
+}
+
+/// The indexes of the writes in `log` after `applied` that the cluster may have committed.
+fn writes_after(log: &Log, applied: u64, best_log: &Log) -> impl Iterator<Item = u64> {
+    log.indexed_entries().filter_map(move |(index, entry)| {
+        // A later leader has discarded the entries of an earlier term that its own log lacks.
+        let is_discarded = index > best_log.last_index().max(log.commit)
+            && entry.term < best_log.last_term_and_index().0;
+        (index > applied && entry.request.changes_keys() && !is_discarded).then_some(index)
+    })
 }
 
 impl Salvage {
@@ -67,12 +74,12 @@ impl Salvage {
                 !other.has_unreadable_end && other.last_term_and_index() > log.last_term_and_index()
             };
             if !inputs.logs.iter().any(is_replaced) {
-                reasons.insert(
-                    &log.directory,
-                    "ends with damaged records, which may hold later writes".to_owned(),
-                );
+                let reason = "ends with damaged records, which may hold later writes";
+                reasons.insert(&log.directory, reason.to_owned());
             }
         }
+
+        // Name the logs that hold later writes.
         let mut left_out: BTreeMap<&Path, BTreeSet<u64>> = BTreeMap::new();
         for log in &inputs.logs {
             // The result contains no entry of a log from another history.
@@ -83,43 +90,26 @@ impl Salvage {
             };
             let best_log = &inputs.logs[0];
             if applied == 0 && log.is_restored && log.last_index() < best_log.index_before_first {
-                reasons.insert(
-                    &log.directory,
-                    "begins with a restore, which may be newer than the result".to_owned(),
-                );
+                let reason = "begins with a restore, which may be newer than the result";
+                reasons.insert(&log.directory, reason.to_owned());
             }
-            let later = log.indexed_entries().filter(|(index, entry)| {
-                // A later leader has discarded the entries of an earlier term that its own log lacks.
-                let is_discarded = *index > best_log.last_index().max(log.commit)
-                    && entry.term < best_log.last_term_and_index().0;
-                *index > applied && entry.request.changes_keys() && !is_discarded
-            });
-            left_out
-                .entry(&log.directory)
-                .or_default()
-                .extend(later.map(|(index, _)| index));
+            let indexes = left_out.entry(&log.directory).or_default();
+            indexes.extend(writes_after(log, applied, best_log));
         }
         for (path, indexes) in left_out.iter().filter(|(_, indexes)| !indexes.is_empty()) {
-            reasons.insert(
-                path,
-                format!(
-                    "holds {} that the result may lack",
-                    pluralize(indexes.len() as u64, "write")
-                ),
-            );
+            let writes = pluralize(indexes.len() as u64, "write");
+            reasons.insert(path, format!("holds {writes} that the result may lack"));
         }
-        let verified = inputs
-            .databases
+
+        // Name the databases that hold a later revision.
+        let databases = &inputs.databases;
+        let verified = databases
             .iter()
             .map(|db| (db, db.verified.highest_revision));
-        let last_plausible = self
-            .plan
-            .last_plausible_record
-            .map(|r| (&inputs.databases[usize::from(r.database)], r.revision.main));
-        for (database, highest) in verified
-            .chain(last_plausible)
-            .filter(|(_, highest)| *highest > revision)
-        {
+        let last_record = self.plan.last_plausible_record;
+        let plausible = last_record.map(|r| (&databases[usize::from(r.database)], r.revision.main));
+        let highest_revisions = verified.chain(plausible);
+        for (database, highest) in highest_revisions.filter(|(_, highest)| *highest > revision) {
             let origin = match database.has_comparable_indexes {
                 true => "",
                 false => ". No log confirms it, so it is either newer or from before a restore",
@@ -141,30 +131,21 @@ impl Salvage {
     /// behind has no entry in common with the others, but their trees hold some of its puts.
     fn is_in_history(&self, log: &Log) -> bool {
         let planned_log = &self.inputs.logs[self.plan.log_position.unwrap_or(0)];
-        let mut planned_parts = self
-            .inputs
-            .logs
-            .iter()
-            .filter(|part| part.directory == planned_log.directory);
-        planned_parts.any(|part| logs_are_related(log, part)) || {
-            let puts: HashSet<_> = log
-                .entries
-                .iter()
-                .flat_map(|entry| entry.request.puts())
-                .collect();
-            let newer = self.inputs.authoritative_databases().filter(|db| {
-                db.bucket_lists
-                    .first()
-                    .is_some_and(|list| list.consistent_index >= planned_log.index_before_first)
-            });
-            let mut records = newer.flat_map(|db| {
-                db.verified
-                    .tree
-                    .records()
-                    .map(|position| &db.pages.records[position])
-            });
-            log.last_index() <= planned_log.index_before_first
-                && records.any(|record| puts.contains(&(record.key, record.content)))
+        let logs = self.inputs.logs.iter();
+        let mut planned_parts = logs.filter(|part| part.directory == planned_log.directory);
+        if planned_parts.any(|part| logs_are_related(log, part)) {
+            return true;
         }
+        let puts: HashSet<_> = log.entries.iter().flat_map(|e| e.request.puts()).collect();
+        let newer = self.inputs.authoritative_databases().filter(|db| {
+            let list = db.bucket_lists.first();
+            list.is_some_and(|list| list.consistent_index >= planned_log.index_before_first)
+        });
+        let mut records = newer.flat_map(|db| {
+            let positions = db.verified.tree.records();
+            positions.map(|position| &db.pages.records[position])
+        });
+        log.last_index() <= planned_log.index_before_first
+            && records.any(|record| puts.contains(&(record.key, record.content)))
     }
 }

@@ -54,6 +54,12 @@ pub(crate) enum Node {
     },
 }
 
+impl Node {
+    pub fn is_branch(&self) -> bool {
+        matches!(self, Self::Branch(_))
+    }
+}
+
 /// What the pages of one file hold.
 #[derive(Default)]
 pub(crate) struct Pages {
@@ -68,10 +74,8 @@ pub(crate) struct Pages {
 impl Pages {
     /// Whether `page` begins at `entry`, the revision that its parent lists for it, and ends before `next`.
     pub fn fits_parent_range(&self, page: u64, entry: Revision, next: Option<Revision>) -> bool {
-        let bounds = self
-            .nodes
-            .get(&page)
-            .and_then(|node| self.revision_range(node));
+        let node = self.nodes.get(&page);
+        let bounds = node.and_then(|node| self.revision_range(node));
         bounds.is_some_and(|(first, last)| {
             first == entry && next.is_none_or(|next| is_before(last, next))
         })
@@ -83,6 +87,11 @@ impl Pages {
             Node::Leaf { records, .. } => &self.records[records.clone()],
             Node::Branch(_) => &[],
         }
+    }
+
+    /// The records of each node, which are none for a branch.
+    pub fn records_by_node(&self) -> impl Iterator<Item = &[Record]> {
+        self.nodes.values().map(|node| self.records_of(node))
     }
 
     /// The first and the last revision that a page names.

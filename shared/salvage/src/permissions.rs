@@ -96,20 +96,18 @@ impl Salvage {
         for put in self.replayed_requests().flat_map(Request::puts) {
             unwritten.entry(put).and_modify(|count| *count += 1);
         }
-        replayed.visit_bucket(
-            &required_bucket(replayed, "key")?,
-            &mut |revision, value| {
-                if Revision::parse(revision)
-                    .is_some_and(|parsed| parsed.main > self.plan.revision && !parsed.is_tombstone)
-                    && let Some(record) = KeyValue::parse(value, value.len() as u64)
-                    && let Some(key) = self.inputs.keys.find(record.key)
-                {
-                    let put = (key, ContentDigest::new(record.value, record.lease));
-                    unwritten.entry(put).and_modify(|count| *count -= 1);
-                }
-                Ok(())
-            },
-        )?;
+        let key_bucket = required_bucket(replayed, "key")?;
+        replayed.visit_bucket(&key_bucket, &mut |revision, value| {
+            if Revision::parse(revision)
+                .is_some_and(|parsed| parsed.main > self.plan.revision && !parsed.is_tombstone)
+                && let Some(record) = KeyValue::parse(value, value.len() as u64)
+                && let Some(key) = self.inputs.keys.find(record.key)
+            {
+                let put = (key, ContentDigest::new(record.value, record.lease));
+                unwritten.entry(put).and_modify(|count| *count -= 1);
+            }
+            Ok(())
+        })?;
         affected.retain(|request| !request.puts().any(|put| unwritten.get(&put) == Some(&0)));
         let writes = affected.into_iter().flat_map(Request::writes);
         Ok(writes.map(|write| write.key).collect())

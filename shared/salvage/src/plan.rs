@@ -66,34 +66,36 @@ pub(crate) struct Planner<'a> {
 }
 
 fn count_writes(entries: &[Entry]) -> i64 {
-    entries
-        .iter()
-        .filter(|entry| entry.request.changes_keys())
-        .count() as i64
+    let writes = entries.iter().filter(|entry| entry.request.changes_keys());
+    writes.count() as i64
+}
+
+/// Whether the pages hold a confirmed put after `anchor` and up to `revision` that no entry asks for.
+fn has_unlogged_put(history: &History<'_>, anchor: &Anchor, revision: i64) -> bool {
+    let [first, end] =
+        [anchor.revision, revision].map(|main| history.position(Revision::first_of(main + 1)));
+    history.records[first..end].iter().any(|found| {
+        found.is_confirmed()
+            && !found.record.revision.is_tombstone
+            && !history.timeline.may_put(found.record)
+    })
 }
 
 impl Planner<'_> {
     /// Chooses a plan. Prefers a whole tree that the best log continues to one rebuilt from pages.
     pub fn best_plan(&self) -> Result<Plan, SalvageError> {
         let is_exact = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::AtIndex(_));
-        for database in self
-            .databases_newest_first()
-            .filter(|db| db.is_sound || db.verified.tree.is_whole())
-        {
+        let databases = self.databases_newest_first();
+        for database in databases.filter(|db| db.is_sound || db.verified.tree.is_whole()) {
             if let Some(plan) = self.plan_from_last_commit(database)?.filter(is_exact) {
                 return Ok(plan);
             }
         }
+        let is_best_log =
+            |position: Option<usize>| self.best_logs().any(|(best, _)| position == Some(best));
         let is_retry = false;
         let plan = match self.plan_from_pages(is_retry) {
-            Ok(plan)
-                if is_exact(&plan)
-                    && self
-                        .best_logs()
-                        .any(|(log, _)| plan.log_position == Some(log)) =>
-            {
-                return Ok(plan);
-            }
+            Ok(plan) if is_exact(&plan) && is_best_log(plan.log_position) => return Ok(plan),
             Err(error @ SalvageError::DifferentClusters { .. }) => return Err(error),
             plan => plan,
         };
@@ -159,6 +161,8 @@ impl Planner<'_> {
             if !(is_newest || (can_replay && replay_catches_up())) {
                 return None;
             }
+
+            // Check the index against the anchors on both sides of the commit's revision.
             let anchors = &history.timeline.anchors;
             let (before, after) =
                 anchors.split_at(anchors.partition_point(|a| a.revision <= revision));
@@ -166,16 +170,10 @@ impl Planner<'_> {
                 return None;
             }
             if let Some(anchor) = before.last() {
-                let logged_writes = count_writes(log.entries.get(anchor.entry + 1..applied)?);
+                let since_anchor = log.entries.get(anchor.entry + 1..applied)?;
+                let logged_writes = count_writes(since_anchor);
                 let stored_revisions = revision - anchor.revision;
-                let [first, end] = [anchor.revision, revision]
-                    .map(|main| history.position(Revision::first_of(main + 1)));
-                let has_unlogged_put = history.records[first..end].iter().any(|found| {
-                    found.is_confirmed()
-                        && !found.record.revision.is_tombstone
-                        && !history.timeline.may_put(found.record)
-                });
-                if logged_writes < stored_revisions || has_unlogged_put {
+                if logged_writes < stored_revisions || has_unlogged_put(history, anchor, revision) {
                     // Only a database that is ahead of the log can have records that the log lacks.
                     if index <= log.last_index() {
                         return None;
@@ -184,9 +182,7 @@ impl Planner<'_> {
                     // Some of these requests failed, or their records are lost. A replay shows which.
                     let earlier = self.base_at_anchor(history, 0, *anchor);
                     if can_replay
-                        && !log.entries[anchor.entry + 1..applied]
-                            .iter()
-                            .any(|entry| entry.is_overwritten)
+                        && !since_anchor.iter().any(|entry| entry.is_overwritten)
                         && anchor.revision >= history.compact_revision
                         && earlier.auth != AuthState::Lost
                     {
@@ -209,6 +205,7 @@ impl Planner<'_> {
         } else if !is_newest {
             return None;
         }
+
         // If the file has a later commit whose tree is lost, only a log can make the result complete.
         let mut lists = database
             .bucket_lists
@@ -216,6 +213,8 @@ impl Planner<'_> {
             .filter(|other| other.trust >= list.trust.min(Trust::PreviousMeta));
         base.is_complete &=
             base.log_position.is_some() || lists.all(|other| other.consistent_index <= index);
+
+        // Decide whether the authentication data is as new as the keys.
         let is_behind = base.log_position.is_none()
             && !database.is_sound
             && history
@@ -287,14 +286,10 @@ impl Planner<'_> {
             assumed_backup: Some(backup),
             ..base
         };
-        let plan = self.add_keys_and_leases(
-            &History::build(self.inputs, Some(database), Some(log))?,
-            base,
-        );
-        Ok(Some(Plan {
-            is_complete: false,
-            ..plan
-        }))
+        let history = History::build(self.inputs, Some(database), Some(log))?;
+        let mut plan = self.add_keys_and_leases(&history, base);
+        plan.is_complete = false;
+        Ok(Some(plan))
     }
 
     /// Builds the base from the records on all pages. `is_retry` chooses the newest base, even if it is
@@ -319,22 +314,13 @@ impl Planner<'_> {
             let bases = anchors
                 .take(MAX_BASES)
                 .map(|anchor| self.base_at_anchor(&history, position, *anchor));
-            if let Some(base) = bases.min_by_key(|base| base.auth == AuthState::Lost) {
-                let is_complete = Some(base.revision) <= end;
-                return Ok(self.add_keys_and_leases(
-                    &history,
-                    Plan {
-                        is_complete,
-                        ..base
-                    },
-                ));
+            if let Some(mut base) = bases.min_by_key(|base| base.auth == AuthState::Lost) {
+                base.is_complete = Some(base.revision) <= end;
+                return Ok(self.add_keys_and_leases(&history, base));
             }
         }
-        let newest = self
-            .databases_newest_first()
-            .next()
-            .ok_or(SalvageError::NoRecords)?;
-        self.plan_from_last_commit(newest)?
+        let newest = self.databases_newest_first().next();
+        self.plan_from_last_commit(newest.ok_or(SalvageError::NoRecords)?)?
             .map_or_else(|| self.plan_without_log(), Ok)
     }
 
@@ -344,11 +330,8 @@ impl Planner<'_> {
         let keeps_revision = |entry: &&Entry| {
             !entry.request.changes_keys() && !matches!(entry.request, Request::Alarm { .. })
         };
-        let last = first
-            + log.entries[first..]
-                .iter()
-                .take_while(keeps_revision)
-                .count();
+        let same_revision = log.entries[first..].iter().take_while(keeps_revision);
+        let last = first + same_revision.count();
         let stored = auth::buckets_at(self.inputs, log, &history.timeline.anchors, first..=last);
         let applied_index =
             log.index_before_first + stored.as_ref().map_or(first, |stored| stored.0) as u64;
@@ -372,26 +355,27 @@ impl Planner<'_> {
     fn plan_without_log(&self) -> Result<Plan, SalvageError> {
         let log = self.inputs.logs.first();
         let history = History::build(self.inputs, None, log)?;
-        let mut in_leaves = history
-            .records
-            .iter()
-            .filter(|found| found.evidence > RecordEvidence::Fragment);
+        let records = history.records.iter();
+        let mut in_leaves = records.filter(|found| found.evidence > RecordEvidence::Fragment);
         let last = in_leaves
             .rfind(|found| !found.record.revision.is_tombstone)
             .ok_or(SalvageError::NoRecords)?;
         let confirmed = self.inputs.confirmed_revision();
         // Without a list of buckets, the compact revision is unknown, and any gap can be normal.
-        let known_revision = match self
-            .inputs
-            .authoritative_databases()
-            .any(|db| db.bucket_lists.is_empty() && !db.pages.nodes.is_empty())
-        {
+        let mut databases = self.inputs.authoritative_databases();
+        let lacks_list =
+            databases.any(|db| db.bucket_lists.is_empty() && !db.pages.nodes.is_empty());
+        let known_revision = match lacks_list {
             true => confirmed.max(last.record.revision.main),
             false => confirmed,
         };
         let stored = self
             .databases_newest_first()
             .find_map(|db| Some((db, auth::newest_buckets(self.inputs, db)?)));
+        let has_reliable_index = |db: &Database| {
+            let is_current = db.bucket_lists[0].trust == Trust::CurrentMeta && !db.is_backup();
+            db.has_comparable_indexes && (log.is_some() || is_current)
+        };
         let anchor = log.zip(history.timeline.anchors.last());
         let base = Plan {
             revision: history
@@ -401,14 +385,7 @@ impl Planner<'_> {
                 log.index_before_first + anchor.entry as u64 + 1
             }),
             auth: match &stored {
-                Some((db, (index, _)))
-                    if db.has_comparable_indexes
-                        && (log.is_some()
-                            || (db.bucket_lists[0].trust == Trust::CurrentMeta
-                                && !db.is_backup())) =>
-                {
-                    AuthState::AtIndex(*index)
-                }
+                Some((db, (index, _))) if has_reliable_index(db) => AuthState::AtIndex(*index),
                 Some(_) => AuthState::Outdated,
                 None => AuthState::Lost,
             },
@@ -461,13 +438,11 @@ impl Planner<'_> {
         });
         for entry in entries.iter().filter(|entry| entry.is_overwritten) {
             plan.is_complete = false;
-            plan.keys.doubts.extend(
-                entry
-                    .request
-                    .writes()
-                    .iter()
-                    .map(|write| (write.key, ReviewReason::Overwritten)),
-            );
+            for write in entry.request.writes() {
+                plan.keys
+                    .doubts
+                    .insert(write.key, ReviewReason::Overwritten);
+            }
         }
         plan
     }

@@ -105,21 +105,15 @@ impl Request {
             Self::Other if envelope.login.is_some() => Self::Login,
             Self::Other => {
                 // The v2 store keeps the cluster version under the path `/0/version`.
-                let v2_request = V2Request::decode(data)
-                    .ok()
-                    .filter(|v2_request| v2_request.path == "/0/version");
-                let version = envelope
-                    .cluster_version
-                    .or(v2_request.map(|v2_request| v2_request.value));
+                let v2 = V2Request::decode(data).ok();
+                let v2_version = v2.filter(|v2| v2.path == "/0/version").map(|v2| v2.value);
+                let version = envelope.cluster_version.or(v2_version);
                 let version = version.and_then(|text| MinorVersion::parse(text.as_bytes()));
                 version.map_or(Self::Other, Self::ClusterVersion)
             }
             request => request,
         };
-        (
-            request,
-            envelope.header.map_or(0, |header| header.auth_revision),
-        )
+        (request, envelope.header.unwrap_or_default().auth_revision)
     }
 
     fn decode_change(entry: &FullEntry, keys: &mut KeyInterner) -> Self {
@@ -134,10 +128,8 @@ impl Request {
         } else if let Some(compaction) = &request.compaction {
             let revision = compaction.revision;
             return Self::Compact { revision };
-        } else if let Some(alarm) = request
-            .alarm
-            .as_ref()
-            .filter(|alarm| alarm.action != ALARM_GET)
+        } else if let Some(alarm) = &request.alarm
+            && alarm.action != ALARM_GET
         {
             return Self::Alarm {
                 is_raised: alarm.action != ALARM_DEACTIVATE,
@@ -218,6 +210,11 @@ impl Request {
             Self::Compact { .. } | Self::Login | Self::ClusterVersion(_) | Self::Other
         )
     }
+}
+
+/// Whether `key` lies before the end of a range. A range that ends at `[0]` has no upper limit.
+pub(crate) fn is_below(key: &[u8], range_end: &[u8]) -> bool {
+    *range_end == [0] || key < range_end
 }
 
 /// The value that the write at `position` of an entry puts.

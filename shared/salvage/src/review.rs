@@ -109,10 +109,8 @@ impl Salvage {
         let mut out = BufWriter::new(create_private_file(path)?);
         for record in &self.plan.keys.withheld {
             let mut bytes = vec![0; record.bytes as usize];
-            let source = &self.inputs.databases[usize::from(record.database)]
-                .bolt
-                .source;
-            source.read_exact_at(record.offset, &mut bytes)?;
+            let bolt = &self.inputs.databases[usize::from(record.database)].bolt;
+            bolt.source.read_exact_at(record.offset, &mut bytes)?;
             let kv = KeyValue::parse(&bytes, record.bytes.into()).unwrap_or_default();
             let action = if record.revision.is_tombstone {
                 "delete"
@@ -120,11 +118,8 @@ impl Salvage {
                 "put"
             };
             let (key, revision) = (kv.key.escape_ascii(), record.revision.main);
-            writeln!(
-                out,
-                "{key}\t{revision}\t{action}\t{}",
-                STANDARD.encode(kv.value)
-            )?;
+            let value = STANDARD.encode(kv.value);
+            writeln!(out, "{key}\t{revision}\t{action}\t{value}")?;
         }
         out.flush()
     }

@@ -4,7 +4,8 @@
 //!
 //! After lost writes, a meta page can lead to an old or reused page while an intact version lies
 //! elsewhere, so every branch is a candidate. A value can imitate a branch, so a candidate counts
-//! only if it links much of the file or much of what the log wrote.
+//! only if it links much of the file or much of what the log wrote. A "list" is one version of bbolt's
+//! root bucket, which names a root of the bucket `key`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -88,31 +89,19 @@ impl RootVerifier<'_> {
             .iter()
             .fold(SubtreeEvidence::default(), |total, root| total.add(root.1));
         let stored_compaction = self.stated_compaction(&roots);
-        let logged = self
-            .pages
-            .records
-            .iter()
-            .zip(self.put_indexes)
-            .filter(|(_, index)| **index > 0);
-        let reached = logged
-            .map(|(record, _)| record.revision.main)
-            .fold(total.highest_put, i64::max);
-        // The page that records the last compaction can be lost.
-        let requested = self
-            .compactions
-            .iter()
-            .copied()
-            .filter(|revision| *revision <= reached && !self.is_sound);
-        let compaction = requested.fold(stored_compaction.max(total.compacted), i64::max);
+        let compact_revision = stored_compaction.max(total.compacted);
+        let compaction = self
+            .possible_compactions(total.highest_put)
+            .fold(compact_revision, i64::max);
+
+        // Walk and repair each tree.
         let (in_use, children) = (self.oldest_in_use(), self.named_inner_pages());
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
             Some(Node::Leaf { records, .. }) => {
-                records.clone().all(|position| {
-                    self.put_indexes[position] > 0
-                        || self.pages.records[position].revision.is_tombstone
-                }) && records
-                    .clone()
-                    .any(|position| self.put_indexes[position] > 0)
+                let is_logged = |record: usize| self.put_indexes[record] > 0;
+                let is_deletion = |record: usize| self.pages.records[record].revision.is_tombstone;
+                records.clone().all(|r| is_logged(r) || is_deletion(r))
+                    && records.clone().any(is_logged)
             }
             _ => evidence_by_page
                 .get(&page)
@@ -123,31 +112,15 @@ impl RootVerifier<'_> {
             if !children.contains(&page) {
                 tree.first_revision = self.first_revision_if_root(&tree, evidence, &in_use);
             }
-            // A commit holds whole transactions, and a compaction can remove the last of them.
-            let end = self
-                .lists_with_root(page)
-                .map(|list| list.compact_revision)
-                .max()
-                .filter(|_| tree.has_end);
-            if let Some((last, end)) = tree.runs.last_mut().zip(end) {
-                // Extend the last run to the list's compact revision, unless the list may be outdated.
-                let end = if self.is_sound || !self.has_meta {
-                    end.min(stored_compaction)
-                } else {
-                    0
-                };
-                last.until = Revision::first_of(last.until.main.max(end) + 1);
-            }
-            (
-                tree.repair_from_other_versions(self.pages, compaction, is_confirmed),
-                evidence,
-            )
+            self.extend_last_run(&mut tree, stored_compaction);
+            let tree = tree.repair_from_other_versions(self.pages, compaction, is_confirmed);
+            (tree, evidence)
         });
+
+        // Choose the best tree, and add what the others show.
         let best = trees.clone().max_by_key(|(tree, evidence)| {
-            let named = self
-                .lists_with_root(tree.root)
-                .map(|list| (list.trust, list.consistent_index))
-                .max();
+            let lists = self.lists_with_root(tree.root);
+            let named = lists.map(|list| (list.trust, list.consistent_index)).max();
             let is_current =
                 tree.is_whole() && named.is_some_and(|(trust, _)| trust == Trust::CurrentMeta);
             (
@@ -163,7 +136,7 @@ impl RootVerifier<'_> {
             tree: best.map(|(tree, _)| tree).unwrap_or_default(),
             is_linked: vec![false; self.pages.records.len()],
             roots: roots.iter().map(|root| root.0).collect(),
-            compact_revision: stored_compaction.max(total.compacted),
+            compact_revision,
             highest_revision: total.highest_put.max(stored_compaction).max(1),
             ambiguous_keys: BTreeSet::new(),
         };
@@ -171,6 +144,34 @@ impl RootVerifier<'_> {
             self.add_version(&mut verified, &tree, compaction);
         }
         verified
+    }
+
+    /// The logged compactions that a damaged file may have applied. The page that records the last
+    /// compaction can be lost.
+    fn possible_compactions(&self, highest_put: i64) -> impl Iterator<Item = i64> {
+        let records = self.pages.records.iter().zip(self.put_indexes);
+        let reached = records
+            .filter(|(_, index)| **index > 0)
+            .map(|(record, _)| record.revision.main)
+            .fold(highest_put, i64::max);
+        let requested = self.compactions.iter().copied();
+        requested.filter(move |revision| *revision <= reached && !self.is_sound)
+    }
+
+    /// Extends the tree's last run to its list's compact revision, unless the list may be outdated. A commit
+    /// holds whole transactions, and a compaction can remove the last of them.
+    fn extend_last_run(&self, tree: &mut Tree, stored_compaction: i64) {
+        let lists = self.lists_with_root(tree.root);
+        let end = lists.map(|list| list.compact_revision).max();
+        if tree.has_end
+            && let Some((last, end)) = tree.runs.last_mut().zip(end)
+        {
+            let end = match self.is_sound || !self.has_meta {
+                true => end.min(stored_compaction),
+                false => 0,
+            };
+            last.until = Revision::first_of(last.until.main.max(end) + 1);
+        }
     }
 
     /// Marks the records that `tree` vouches for, and the keys on which it differs from the best
@@ -201,13 +202,11 @@ impl RootVerifier<'_> {
             live
         });
         let revision = |record: Option<&Record>| record.map(|record| record.revision);
-        let differing = ours
-            .into_iter()
-            .zip(theirs)
-            .filter(|(a, b)| revision(*a) != revision(*b));
-        verified
-            .ambiguous_keys
-            .extend(differing.filter_map(|(a, b)| Some(a.or(b)?.key)));
+        for (a, b) in ours.into_iter().zip(theirs) {
+            if revision(a) != revision(b) {
+                verified.ambiguous_keys.extend(a.or(b).map(|r| r.key));
+            }
+        }
     }
 
     fn lists_with_root(&self, page: u64) -> impl Iterator<Item = &BucketList> {
@@ -221,11 +220,7 @@ impl RootVerifier<'_> {
         &self,
         evidence_by_page: &mut HashMap<u64, SubtreeEvidence>,
     ) -> Vec<(u64, SubtreeEvidence)> {
-        let branches = self
-            .pages
-            .nodes
-            .iter()
-            .filter(|(_, node)| matches!(node, Node::Branch(_)));
+        let branches = self.pages.nodes.iter().filter(|(_, node)| node.is_branch());
         let named = self.lists.iter().filter_map(|list| list.key_root);
         let pages: BTreeSet<_> = branches.map(|(page, _)| *page).chain(named).collect();
         let mut roots: Vec<_> = pages
@@ -238,10 +233,8 @@ impl RootVerifier<'_> {
         let most_leaves = max_over_roots(|evidence| evidence.leaves as u64);
         let most_logged = max_over_roots(|evidence| evidence.logged as u64);
         let last_index = max_over_roots(|evidence| evidence.last_index);
-        let current = self
-            .lists
-            .first()
-            .filter(|list| list.trust == Trust::CurrentMeta);
+        let newest_list = self.lists.first();
+        let current = newest_list.filter(|list| list.trust == Trust::CurrentMeta);
         let current = current.and_then(|list| list.key_root);
         // Where the real branches are lost, an imitated one must not win for lack of a rival.
         let min_rival_leaves = (self.pages.nodes.len() / 2).min(MIN_SIBLING_LEAVES);
@@ -310,10 +303,8 @@ impl RootVerifier<'_> {
 
     /// Returns the highest stored compact revision that a meta page, its tree or the log supports.
     fn stated_compaction(&self, roots: &[(u64, SubtreeEvidence)]) -> i64 {
-        let meta_lists = self
-            .lists
-            .iter()
-            .filter(|list| list.trust >= Trust::PreviousMeta);
+        let lists = self.lists.iter();
+        let meta_lists = lists.filter(|list| list.trust >= Trust::PreviousMeta);
         let tree_lists = roots.iter().flat_map(|(page, evidence)| {
             self.lists_with_root(*page).filter(|list| {
                 !self.is_sound
@@ -338,7 +329,6 @@ impl RootVerifier<'_> {
         let node = self.pages.nodes.get(&tree.root)?;
         let (first, _) = self.pages.revision_range(node)?;
         let earlier_leaves = in_use.partition_point(|revision| *revision < first);
-        let is_branch = matches!(node, Node::Branch(_));
         let is_same_commit = |list: &BucketList| {
             let later = evidence.last_index + 1..=list.consistent_index;
             (self.is_sound && list.trust == Trust::CurrentMeta)
@@ -347,26 +337,19 @@ impl RootVerifier<'_> {
                     && !self.put_indexes.iter().any(|index| later.contains(index)))
         };
         let is_named = self.lists_with_root(tree.root).take(MAX_ROOTS).any(|list| {
-            (is_branch && earlier_leaves < MIN_SIBLING_LEAVES)
+            (node.is_branch() && earlier_leaves < MIN_SIBLING_LEAVES)
                 || (!tree.has_gap && is_same_commit(list))
         });
         let is_lowest = || {
-            let mut branches = self
-                .pages
-                .nodes
-                .values()
-                .filter(|node| matches!(node, Node::Branch(_)));
+            let mut branches = self.pages.nodes.values().filter(|node| node.is_branch());
             branches.all(|other| {
                 self.pages
                     .revision_range(other)
                     .is_some_and(|other| other.0 >= first)
             })
         };
-        let has_start = self
-            .pages
-            .records_of(node)
-            .first()
-            .is_none_or(|record| !record.follows_gap);
+        let first_record = self.pages.records_of(node).first();
+        let has_start = first_record.is_none_or(|record| !record.follows_gap);
         (has_start && (is_named || (earlier_leaves == 0 && is_lowest()))).then_some(first)
     }
 
@@ -379,11 +362,7 @@ impl RootVerifier<'_> {
         }
         let in_use =
             |r: &&Record| !r.revision.is_tombstone && newest[r.key.position()] == r.revision.main;
-        let leaves = self
-            .pages
-            .nodes
-            .values()
-            .map(|node| self.pages.records_of(node));
+        let leaves = self.pages.records_by_node();
         let mut oldest: Vec<_> = leaves
             .filter_map(|leaf| Some(leaf.iter().find(in_use)?.revision))
             .collect();

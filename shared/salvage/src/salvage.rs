@@ -98,19 +98,14 @@ impl Salvage {
     pub fn retry(&mut self) -> bool {
         let is_retry = true;
         let plan = self.planner().plan_from_pages(is_retry).ok();
-        let Some(plan) =
+        let Some(mut plan) =
             plan.filter(|plan| plan.revision > self.plan.revision || self.plan.is_complete)
         else {
             return false;
         };
         let previous_oldest_etcd = self.oldest_etcd();
-        let previous = std::mem::replace(
-            &mut self.plan,
-            Plan {
-                is_complete: false,
-                ..plan
-            },
-        );
+        plan.is_complete = false;
+        let previous = std::mem::replace(&mut self.plan, plan);
         let is_safe =
             self.check_expected_auth().is_ok() && self.oldest_etcd() <= previous_oldest_etcd;
         if !is_safe {
@@ -177,14 +172,10 @@ impl Salvage {
 
     /// The highest revision that the files show.
     pub(crate) fn highest_revision(&self) -> i64 {
-        let shown = self
-            .plan
-            .last_plausible_record
-            .map_or(0, |record| record.revision.main);
-        self.inputs
-            .confirmed_revision()
-            .max(shown)
-            .max(self.plan.revision)
+        let last_record = self.plan.last_plausible_record;
+        let shown = last_record.map_or(0, |record| record.revision.main);
+        let confirmed = self.inputs.confirmed_revision();
+        confirmed.max(shown).max(self.plan.revision)
     }
 
     pub(crate) fn replayed_requests(&self) -> impl Iterator<Item = &Request> {
@@ -195,11 +186,8 @@ impl Salvage {
     }
 
     fn continuing_log(&self) -> Option<&Log> {
-        let log = self
-            .plan
-            .log_position
-            .filter(|_| self.options.replay == Replay::Possible);
-        log.map(|log| &self.inputs.logs[log])
+        let position = self.plan.log_position?;
+        (self.options.replay == Replay::Possible).then(|| &self.inputs.logs[position])
     }
 
     /// The log that is replayed, and its entries after the base.
@@ -232,16 +220,12 @@ impl Salvage {
 
     /// The expected result. Its revision and its keys are those of the base.
     pub fn summary(&self) -> Summary {
-        let replayed_writes = self
-            .replayed_requests()
-            .filter(|r| r.changes_keys())
-            .count() as u64;
+        let writes = self.replayed_requests().filter(|r| r.changes_keys());
+        let replayed_writes = writes.count() as u64;
         let reachable = self.plan.revision + replayed_writes as i64;
         let (writes_left_out, omissions) = self.omissions(reachable);
-        let backup = self
-            .plan
-            .assumed_backup
-            .map(|position| &self.inputs.databases[position].path);
+        let backup = self.plan.assumed_backup;
+        let backup = backup.map(|position| &self.inputs.databases[position].path);
         Summary {
             case: match self.plan.is_complete {
                 true => SalvageCompleteness::Complete,

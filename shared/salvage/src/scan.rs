@@ -132,15 +132,10 @@ impl Scan<'_> {
     fn read_node(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
         let header = PageHeader::parse(bytes)?;
         let first = LeafElement::parse(bytes, 0)?;
+        let first_revision = || first.key(bytes).and_then(parse_plausible_revision);
         match header.kind() {
             PageKind::Branch => self.read_branch(page, bytes),
-            PageKind::Leaf
-                if first.is_bucket
-                    && first
-                        .key(bytes)
-                        .and_then(parse_plausible_revision)
-                        .is_none() =>
-            {
+            PageKind::Leaf if first.is_bucket && first_revision().is_none() => {
                 self.read_bucket_list(page, header.count, bytes)
             }
             PageKind::Leaf => self.read_leaf(page, 0, bytes),
@@ -157,10 +152,8 @@ impl Scan<'_> {
         let count = verified_count(bytes, first.key_offset)?;
         let children = (0..count).map(|index| {
             let element = BranchElement::parse(bytes, index)?;
-            Some((
-                parse_plausible_revision(element.key(bytes)?)?,
-                element.child,
-            ))
+            let revision = parse_plausible_revision(element.key(bytes)?)?;
+            Some((revision, element.child))
         });
         let children: Vec<_> = children.collect::<Option<_>>()?;
         if misplaced_element(bytes.get(..self.page_bytes)?, count).is_none()
@@ -219,10 +212,8 @@ impl Scan<'_> {
                 if !self.has_intact_end(bytes, element, next) {
                     record.flaw = Flaw::Certain;
                 }
-                self.pages.records.push(Record {
-                    follows_gap,
-                    ..record
-                });
+                record.follows_gap = follows_gap;
+                self.pages.records.push(record);
             }
         }
         let records = first..self.pages.records.len();
@@ -274,6 +265,7 @@ impl Scan<'_> {
             let head = rest.len().min(length.saturating_sub(16));
             parse(&rest[..head]).filter(is_plausible)
         })?;
+        let first_page = file_offset / self.page_bytes as u64;
         let counters = [kv.create_revision, kv.version].map(i64::to_le_bytes);
         Some(Record {
             revision,
@@ -284,12 +276,7 @@ impl Scan<'_> {
             offset: file_offset + range.start as u64,
             bytes: u32::try_from(length).ok()?,
             flaw: match whole.is_some() && encoded_bytes(&kv) == length {
-                true => detect_flaw(
-                    bytes,
-                    file_offset / self.page_bytes as u64,
-                    range,
-                    self.page_bytes,
-                ),
+                true => detect_flaw(bytes, first_page, range, self.page_bytes),
                 false => Flaw::Certain,
             },
             has_predecessor: revision.is_tombstone || kv.version > 1,
@@ -324,7 +311,6 @@ fn encoded_bytes(kv: &KeyValue<'_>) -> usize {
 /// Repairs branches that name one page twice, which bbolt never writes. The real child still exists,
 /// and is linked again if exactly one page fits the branch's entry.
 fn repair_pointers(pages: &mut Pages) {
-    let is_branch = |node: &Node| matches!(node, Node::Branch(_));
     let mut repairs = Vec::new();
     for (parent, node) in &pages.nodes {
         let Node::Branch(children) = node else {
@@ -336,10 +322,10 @@ fn repair_pointers(pages: &mut Pages) {
                 && !pages.fits_parent_range(child, entry, next)
                 && children.iter().filter(|other| other.1 == child).count() > 1
             {
-                let kind = pages.nodes.get(&child).map(is_branch);
+                let kind = pages.nodes.get(&child).map(Node::is_branch);
                 let mut fitting = pages.nodes.iter().filter(|(page, node)| {
                     *page != parent
-                        && Some(is_branch(node)) == kind
+                        && Some(node.is_branch()) == kind
                         && pages.fits_parent_range(**page, entry, next)
                 });
                 let only = fitting.next().filter(|_| fitting.next().is_none());

@@ -11,7 +11,7 @@ use etcd_files::format::Revision;
 use crate::anchors::{Anchor, revision_bounds};
 use crate::buckets::SmallBuckets;
 use crate::copies::{Dispute, FoundRecord, RecordEvidence};
-use crate::guess::{Guess, Outcome, guess_key_states};
+use crate::guess::{Guess, LoggedPut, Outcome, guess_key_states};
 use crate::history::History;
 use crate::keys::{KeyId, KeyInterner, LeaseId};
 use crate::log::Entry;
@@ -78,56 +78,31 @@ enum Correction {
     /// Keep the newest record, although it appears to have been compacted.
     Restore,
     Remove,
-    Put {
-        entry: usize,
-        write: usize,
-        lease: LeaseId,
-    },
+    Put(LoggedPut),
 }
 
 pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
-    let NewestRecords {
-        records: newest,
-        damaged_revisions: torn,
-        doubts,
-        withheld,
-    } = NewestRecords::at_revision(
-        inputs.revision,
-        inputs.history,
-        inputs.keys,
-        inputs.is_complete,
-    );
+    let (history, keys) = (inputs.history, inputs.keys);
+    let on_pages = NewestRecords::at_revision(inputs.revision, history, keys, inputs.is_complete);
     let corrector = Corrector::new(inputs);
-    let anchors = inputs.history.timeline.anchors.as_slice();
-    let guesses = guess_key_states(
-        &inputs.entries[..inputs.applied],
-        (anchors, corrector.end),
-        &newest,
-        inputs.keys,
-    );
+    let anchors = history.timeline.anchors.as_slice();
+    let applied = &inputs.entries[..inputs.applied];
+    let guesses = guess_key_states(applied, (anchors, corrector.end), &on_pages.records, keys);
     let expected = expected_revisions(inputs);
     let mut base_keys = BaseKeys {
-        withheld: withheld.into_values().copied().collect(),
+        withheld: on_pages.withheld.into_values().copied().collect(),
         ..BaseKeys::default()
     };
     // The record of a revision bump has no key.
-    for key in inputs
-        .keys
-        .ids()
-        .filter(|k| !inputs.keys.name(*k).is_empty())
-    {
-        let newest = newest[key.position()];
+    for key in keys.ids().filter(|key| !keys.name(*key).is_empty()) {
+        let newest = on_pages.records[key.position()];
         let put = newest.filter(|found| !found.record.revision.is_tombstone);
         let guess = guesses.get(&key).copied().unwrap_or_default();
-        let (mut base_record, mut doubt) = match put.filter(|found| !found.is_compacted()) {
-            Some(found) => (
-                Some(BaseRecord::from_found(found)),
-                doubt_about(found, inputs),
-            ),
-            None => (None, None),
-        };
+        let live = put.filter(|found| !found.is_compacted());
+        let mut base_record = live.map(BaseRecord::from_found);
+        let doubt = live.and_then(|found| doubt_about(found, inputs));
         // A doubt from the search for the newest record takes precedence.
-        doubt = doubts.get(&key).copied().or(doubt);
+        let mut doubt = on_pages.doubts.get(&key).copied().or(doubt);
         let record_from_log = |main: i64, entry, write, lease| BaseRecord {
             revision: Revision {
                 // This sub-revision is unique to the key, and higher than that of any real record.
@@ -138,31 +113,24 @@ pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
             lease,
             origin: Origin::Log { entry, write },
         };
-        if let Some(correction) = corrector.correction(guess, put) {
-            (base_record, doubt) = match correction {
-                Correction::Restore => (
-                    put.map(BaseRecord::from_found),
-                    Some(ReviewReason::Unlinked),
-                ),
+        match corrector.correction(guess, put) {
+            None => {}
+            Some(Correction::Restore) => {
+                base_record = put.map(BaseRecord::from_found);
+                doubt = Some(ReviewReason::Unlinked);
+            }
+            Some(Correction::Remove) => {
                 // With authentication, etcd may have denied the deletion, so the key is kept for review.
-                Correction::Remove => (
-                    base_record.filter(|_| corrector.has_auth),
-                    Some(ReviewReason::DeletedInLog),
-                ),
-                Correction::Put {
-                    entry,
-                    write,
-                    lease,
-                } => {
-                    let (before_entry, _) = revision_bounds(anchors, corrector.end, entry);
-                    let lowest = guess.min_revision.max(before_entry + 1);
-                    let main = torn.get(&key).copied().unwrap_or(lowest);
-                    (
-                        Some(record_from_log(main, entry, write, lease)),
-                        Some(ReviewReason::FromLog),
-                    )
-                }
-            };
+                base_record = base_record.filter(|_| corrector.has_auth);
+                doubt = Some(ReviewReason::DeletedInLog);
+            }
+            Some(Correction::Put(put)) => {
+                let (before_entry, _) = revision_bounds(anchors, corrector.end, put.entry);
+                let lowest = guess.min_revision.max(before_entry + 1);
+                let main = *on_pages.damaged_revisions.get(&key).unwrap_or(&lowest);
+                base_record = Some(record_from_log(main, put.entry, put.write, put.lease));
+                doubt = Some(ReviewReason::FromLog);
+            }
         }
         // One failed comparison shifts every later revision, so the key must have the revision that
         // the replay expects. The write that expects it then replaces the value.
@@ -178,9 +146,9 @@ pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
         base_keys.records.extend(base_record);
         base_keys.doubts.extend(doubt.map(|doubt| (key, doubt)));
     }
-    base_keys.doubts.extend(
-        keys_with_flipped_bit(inputs, &newest).map(|key| (key, ReviewReason::BrokenHistory)),
-    );
+    for key in keys_with_flipped_bit(inputs, &on_pages.records) {
+        base_keys.doubts.insert(key, ReviewReason::BrokenHistory);
+    }
     base_keys
         .records
         .sort_unstable_by_key(|base_record| base_record.revision);
@@ -230,16 +198,11 @@ fn keys_with_flipped_bit(
         let Condition::Revision(main @ 1..) = write.condition else {
             return None;
         };
-        let found = inputs
-            .history
-            .records
-            .get(inputs.history.position(Revision::first_of(main)))?;
+        let position = inputs.history.position(Revision::first_of(main));
+        let found = inputs.history.records.get(position)?;
         let [stored, requested] = [found.record.key, write.key].map(|key| inputs.keys.name(key));
-        let differing_bits: u32 = stored
-            .iter()
-            .zip(requested)
-            .map(|(a, b)| (a ^ b).count_ones())
-            .sum();
+        let byte_pairs = stored.iter().zip(requested);
+        let differing_bits: u32 = byte_pairs.map(|(a, b)| (a ^ b).count_ones()).sum();
         let is_unknown = newest[write.key.position()]
             .is_none_or(|own| own.record.revision.main < main && own.is_compacted());
         let is_expected = found.record.revision.main == main && main <= inputs.revision;
@@ -286,20 +249,13 @@ impl<'a> Corrector<'a> {
                     !put?.is_compacted() && ((guess.is_certain && !self.has_auth) || is_incomplete);
                 applies.then_some(Correction::Remove)
             }
-            Outcome::Put { .. } if self.has_auth => None,
-            Outcome::Put {
-                entry,
-                write,
-                lease,
-            } => {
+            Outcome::Put(_) if self.has_auth => None,
+            Outcome::Put(logged) => {
                 // An alarm, or a lease that expired before the log begins, rejects a put.
-                let is_certain = guess.is_certain && !self.has_alarms && lease == LeaseId::NONE;
-                let applies = is_certain || (is_incomplete && self.may_be_lost(entry));
-                applies.then_some(Correction::Put {
-                    entry,
-                    write,
-                    lease,
-                })
+                let is_certain =
+                    guess.is_certain && !self.has_alarms && logged.lease == LeaseId::NONE;
+                let applies = is_certain || (is_incomplete && self.may_be_lost(logged.entry));
+                applies.then_some(Correction::Put(logged))
             }
         }
     }

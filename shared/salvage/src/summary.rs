@@ -118,11 +118,9 @@ impl Summary {
             1 => Some("At least 1 later revision is missing.".to_owned()),
             count => Some(format!("At least {count} later revisions are missing.")),
         });
-        claims.extend(
-            self.omissions
-                .iter()
-                .map(|Omission { file, reason }| format!("{file} {reason}.")),
-        );
+        for Omission { file, reason } in &self.omissions {
+            claims.push(format!("{file} {reason}."));
+        }
         claims
     }
 

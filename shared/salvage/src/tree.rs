@@ -108,10 +108,8 @@ impl Tree {
         let runs = self.runs.iter();
         let covered = runs.map(|run| run.until.main.min(end) - run.first.main.min(end));
         let before = self.first_revision.map_or(0, |oldest| oldest.main.min(end));
-        (
-            self.intact_until().main >= end,
-            before + covered.sum::<i64>(),
-        )
+        let is_intact = self.intact_until().main >= end;
+        (is_intact, before + covered.sum::<i64>())
     }
 
     /// The first revision from which records may be lost. An empty store is at revision 1.
@@ -144,12 +142,8 @@ impl Tree {
         if self.first_revision.is_none() || intact.main > compact_revision {
             return self;
         }
-        for &first in self
-            .path
-            .iter()
-            .rev()
-            .filter(|revision| !is_before(intact, **revision))
-        {
+        let deepest_first = self.path.iter().rev();
+        for &first in deepest_first.filter(|revision| !is_before(intact, **revision)) {
             let nodes = pages.nodes.iter();
             let versions = nodes.filter(|(page, node)| {
                 pages.revision_range(node).is_some_and(|b| b.0 == first) && is_confirmed(**page)

@@ -76,10 +76,7 @@ pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBu
         let order = u32::try_from(index).unwrap_or(u32::MAX).saturating_add(1);
         match BucketHeader::parse(&value) {
             Some(header) => root_bucket.buckets.push(BucketTree {
-                inline_page: value
-                    .get(BucketHeader::BYTES..)
-                    .unwrap_or_default()
-                    .to_vec(),
+                inline_page: Vec::from(value.get(BucketHeader::BYTES..).unwrap_or_default()),
                 root: header.root,
                 raw_name,
                 name,
@@ -128,6 +125,20 @@ impl BucketTree {
         }
     }
 
+    /// Splits the bucket into units, and also returns the totals of the pages above them. One thread gets
+    /// a single unit, so that the order matches etcd's walk.
+    pub(crate) fn split(
+        &self,
+        walker: &mut Walker<'_, '_>,
+        threads: usize,
+    ) -> (Vec<Unit>, UnitTally) {
+        let depth = match threads {
+            0 | 1 => 0,
+            _ => self.split_depth(walker.context),
+        };
+        walker.split_into_units(&self.name, self.order, &self.root_unit(), depth)
+    }
+
     /// Chooses the depth at which to split the bucket into a suitable number of units.
     pub(crate) fn split_depth(&self, context: &WalkContext<'_>) -> usize {
         let mut window = ReadAheadBuffer::new(context.source);
@@ -169,7 +180,7 @@ fn children(
     window: &mut ReadAheadBuffer<'_>,
     page: u64,
 ) -> Option<Vec<(u64, u64)>> {
-    if page >= context.file_pages.min(context.high_water) {
+    if page >= context.page_limit() {
         return None;
     }
     let bytes = usize::try_from(context.page_bytes).ok()?;
@@ -179,10 +190,7 @@ fn children(
         return None;
     }
     let page = window.read(offset, bytes).ok()?;
-    Some(
-        (0..header.count)
-            .map_while(|index| BranchElement::parse(page, index))
-            .map(|element| (u64::from(element.key_bytes), element.child))
-            .collect(),
-    )
+    let elements = (0..header.count).map_while(|index| BranchElement::parse(page, index));
+    let children = elements.map(|element| (u64::from(element.key_bytes), element.child));
+    Some(children.collect())
 }

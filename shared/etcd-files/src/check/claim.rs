@@ -4,7 +4,7 @@
 
 use super::context::WalkContext;
 use crate::fault::{EtcdMessage, FaultKind, panic_messages};
-use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind};
+use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind, is_all_zeros};
 use crate::window::ReadAheadBuffer;
 
 /// How far an out-of-bounds overflow is searched for a page that is in use. This is 1 GB of 4 KB pages.
@@ -47,52 +47,34 @@ pub(crate) fn claim_page(
         None
     };
     let offset = context.page_offset(id);
-    if id >= context.high_water || id >= context.file_pages {
-        let is_beyond_file = id >= context.file_pages;
-        let messages = if is_beyond_file {
+    let (high_water, file_pages) = (context.high_water, context.file_pages);
+    if id >= context.page_limit() {
+        let messages = if id >= file_pages {
             EtcdMessage::page_beyond_file(id, context.page_bytes)
+        } else if let Some(header) = read_header(window, offset) {
+            let is_id_in_use = context.visited.get(header.id);
+            panic_messages::for_page_header(id, header, high_water, is_id_in_use, &stack())
         } else {
-            read_header(window, offset)
-                .map(|h| {
-                    let is_id_in_use = context.visited.get(h.id);
-                    panic_messages::for_page_header(
-                        id,
-                        h,
-                        context.high_water,
-                        is_id_in_use,
-                        &stack(),
-                    )
-                })
-                .unwrap_or_default()
+            Vec::new()
         };
-        return if id >= context.high_water {
-            fail(
-                FaultKind::AboveHighWater {
-                    high_water: context.high_water,
-                },
-                messages,
-            )
-        } else {
-            fail(
-                FaultKind::BeyondFile {
-                    file_pages: context.file_pages,
-                },
-                messages,
-            )
+        return match id >= high_water {
+            true => fail(FaultKind::AboveHighWater { high_water }, messages),
+            false => fail(FaultKind::BeyondFile { file_pages }, messages),
         };
     }
+
     // Read the whole page, because the caller needs it next.
     let page_bytes = usize::try_from(context.page_bytes).unwrap_or(PAGE_HEADER_BYTES);
     let head = match window.read(offset, page_bytes) {
         Ok(bytes) => PageHeader::parse(bytes)?,
         Err(error) => {
             context.visited.set(id);
-            let kind = FaultKind::Unreadable {
-                error: error.to_string(),
-            };
-            return fail(kind, EtcdMessage::beyond_file());
+            let error = error.to_string();
+            return fail(FaultKind::Unreadable { error }, EtcdMessage::beyond_file());
         }
     };
+
+    // Claim the first page, and check its header.
     let messages = || {
         let is_id_in_use = head.id != id && context.visited.get(head.id);
         panic_messages::for_page_header(id, head, context.high_water, is_id_in_use, &stack())
@@ -105,16 +87,11 @@ pub(crate) fn claim_page(
         let stack = stack();
         // The stack ends with this page, so a second occurrence is a cycle.
         let cycle = stack.iter().filter(|&&page| page == id).count() > 1;
-        return fail(
-            FaultKind::MultipleReferences { cycle },
-            panic_messages::multiple_references(id, &stack),
-        );
+        let messages = panic_messages::multiple_references(id, &stack);
+        return fail(FaultKind::MultipleReferences { cycle }, messages);
     }
     if head.id != id {
-        let zeroed = window
-            .read(offset, page_bytes)
-            .is_ok_and(|page| page.iter().all(|&byte| byte == 0));
-        let kind = if zeroed {
+        let kind = if window.read(offset, page_bytes).is_ok_and(is_all_zeros) {
             FaultKind::ZeroedPage
         } else {
             FaultKind::WrongPageId { found: head.id }
@@ -124,9 +101,10 @@ pub(crate) fn claim_page(
     if !matches!(head.kind(), PageKind::Branch | PageKind::Leaf) {
         return fail(FaultKind::WrongPageType { flags: head.flags }, messages());
     }
-    let pages = u64::from(head.overflow) + 1;
-    let end = id + pages;
-    if end > context.high_water || end > context.file_pages {
+
+    // Claim the overflow pages.
+    let end = id + u64::from(head.overflow) + 1;
+    if end > context.page_limit() {
         // bbolt marks overflow pages without a bounds check. It fails at the first one that is in
         // use, either now or when its walk reaches that page.
         let scan_end = end.min(id + MAX_SCANNED_PAGES);
@@ -172,7 +150,7 @@ pub(crate) fn reopen_page(
     let end = id.checked_add(u64::from(head.overflow) + 1)?;
     let is_valid = head.id == id
         && matches!(head.kind(), PageKind::Branch | PageKind::Leaf)
-        && end <= context.file_pages.min(context.high_water)
+        && end <= context.page_limit()
         && context.revisited.set(id);
     if !is_valid {
         return None;

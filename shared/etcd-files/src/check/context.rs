@@ -3,10 +3,11 @@
 //! The shared state of a walk over a bbolt tree, and the formatting of fault locations.
 
 use super::bitmap::Bitmap;
-use crate::Progress;
 use crate::fault::{FaultLocation, TreePathStep};
 use crate::layout::{Meta, NO_FREELIST, Revision};
+use crate::snapshot::hex;
 use crate::source::Source;
+use crate::{CheckPhase, Progress};
 
 /// The state that all threads share during a walk of a database.
 pub(crate) struct WalkContext<'a> {
@@ -60,6 +61,15 @@ impl<'a> WalkContext<'a> {
         }
     }
 
+    /// The number of pages that are both allocated and in the file.
+    pub(crate) fn page_limit(&self) -> u64 {
+        self.high_water.min(self.file_pages)
+    }
+
+    pub(crate) fn begin_phase(&self, part: CheckPhase, bytes: u64) {
+        (self.progress)(Progress::PhaseStarted { part, bytes });
+    }
+
     pub(crate) fn page_offset(&self, page: u64) -> u64 {
         page.saturating_mul(self.page_bytes)
     }
@@ -100,12 +110,6 @@ pub(crate) fn format_key(bucket: &str, key: &[u8]) -> String {
                 None => text.to_owned(),
             }
         }
-        _ => {
-            let mut hex = String::from("0x");
-            for byte in key.iter().take(MAX_SHOWN_HEX_BYTES) {
-                hex.push_str(&format!("{byte:02x}"));
-            }
-            hex
-        }
+        _ => format!("0x{}", hex(key.get(..MAX_SHOWN_HEX_BYTES).unwrap_or(key))),
     }
 }

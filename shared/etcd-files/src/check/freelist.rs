@@ -26,27 +26,19 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         None
     };
     let mut window = ReadAheadBuffer::new(context.source);
-    if page < META_PAGES || page >= context.high_water.min(context.file_pages) {
-        return report_broken(
-            "its page lies outside the file".to_owned(),
-            EtcdMessage::beyond_file(),
-        );
+    if page < META_PAGES || page >= context.page_limit() {
+        let why = "its page lies outside the file".to_owned();
+        return report_broken(why, EtcdMessage::beyond_file());
     }
-    let header = match window
-        .read(offset, PAGE_HEADER_BYTES)
-        .map(PageHeader::parse)
-    {
-        Ok(Some(header)) => header,
-        Ok(None) => return None,
+    let header = match window.read(offset, PAGE_HEADER_BYTES) {
+        Ok(bytes) => PageHeader::parse(bytes)?,
         Err(error) => return report_broken(error.to_string(), EtcdMessage::beyond_file()),
     };
     if header.kind() != PageKind::Freelist {
         let kind = page_type_name(header.flags);
         let text = format!("invalid freelist page: {}, page type is {kind}", header.id);
-        return report_broken(
-            format!("its page is of type {kind}"),
-            EtcdMessage::for_all_versions(&text),
-        );
+        let why = format!("its page is of type {kind}");
+        return report_broken(why, EtcdMessage::for_all_versions(&text));
     }
     let pages = u64::from(header.overflow) + 1;
     let capacity_bytes = pages
@@ -59,30 +51,31 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
     } else {
         (0, u64::from(header.count))
     };
-    let in_file = page + pages <= context.file_pages.min(context.high_water);
+    let in_file = page + pages <= context.page_limit();
     if !in_file || count.saturating_add(first_entry) > capacity_bytes / ENTRY_BYTES {
-        return report_broken(
-            format!("it claims {count} pages, more than it can hold"),
-            Vec::new(),
-        );
+        let why = format!("it claims {count} pages, more than it can hold");
+        return report_broken(why, Vec::new());
     }
     for list_page in page..page + pages {
         if !context.visited.set(list_page) {
             let kind = FaultKind::MultipleReferences { cycle: false };
-            if faults.is_full() {
-                faults.count(&kind);
-            } else {
-                faults.push(Fault::new(
-                    kind,
-                    Some(list_page),
-                    context.page_offset(list_page),
-                ));
-            }
+            report_page(context, faults, list_page, kind);
         }
     }
-    let freed = Bitmap::new(context.high_water.min(context.file_pages));
-    let mut entry_offset = offset + PAGE_HEADER_BYTES as u64 + first_entry * ENTRY_BYTES;
-    let mut entries_left = count;
+    let entry_offset = offset + PAGE_HEADER_BYTES as u64 + first_entry * ENTRY_BYTES;
+    check_entries(context, &mut window, entry_offset, count, faults);
+    Some(count)
+}
+
+/// Checks that each page is either in use or listed once.
+fn check_entries(
+    context: &WalkContext<'_>,
+    window: &mut ReadAheadBuffer<'_>,
+    mut entry_offset: u64,
+    mut entries_left: u64,
+    faults: &mut FaultLog,
+) {
+    let freed = Bitmap::new(context.page_limit());
     while entries_left > 0 {
         let batch = entries_left.min(BATCH_ENTRIES);
         let batch_bytes = usize::try_from(batch * ENTRY_BYTES).unwrap_or(0);
@@ -91,22 +84,13 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         };
         for entry in bytes.chunks_exact(ENTRY_BYTES as usize) {
             let id = u64_at(entry, 0).unwrap_or(0);
-            let fault = if id < META_PAGES || id >= context.high_water {
-                Some(FaultKind::FreelistBroken {
-                    why: format!("it lists page {id}"),
-                })
+            if id < META_PAGES || id >= context.high_water {
+                let why = format!("it lists page {id}");
+                report_page(context, faults, id, FaultKind::FreelistBroken { why });
             } else if context.visited.get(id) {
-                Some(FaultKind::ReachableFreed)
+                report_page(context, faults, id, FaultKind::ReachableFreed);
             } else if id < context.file_pages && !freed.set(id) {
-                Some(FaultKind::DoubleFreed)
-            } else {
-                None
-            };
-            match fault {
-                // Every entry could be a fault, so those beyond the log's limit are only counted.
-                Some(kind) if faults.is_full() => faults.count(&kind),
-                Some(kind) => faults.push(Fault::new(kind, Some(id), context.page_offset(id))),
-                None => {}
+                report_page(context, faults, id, FaultKind::DoubleFreed);
             }
         }
         entry_offset += batch * ENTRY_BYTES;
@@ -114,12 +98,16 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
     }
     // Neither set includes the two meta pages.
     let used = context.visited.count() + freed.count() + META_PAGES;
-    let leaked = context
-        .high_water
-        .min(context.file_pages)
-        .saturating_sub(used);
+    let leaked = context.page_limit().saturating_sub(used);
     if leaked > 0 {
         faults.push(Fault::new(FaultKind::Leaked { pages: leaked }, None, 0));
     }
-    Some(count)
+}
+
+/// Every page could have a fault, so those beyond the log's limit are only counted.
+fn report_page(context: &WalkContext<'_>, faults: &mut FaultLog, page: u64, kind: FaultKind) {
+    match faults.is_full() {
+        true => faults.count(&kind),
+        false => faults.push(Fault::new(kind, Some(page), context.page_offset(page))),
+    }
 }

@@ -52,23 +52,15 @@ pub(crate) fn order_fault(
     from: Option<&[u8]>,
     to: Option<&[u8]>,
 ) -> Option<FaultKind> {
+    let is_below = previous.is_none() && from.is_some_and(|from| key < from);
     match previous {
-        Some(previous) if key < previous => return Some(FaultKind::KeyOrder { index }),
-        Some(previous) if key == previous => return Some(FaultKind::DuplicateKey { index }),
-        Some(_) => {}
-        None if from.is_some_and(|from| key < from) => {
-            return Some(FaultKind::KeyOutOfRange {
-                index,
-                is_below: true,
-            });
+        Some(previous) if key < previous => Some(FaultKind::KeyOrder { index }),
+        Some(previous) if key == previous => Some(FaultKind::DuplicateKey { index }),
+        _ if is_below || to.is_some_and(|to| key >= to) => {
+            Some(FaultKind::KeyOutOfRange { index, is_below })
         }
-        None => {}
+        _ => None,
     }
-    to.is_some_and(|to| key >= to)
-        .then_some(FaultKind::KeyOutOfRange {
-            index,
-            is_below: false,
-        })
 }
 
 /// The faults and nested buckets in one leaf.
@@ -118,11 +110,8 @@ pub(crate) fn visit_leaf_records(
         let is_key_valid = element.key_offset >= table_end && element.key_bytes <= MAX_KEY_BYTES;
         let record = element.record(page).filter(|_| is_key_valid);
         let Some(record) = record else {
-            findings.add_fault(
-                index,
-                out_of_bounds(index, element, page_bytes),
-                element_messages,
-            );
+            let kind = out_of_bounds(index, element, page_bytes);
+            findings.add_fault(index, kind, element_messages);
             continue;
         };
         // Reject overlapping records, with which a small page could cause unbounded work.
@@ -164,11 +153,8 @@ pub(crate) fn visit_leaf_records(
         && findings.faults.is_empty()
         && let Some(index) = misplaced_element(page, count)
     {
-        findings.add_fault(
-            index,
-            FaultKind::PageLayout { index, count },
-            element_messages,
-        );
+        let kind = FaultKind::PageLayout { index, count };
+        findings.add_fault(index, kind, element_messages);
     }
     findings
 }

@@ -5,8 +5,10 @@
 //! Damage does not end a walk. The walker records the fault and the key range that became
 //! unreachable, and continues with the next page.
 
+use std::io;
+
 use super::branch::{MAX_BRANCH_BYTES, branch_keys};
-use super::claim::{OpenPage, PageFault, claim_page, reopen_page};
+use super::claim::{OpenPage, claim_page, reopen_page};
 use super::context::{LostRange, WalkContext, fault_location};
 use super::leaf::{
     DiscardSink, HEAD_BYTES, MAX_BUCKETS, MAX_BUFFERED_BYTES, MAX_KEY_BYTES, PIECE_BYTES, Sink,
@@ -37,7 +39,7 @@ pub(crate) enum Mode {
 
 /// Walks subtrees on one thread.
 pub(crate) struct Walker<'g, 'a> {
-    context: &'g WalkContext<'a>,
+    pub(super) context: &'g WalkContext<'a>,
     window: ReadAheadBuffer<'a>,
     mode: Mode,
     pub(crate) faults: FaultLog,
@@ -59,10 +61,17 @@ pub(crate) struct Split {
 }
 
 /// The key range that a parent assigns to a page.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct KeyRange<'k> {
     from: Option<&'k [u8]>,
     to: Option<&'k [u8]>,
+}
+
+/// A page and its place in the tree, at which its faults are reported.
+struct PageSite<'k> {
+    id: u64,
+    range: KeyRange<'k>,
+    path: &'k [TreePathStep],
 }
 
 impl<'g, 'a> Walker<'g, 'a> {
@@ -95,13 +104,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             units: Vec::new(),
         });
         let tally = self.walk(name, order, root, &mut DiscardSink);
-        (
-            self.split
-                .take()
-                .map(|split| split.units)
-                .unwrap_or_default(),
-            tally,
-        )
+        let units = self.split.take().map(|split| split.units);
+        (units.unwrap_or_default(), tally)
     }
 
     /// Walks one unit of the bucket with this name and [`order`](super::BucketTree::order).
@@ -149,7 +153,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             });
             return;
         }
-        let Some(open_page) = self.open(id, range, path) else {
+        let site = &PageSite { id, range, path };
+        let Some(open_page) = self.open(site) else {
             return;
         };
         self.tally.depth = self.tally.depth.max(depth as u64);
@@ -159,16 +164,19 @@ impl<'g, 'a> Walker<'g, 'a> {
             self.walk_branch(id, open_page, range, path, depth, sink);
         } else {
             self.tally.leaf_pages += 1;
-            if open_page.bytes <= MAX_BUFFERED_BYTES {
-                self.walk_leaf(id, open_page, range, path, sink);
-            } else {
-                self.walk_large_leaf(id, open_page, range, path, sink);
+            let result = match open_page.bytes <= MAX_BUFFERED_BYTES {
+                true => self.walk_leaf(site, open_page, sink),
+                false => self.walk_large_leaf(site, open_page, sink),
+            };
+            if let Err(error) = result {
+                self.report_unreadable(site, &error);
             }
         }
     }
 
     /// Opens a page and reports the faults of its header.
-    fn open(&mut self, id: u64, range: KeyRange<'_>, path: &[TreePathStep]) -> Option<OpenPage> {
+    fn open(&mut self, site: &PageSite<'_>) -> Option<OpenPage> {
+        let PageSite { id, range, path } = *site;
         if self.mode == Mode::Reread {
             return reopen_page(self.context, &mut self.window, id);
         }
@@ -179,20 +187,19 @@ impl<'g, 'a> Walker<'g, 'a> {
             pages.chain(std::iter::once(id)).collect()
         };
         let open_page = claim_page(self.context, &mut self.window, id, &stack, &mut page_faults);
-        for PageFault {
-            kind,
-            page,
-            mut messages,
-        } in page_faults
-        {
-            if self.is_truncated(id) && matches!(kind, FaultKind::BeyondFile { .. }) {
-                messages =
-                    truncated_page_messages(self.context, id, (range.from, range.to), &stack());
-            }
-            self.report_fault(kind, page, messages, range, path, None);
+        for fault in page_faults {
+            let messages = match fault.kind {
+                FaultKind::BeyondFile { .. } if self.is_truncated(id) => {
+                    truncated_page_messages(self.context, id, (range.from, range.to), &stack())
+                }
+                _ => fault.messages,
+            };
+            // The fault can be in an overflow page.
+            let id = fault.page;
+            self.report_fault(&PageSite { id, range, path }, fault.kind, messages, None);
         }
         if open_page.is_none() {
-            self.mark_lost(id, range);
+            self.mark_lost(site);
         }
         open_page
     }
@@ -212,10 +219,9 @@ impl<'g, 'a> Walker<'g, 'a> {
         depth: usize,
         sink: &mut dyn Sink,
     ) {
+        let site = &PageSite { id, range, path };
         if depth >= MAX_DEPTH {
-            self.report_fault(FaultKind::TooDeep, id, Vec::new(), range, path, None);
-            self.mark_lost(id, range);
-            return;
+            return self.report_lost(site, FaultKind::TooDeep, Vec::new());
         }
         let open_page = OpenPage {
             bytes: open_page.bytes.min(MAX_BRANCH_BYTES),
@@ -224,31 +230,24 @@ impl<'g, 'a> Walker<'g, 'a> {
         let read_bytes = usize::try_from(open_page.bytes).unwrap_or(0);
         let page = match self.window.read(open_page.offset, read_bytes) {
             Ok(bytes) => bytes.to_vec(),
-            Err(error) => return self.report_unreadable(id, &error, range, path),
+            Err(error) => return self.report_unreadable(site, &error),
         };
-        let element_count =
-            self.elements_that_fit(id, open_page, BranchElement::BYTES, range, path);
-        if element_count == 0 {
+        let count = self.elements_that_fit(site, open_page, BranchElement::BYTES);
+        if count == 0 {
             // Newer bbolt versions treat this as an empty tree.
-            let messages = vec![EtcdMessage::for_old_bbolt(
-                "index out of range [0] with length 0",
-            )];
-            self.report_fault(FaultKind::EmptyBranch, id, messages, range, path, None);
-            self.mark_lost(id, range);
+            let message = EtcdMessage::for_old_bbolt("index out of range [0] with length 0");
+            self.report_lost(site, FaultKind::EmptyBranch, vec![message]);
         }
-        let keys = branch_keys(&page, element_count);
-        if element_count > 0
+        let keys = branch_keys(&page, count);
+        if count > 0
             && keys.iter().all(Option::is_some)
-            && let Some(index) = misplaced_element(&page, element_count)
+            && let Some(index) = misplaced_element(&page, count)
         {
-            let kind = FaultKind::PageLayout {
-                index,
-                count: element_count,
-            };
-            self.report_element_fault(kind, Vec::new(), id, range, path, index);
+            let kind = FaultKind::PageLayout { index, count };
+            self.report_element_fault(site, kind, Vec::new(), index);
         }
         let mut previous = None;
-        for (index, &key) in (0..element_count).zip(&keys) {
+        for (index, &key) in (0..count).zip(&keys) {
             let Some(element) = BranchElement::parse(&page, index) else {
                 break;
             };
@@ -266,89 +265,65 @@ impl<'g, 'a> Walker<'g, 'a> {
                     let messages = key.and_then(|key| {
                         panic_messages::key_order(&kind, PageKind::Branch, child, key)
                     });
-                    self.report_fault(
-                        kind,
-                        id,
-                        messages.into_iter().collect(),
-                        range,
-                        path,
-                        Some(index),
-                    );
+                    let site = &PageSite { id, range, path };
+                    self.report_fault(site, kind, Vec::from_iter(messages), Some(index));
                 }
             }
             previous = key.or(previous);
             // A child's range ends at the next key. That of the last child ends with this page's range.
             let next = keys.get(usize::from(index) + 1);
+            let to = next.map_or(range.to, |next| *next);
+            let child_range = KeyRange { from: key, to };
             path.push(TreePathStep {
                 page: id,
                 element: u32::from(index),
             });
-            self.walk_page(
-                element.child,
-                KeyRange {
-                    from: key,
-                    to: next.map_or(range.to, |next| *next),
-                },
-                path,
-                depth + 1,
-                sink,
-            );
+            self.walk_page(element.child, child_range, path, depth + 1, sink);
             path.pop();
         }
     }
 
     fn walk_leaf(
         &mut self,
-        id: u64,
+        site: &PageSite<'_>,
         open_page: OpenPage,
-        range: KeyRange<'_>,
-        path: &[TreePathStep],
         sink: &mut dyn Sink,
-    ) {
-        let element_count = self.elements_that_fit(id, open_page, LeafElement::BYTES, range, path);
+    ) -> io::Result<()> {
+        let (id, bounds) = (site.id, (site.range.from, site.range.to));
+        let count = self.elements_that_fit(site, open_page, LeafElement::BYTES);
         let read_bytes = usize::try_from(open_page.bytes).unwrap_or(0);
-        let page = match self.window.read(open_page.offset, read_bytes) {
-            Ok(page) => page,
-            Err(error) => return self.report_unreadable(id, &error, range, path),
-        };
+        let page = self.window.read(open_page.offset, read_bytes)?;
         let verify = self.mode == Mode::Verify;
-        let findings = visit_leaf_records(
-            (id, page),
-            element_count,
-            (range.from, range.to),
-            verify,
-            &mut self.tally,
-            sink,
-        );
+        let findings = visit_leaf_records((id, page), count, bounds, verify, &mut self.tally, sink);
         for (index, name, value) in findings.buckets {
-            if !self.add_nested_bucket((name, value), id, range, path, index) {
+            if !self.add_nested_bucket(site, index, name, value) {
                 break;
             }
         }
         for (index, kind, messages) in findings.faults {
-            self.report_element_fault(kind, messages, id, range, path, index);
+            self.report_element_fault(site, kind, messages, index);
         }
+        Ok(())
     }
 
     /// Records a nested bucket. Returns false if there are too many.
     fn add_nested_bucket(
         &mut self,
-        (name, value): (Vec<u8>, Vec<u8>),
-        id: u64,
-        range: KeyRange<'_>,
-        path: &[TreePathStep],
+        site: &PageSite<'_>,
         index: u16,
+        name: Vec<u8>,
+        value: Vec<u8>,
     ) -> bool {
         if self.nested_buckets.len() >= MAX_BUCKETS {
             let kind = FaultKind::TooManyBuckets;
-            self.report_element_fault(kind, Vec::new(), id, range, path, index);
+            self.report_element_fault(site, kind, Vec::new(), index);
             return false;
         }
         let step = TreePathStep {
-            page: id,
+            page: site.id,
             element: u32::from(index),
         };
-        let bucket_path = path.iter().copied().chain(std::iter::once(step)).collect();
+        let bucket_path = site.path.iter().copied().chain([step]).collect();
         self.nested_buckets.push((name, value, bucket_path));
         true
     }
@@ -367,26 +342,21 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.root_steps = bucket_path.len();
         self.tally = UnitTally::default();
         let id = bucket_path.last().map_or(0, |step| step.page);
-        let unbounded = KeyRange {
-            from: None,
-            to: None,
+        let site = &PageSite {
+            id,
+            range: KeyRange::default(),
+            path: bucket_path,
         };
-        let mut report_broken = |why: &str| {
-            let kind = FaultKind::InlineBucketBroken {
-                why: why.to_owned(),
-            };
-            self.report_fault(kind, id, Vec::new(), unbounded, bucket_path, None);
-            self.mark_lost(id, unbounded);
+        let mut report_broken = |why: String| {
+            self.report_lost(site, FaultKind::InlineBucketBroken { why }, Vec::new());
         };
         let Some(header) = PageHeader::parse(page) else {
-            report_broken("it ends within its page header");
+            report_broken("it ends within its page header".to_owned());
             return self.tally;
         };
         if header.kind() != PageKind::Leaf || header.overflow != 0 {
-            report_broken(&format!(
-                "its page is of type {}, not leaf",
-                page_type_name(header.flags)
-            ));
+            let kind = page_type_name(header.flags);
+            report_broken(format!("its page is of type {kind}, not leaf"));
             return self.tally;
         }
         let open_page = OpenPage {
@@ -394,18 +364,11 @@ impl<'g, 'a> Walker<'g, 'a> {
             offset: self.context.page_offset(id),
             bytes: page.len() as u64,
         };
-        let element_count =
-            self.elements_that_fit(id, open_page, LeafElement::BYTES, unbounded, bucket_path);
-        let findings = visit_leaf_records(
-            (id, page),
-            element_count,
-            (None, None),
-            /* verify */ true,
-            &mut self.tally,
-            sink,
-        );
+        let count = self.elements_that_fit(site, open_page, LeafElement::BYTES);
+        let (bounds, verify) = ((None, None), true);
+        let findings = visit_leaf_records((id, page), count, bounds, verify, &mut self.tally, sink);
         for (index, kind, messages) in findings.faults {
-            self.report_element_fault(kind, messages, id, unbounded, bucket_path, index);
+            self.report_element_fault(site, kind, messages, index);
         }
         self.tally
     }
@@ -413,21 +376,17 @@ impl<'g, 'a> Walker<'g, 'a> {
     /// Walks a leaf in pieces, because it is too large to hold in memory.
     fn walk_large_leaf(
         &mut self,
-        id: u64,
+        site: &PageSite<'_>,
         open_page: OpenPage,
-        range: KeyRange<'_>,
-        path: &[TreePathStep],
         sink: &mut dyn Sink,
-    ) {
-        let element_count = self.elements_that_fit(id, open_page, LeafElement::BYTES, range, path);
-        let table_bytes = PAGE_HEADER_BYTES + usize::from(element_count) * LeafElement::BYTES;
-        let table = match self.window.read(open_page.offset, table_bytes) {
-            Ok(bytes) => bytes.to_vec(),
-            Err(error) => return self.report_unreadable(id, &error, range, path),
-        };
+    ) -> io::Result<()> {
+        let PageSite { id, range, .. } = *site;
+        let count = self.elements_that_fit(site, open_page, LeafElement::BYTES);
+        let table_bytes = PAGE_HEADER_BYTES + usize::from(count) * LeafElement::BYTES;
+        let table = self.window.read(open_page.offset, table_bytes)?.to_vec();
         let mut unclaimed_bytes = open_page.bytes.saturating_sub(table_bytes as u64);
         let mut previous: Option<Vec<u8>> = None;
-        for index in 0..element_count {
+        for index in 0..count {
             let Some(element) = LeafElement::parse(&table, index) else {
                 break;
             };
@@ -436,160 +395,127 @@ impl<'g, 'a> Walker<'g, 'a> {
                 || element.key_bytes > MAX_KEY_BYTES;
             if outside {
                 let kind = out_of_bounds(index, element, open_page.bytes);
-                self.report_element_fault(
-                    kind.clone(),
-                    element_messages(&kind),
-                    id,
-                    range,
-                    path,
-                    index,
-                );
+                let messages = element_messages(&kind);
+                self.report_element_fault(site, kind, messages, index);
                 continue;
             }
             // Records that need more space than the page has must overlap.
             let Some(left) = unclaimed_bytes.checked_sub(element.record_bytes()) else {
                 let kind = out_of_bounds(index, element, open_page.bytes);
-                self.report_element_fault(kind, Vec::new(), id, range, path, index);
+                self.report_element_fault(site, kind, Vec::new(), index);
                 continue;
             };
             unclaimed_bytes = left;
             let key_offset = open_page.offset + element.key_offset;
-            let key = match self.window.read(key_offset, element.key_bytes as usize) {
-                Ok(bytes) => bytes.to_vec(),
-                Err(error) => return self.report_unreadable(id, &error, range, path),
-            };
+            let key_bytes = element.key_bytes as usize;
+            let key = self.window.read(key_offset, key_bytes)?.to_vec();
             if self.mode == Mode::Verify {
                 let fault = order_fault(index, &key, previous.as_deref(), range.from, range.to);
                 if let Some(kind) = fault {
                     let messages = panic_messages::key_order(&kind, PageKind::Leaf, id, &key);
                     let messages = messages.into_iter().collect();
-                    self.report_element_fault(kind, messages, id, range, path, index);
+                    self.report_element_fault(site, kind, messages, index);
                 }
                 self.tally.crc = crc32c::crc32c_append(self.tally.crc, &key);
             }
             self.tally.records += 1;
             self.tally.key_bytes += u64::from(element.key_bytes);
             self.tally.value_bytes += u64::from(element.value_bytes);
-            let mut piece_offset = open_page.offset + element.value_offset();
-            let mut left = element.value_bytes as usize;
-            let mut piece_bytes = HEAD_BYTES.min(left);
+            let value_offset = open_page.offset + element.value_offset();
+            let value_bytes = element.value_bytes as usize;
+            let head_bytes = HEAD_BYTES.min(value_bytes);
+            let head = self.window.read(value_offset, head_bytes)?;
             if element.is_bucket {
-                let head = match self.window.read(piece_offset, piece_bytes) {
-                    Ok(head) => head.to_vec(),
-                    Err(error) => return self.report_unreadable(id, &error, range, path),
-                };
-                let nested_bucket = (key.clone(), head);
-                if self.mode == Mode::Verify
-                    && !self.add_nested_bucket(nested_bucket, id, range, path, index)
-                {
-                    return;
+                let (name, head) = (key.clone(), head.to_vec());
+                if self.mode == Mode::Verify && !self.add_nested_bucket(site, index, name, head) {
+                    return Ok(());
                 }
-                previous = Some(key);
-                continue;
-            }
-            let mut is_head = true;
-            while is_head || left > 0 {
-                let piece = match self.window.read(piece_offset, piece_bytes) {
-                    Ok(piece) => piece,
-                    Err(error) => return self.report_unreadable(id, &error, range, path),
-                };
-                self.tally.crc = crc32c::crc32c_append(self.tally.crc, piece);
-                let mut fault = None;
-                if is_head {
-                    fault = sink.record(&key, piece, u64::from(element.value_bytes));
-                } else {
+            } else {
+                self.tally.crc = crc32c::crc32c_append(self.tally.crc, head);
+                if let Some(kind) = sink.record(&key, head, value_bytes as u64) {
+                    let messages = element_messages(&kind);
+                    self.report_element_fault(site, kind, messages, index);
+                }
+                for start in (head_bytes..value_bytes).step_by(PIECE_BYTES) {
+                    let piece_bytes = PIECE_BYTES.min(value_bytes - start);
+                    let piece = self.window.read(value_offset + start as u64, piece_bytes)?;
+                    self.tally.crc = crc32c::crc32c_append(self.tally.crc, piece);
                     sink.continue_value(piece);
                 }
-                if let Some(kind) = fault {
-                    let messages = element_messages(&kind);
-                    self.report_element_fault(kind, messages, id, range, path, index);
-                }
-                is_head = false;
-                piece_offset += piece_bytes as u64;
-                left -= piece_bytes;
-                piece_bytes = PIECE_BYTES.min(left);
+                let hashed_bytes = self.tally.key_bytes + self.tally.value_bytes;
+                sink.end_record(self.tally.crc, hashed_bytes);
             }
-            sink.end_record(
-                self.tally.crc,
-                self.tally.key_bytes + self.tally.value_bytes,
-            );
             previous = Some(key);
         }
+        self.check_packing(site, open_page, &table, count);
+        Ok(())
+    }
+
+    /// Checks that a large leaf, whose element table is `table`, has no gaps and no trailing data.
+    fn check_packing(
+        &mut self,
+        site: &PageSite<'_>,
+        open_page: OpenPage,
+        table: &[u8],
+        count: u16,
+    ) {
         // `packed_end` fails with the index of a misplaced element. Otherwise only zeros may follow the last
         // record, and any other data is reported at the index after the last element.
-        let misplaced = packed_end(&table, element_count).map_or_else(Some, |end| {
+        let misplaced = packed_end(table, count).map_or_else(Some, |end| {
             let bytes = open_page.bytes.checked_sub(end)?.min(MAX_BUFFERED_BYTES) as usize;
             let padding = self.window.read(open_page.offset + end, bytes).ok()?;
-            (!is_all_zeros(padding)).then_some(element_count)
+            (!is_all_zeros(padding)).then_some(count)
         });
         if let Some(index) = misplaced {
-            let kind = FaultKind::PageLayout {
-                index,
-                count: element_count,
-            };
-            self.report_element_fault(kind, Vec::new(), id, range, path, index);
+            let kind = FaultKind::PageLayout { index, count };
+            self.report_element_fault(site, kind, Vec::new(), index);
         }
     }
 
     /// Returns how many of the header's elements fit in the page, and reports any excess.
     fn elements_that_fit(
         &mut self,
-        id: u64,
-        open_page: OpenPage,
+        site: &PageSite<'_>,
+        page: OpenPage,
         element_bytes: usize,
-        range: KeyRange<'_>,
-        path: &[TreePathStep],
     ) -> u16 {
-        let capacity =
-            open_page.bytes.saturating_sub(PAGE_HEADER_BYTES as u64) / element_bytes as u64;
-        let count = open_page.header.count;
+        let capacity = page.bytes.saturating_sub(PAGE_HEADER_BYTES as u64) / element_bytes as u64;
+        let count = page.header.count;
         let fits = u16::try_from(capacity).unwrap_or(u16::MAX).min(count);
         if fits < count {
-            self.report_fault(
-                FaultKind::ElementsOutOfPage { count, fits },
-                id,
-                EtcdMessage::any_of(&["unexpected fault address", "out of range"]),
-                range,
-                path,
-                None,
-            );
+            let kind = FaultKind::ElementsOutOfPage { count, fits };
+            let messages = EtcdMessage::any_of(&["unexpected fault address", "out of range"]);
+            self.report_fault(site, kind, messages, None);
         }
         fits
     }
 
     fn report_element_fault(
         &mut self,
+        site: &PageSite<'_>,
         kind: FaultKind,
         messages: Vec<EtcdMessage>,
-        id: u64,
-        range: KeyRange<'_>,
-        path: &[TreePathStep],
         index: u16,
     ) {
-        if matches!(
-            kind,
-            FaultKind::ElementOutOfBounds { .. } | FaultKind::PageLayout { .. }
-        ) {
-            self.mark_lost(id, range);
+        if let FaultKind::ElementOutOfBounds { .. } | FaultKind::PageLayout { .. } = kind {
+            self.mark_lost(site);
         }
-        self.report_fault(kind, id, messages, range, path, Some(index));
+        self.report_fault(site, kind, messages, Some(index));
     }
 
-    fn report_unreadable(
-        &mut self,
-        id: u64,
-        error: &std::io::Error,
-        range: KeyRange<'_>,
-        path: &[TreePathStep],
-    ) {
-        let kind = FaultKind::Unreadable {
-            error: error.to_string(),
-        };
-        self.report_fault(kind, id, EtcdMessage::beyond_file(), range, path, None);
-        self.mark_lost(id, range);
+    fn report_unreadable(&mut self, site: &PageSite<'_>, error: &io::Error) {
+        let (error, messages) = (error.to_string(), EtcdMessage::beyond_file());
+        self.report_lost(site, FaultKind::Unreadable { error }, messages);
     }
 
-    fn mark_lost(&mut self, page: u64, range: KeyRange<'_>) {
+    /// Reports a fault that makes all keys of the page unreachable.
+    fn report_lost(&mut self, site: &PageSite<'_>, kind: FaultKind, messages: Vec<EtcdMessage>) {
+        self.report_fault(site, kind, messages, None);
+        self.mark_lost(site);
+    }
+
+    fn mark_lost(&mut self, site: &PageSite<'_>) {
+        let (page, range) = (site.id, site.range);
         // Record a page only once, even if many of its elements are damaged.
         let is_reported = self.lost_ranges.last().is_some_and(|lost| {
             let lost_range = (lost.from.as_deref(), lost.to.as_deref());
@@ -607,11 +533,9 @@ impl<'g, 'a> Walker<'g, 'a> {
 
     fn report_fault(
         &mut self,
+        site: &PageSite<'_>,
         kind: FaultKind,
-        page: u64,
         messages: Vec<EtcdMessage>,
-        range: KeyRange<'_>,
-        path: &[TreePathStep],
         element: Option<u16>,
     ) {
         if self.mode != Mode::Verify {
@@ -621,12 +545,13 @@ impl<'g, 'a> Walker<'g, 'a> {
             self.faults.count(&kind);
             return;
         }
+        let PageSite { id, range, path } = *site;
         // This sort key puts the faults in the order in which etcd's own walk would reach them.
         let mut order = vec![self.bucket_order];
         order.extend(path.iter().skip(self.root_steps).map(|step| step.element));
         order.extend(element.map(u32::from));
         let place = fault_location(&self.bucket, path, range.from, range.to);
-        let fault = Fault::new(kind, Some(page), self.context.page_offset(page));
+        let fault = Fault::new(kind, Some(id), self.context.page_offset(id));
         self.faults
             .push(fault.with_location(place, order).with_messages(messages));
     }

@@ -271,6 +271,11 @@ impl FileFault {
         }
     }
 
+    pub(crate) fn unreadable(file: &str, error: impl ToString) -> Self {
+        let error = error.to_string();
+        Self::new(FileFaultKind::Unreadable { error }).in_file(file)
+    }
+
     /// Marks the fault as preceding the member's starting segment. It still stops etcd 3.4.8 and
     /// later, which search all segments for snapshots (`wal.ValidSnapshotEntries`).
     pub(crate) fn set_before_start(&mut self) {

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::kind::FaultKind;
 use crate::layout::{PageHeader, PageKind, page_type_name};
+use crate::snapshot::hex;
 
 /// A range of bbolt versions. They perform different checks when they open a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -112,51 +113,37 @@ pub(crate) fn for_page_header(
 ) -> Vec<EtcdMessage> {
     let mut messages = Vec::new();
     // Old bbolt versions trust the id in the header.
+    let old_message = |problem: &str| {
+        let text = format!("page {}: {problem}", as_go_int(header.id));
+        EtcdMessage::for_old_bbolt(freepages_message(&text, None))
+    };
     if header.id > high_water {
-        messages.push(EtcdMessage::for_old_bbolt(freepages_message(
-            &format!("page {}: out of bounds: {high_water}", as_go_int(header.id)),
-            None,
-        )));
+        messages.push(old_message(&format!("out of bounds: {high_water}")));
     } else if is_id_in_use {
-        messages.push(EtcdMessage::for_old_bbolt(freepages_message(
-            &format!("page {}: multiple references", as_go_int(header.id)),
-            None,
-        )));
+        messages.push(old_message("multiple references"));
     } else if !header.has_tree_bit() {
-        messages.push(EtcdMessage::for_old_bbolt(freepages_message(
-            &format!(
-                "page {}: invalid type: {}",
-                as_go_int(header.id),
-                page_type_name(header.flags)
-            ),
-            None,
-        )));
+        let kind = page_type_name(header.flags);
+        messages.push(old_message(&format!("invalid type: {kind}")));
         messages.extend(crash_before_report());
     } else if header.kind() == PageKind::Unknown {
         messages.extend(READ_AS_BRANCH.map(EtcdMessage::for_old_bbolt));
     }
     // Newer versions first compare that id with the page's position.
-    if header.id != id {
-        messages.push(EtcdMessage::for_new_bbolt(format!(
-            "Page expected to be: {id}, but self identifies as {}",
-            header.id
-        )));
+    let text = if header.id != id {
+        let found = header.id;
+        format!("Page expected to be: {id}, but self identifies as {found}")
     } else if header.kind() == PageKind::Unknown {
-        messages.push(EtcdMessage::for_new_bbolt(format!(
-            "page {id}: has unexpected type/flags: {:x}",
-            header.flags
-        )));
+        format!("page {id}: has unexpected type/flags: {:x}", header.flags)
     } else if header.id > high_water {
-        messages.push(EtcdMessage::for_new_bbolt(freepages_message(
-            &format!("page {id}: out of bounds: {high_water}"),
-            Some(stack),
-        )));
+        let text = format!("page {id}: out of bounds: {high_water}");
+        freepages_message(&text, Some(stack))
     } else if !header.has_tree_bit() {
-        messages.push(EtcdMessage::for_new_bbolt(freepages_message(
-            &format!("page {id}: invalid type: {}", page_type_name(header.flags)),
-            Some(stack),
-        )));
-    }
+        let text = format!("page {id}: invalid type: {}", page_type_name(header.flags));
+        freepages_message(&text, Some(stack))
+    } else {
+        return messages;
+    };
+    messages.push(EtcdMessage::for_new_bbolt(text));
     messages
 }
 
@@ -213,11 +200,7 @@ pub(crate) fn key_order(
         "leaf"
     };
     // Only a damaged key is long enough to be truncated.
-    let mut hex: String = key
-        .iter()
-        .take(MAX_KEY_SHOWN)
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let mut hex = hex(key.get(..MAX_KEY_SHOWN).unwrap_or(key));
     if key.len() > MAX_KEY_SHOWN {
         hex.push('…');
     }
@@ -230,23 +213,12 @@ pub(crate) fn key_order(
         FaultKind::DuplicateKey { index } => {
             format!("{} > (found =) than previous element", message_start(index))
         }
-        FaultKind::KeyOutOfRange {
-            index,
-            is_below: true,
-        } => {
-            format!(
-                "the first {} >= the key in the ancestor",
-                message_start(index)
-            )
-        }
-        FaultKind::KeyOutOfRange {
-            index,
-            is_below: false,
-        } => {
-            format!(
-                "{} < than key of the next element in ancestor",
-                message_start(index)
-            )
+        FaultKind::KeyOutOfRange { index, is_below } => {
+            let start = message_start(index);
+            match is_below {
+                true => format!("the first {start} >= the key in the ancestor"),
+                false => format!("{start} < than key of the next element in ancestor"),
+            }
         }
         _ => return None,
     };

@@ -39,11 +39,8 @@ pub(crate) fn find_disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
         }
         return faults;
     };
-    let index = database
-        .state
-        .as_ref()
-        .and_then(|state| state.identity.consistent_index);
-    let Some(consistent_index) = index else {
+    let state = database.state.as_ref();
+    let Some(consistent_index) = state.and_then(|state| state.identity.consistent_index) else {
         return faults;
     };
     if let Some(snapshot) = files.start_index

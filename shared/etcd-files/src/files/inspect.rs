@@ -74,6 +74,10 @@ pub(crate) fn inspect_member(snap_dir: &Path, wal_dir: &Path) -> Result<FilesRep
     Ok(report)
 }
 
+fn open_file(path: &Path) -> Result<FileSource, DbError> {
+    FileSource::open(path).map_err(|error| DbError::io(path, error))
+}
+
 fn empty_report(path: &Path, files: FilesKind) -> FilesReport {
     FilesReport {
         path: path.display().to_string(),
@@ -88,7 +92,7 @@ fn empty_report(path: &Path, files: FilesKind) -> FilesReport {
 }
 
 fn check_single_file(path: &Path, report: &mut FilesReport) -> Result<(), DbError> {
-    let file = FileSource::open(path).map_err(|error| DbError::io(path, error))?;
+    let file = open_file(path)?;
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     if report.files == FilesKind::RaftSnapshot {
         report.raft_snapshots.push(read_snapshot(&name, &file));
@@ -109,7 +113,7 @@ fn check_all_files(
     report: &mut FilesReport,
 ) -> Result<(), DbError> {
     if let Some(path) = &files.database {
-        let file = FileSource::open(path).map_err(|error| DbError::io(path, error))?;
+        let file = open_file(path)?;
         if files.kind != FilesKind::DataDir && !looks_like_bbolt(&file) {
             return Err(DbError::NotEtcd {
                 path: path.clone(),
@@ -118,36 +122,21 @@ fn check_all_files(
         }
         report.database = Some(check_file(path, options.check, progress)?);
     }
-    let mut snapshot_databases = Vec::new();
-    if let Some(dir) = &files.snap_dir {
-        for name in sorted_file_names(dir)? {
-            if name.ends_with(".snap") {
-                report
-                    .raft_snapshots
-                    .push(read_raft_snapshot_file(dir, &name));
-            } else if let Some(index) = snapshot_database_index(&name) {
-                snapshot_databases.push(index);
-            } else if name.ends_with(".broken") || name.starts_with("db.tmp") {
-                report
-                    .faults
-                    .push(FileFault::new(FileFaultKind::LeftOver).in_file(&name));
-            }
-        }
-    }
+    let snapshot_databases = match &files.snap_dir {
+        Some(dir) => read_snap_dir(dir, report)?,
+        None => Vec::new(),
+    };
     let reads_snapshot_files = reads_snapshot_files(report);
     if !reads_snapshot_files {
-        for fault in report
-            .raft_snapshots
-            .iter_mut()
-            .filter_map(|snapshot| snapshot.fault.as_mut())
-        {
+        let snapshots = report.raft_snapshots.iter_mut();
+        for fault in snapshots.filter_map(|snapshot| snapshot.fault.as_mut()) {
             fault.severity = Severity::Warning;
-            fault
-                .words
-                .push_str("; etcd 3.7 and later start without this file");
+            fault.words += "; etcd 3.7 and later start without this file";
             fault.etcd_says.clear();
         }
     }
+
+    // Check the WAL from the snapshot at which etcd would start.
     let mut snapshot_index =
         newest_usable_snapshot(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
     if let Some(dir) = &files.wal_dir {
@@ -169,7 +158,7 @@ fn check_all_files(
             wal = check(Some(recorded.unwrap_or(0)))?;
         }
         if let (Some(path), Some(database)) = (&files.database, &mut report.database) {
-            let file = FileSource::open(path).map_err(|error| DbError::io(path, error))?;
+            let file = open_file(path)?;
             let open = |name: &str| FileSource::open(&dir.join(name));
             compare_with_log(&file, database, &wal, open, progress);
         }
@@ -179,6 +168,8 @@ fn check_all_files(
             .faults
             .push(FileFault::new(FileFaultKind::WalMissing));
     }
+
+    // Compare the files with each other.
     if files.kind == FilesKind::DataDir {
         // etcd replaces a database that is behind the snapshot with that snapshot's `.snap.db`.
         if let (Some(dir), Some(index)) = (&files.snap_dir, snapshot_index)
@@ -204,6 +195,26 @@ fn check_all_files(
     Ok(())
 }
 
+/// Adds the raft snapshots and leftover files to `report`. Returns the indexes of the `.snap.db` files.
+fn read_snap_dir(dir: &Path, report: &mut FilesReport) -> Result<Vec<u64>, DbError> {
+    let mut snapshot_databases = Vec::new();
+    for name in sorted_file_names(dir)? {
+        if name.ends_with(".snap") {
+            let snapshot = match FileSource::open(&dir.join(&name)) {
+                Ok(file) => read_snapshot(&name, &file),
+                Err(error) => RaftSnapshot::unusable(&name, FileFault::unreadable(&name, error)),
+            };
+            report.raft_snapshots.push(snapshot);
+        } else if let Some(index) = snapshot_database_index(&name) {
+            snapshot_databases.push(index);
+        } else if name.ends_with(".broken") || name.starts_with("db.tmp") {
+            let fault = FileFault::new(FileFaultKind::LeftOver);
+            report.faults.push(fault.in_file(&name));
+        }
+    }
+    Ok(snapshot_databases)
+}
+
 /// Explains why a file is not a database. Rancher and k3s compress their snapshots.
 fn describe_other_format(file: &FileSource) -> &'static str {
     let mut head = [0; 4];
@@ -222,13 +233,8 @@ fn describe_other_format(file: &FileSource) -> &'static str {
 fn reads_snapshot_files(report: &FilesReport) -> bool {
     let minor = || {
         let identity = &report.database.as_ref()?.state.as_ref()?.identity;
-        identity
-            .storage_version
-            .as_ref()?
-            .split('.')
-            .nth(1)?
-            .parse::<u32>()
-            .ok()
+        let version = identity.storage_version.as_ref()?;
+        version.split('.').nth(1)?.parse::<u32>().ok()
     };
     minor().is_none_or(|minor| minor < 7)
 }
@@ -245,24 +251,6 @@ fn total_segment_bytes(dir: &Path) -> u64 {
         .filter(|name| parse_segment_name(name).is_some())
         .filter_map(|name| std::fs::metadata(dir.join(name)).ok());
     stats.map(|stat| stat.len()).sum()
-}
-
-fn read_raft_snapshot_file(dir: &Path, name: &str) -> RaftSnapshot {
-    match FileSource::open(&dir.join(name)) {
-        Ok(file) => read_snapshot(name, &file),
-        Err(error) => {
-            let kind = FileFaultKind::Unreadable {
-                error: error.to_string(),
-            };
-            RaftSnapshot {
-                name: name.to_owned(),
-                index: None,
-                term: None,
-                conf_state: None,
-                fault: Some(FileFault::new(kind).in_file(name)),
-            }
-        }
-    }
 }
 
 fn verdict(report: &FilesReport) -> Verdict {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::error::DbError;
 use crate::report::FilesKind;
 use crate::snapshot::has_trailer;
-use crate::wal::parse_segment_name;
+use crate::wal::{parse_hex, parse_segment_name};
 
 /// The etcd files at a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,11 +78,8 @@ pub fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, DbError>
             path: path.to_owned(),
         });
     }
-    files.database = files
-        .snap_dir
-        .as_ref()
-        .map(|snap| snap.join("db"))
-        .filter(|db| db.is_file());
+    let database = files.snap_dir.as_ref().map(|snap| snap.join("db"));
+    files.database = database.filter(|db| db.is_file());
     Ok(files)
 }
 
@@ -118,10 +115,4 @@ fn is_raft_snapshot(name: &str) -> bool {
     let numbers = name.strip_suffix(".snap");
     let numbers = numbers.and_then(|numbers| numbers.split_once('-'));
     numbers.is_some_and(|(term, index)| parse_hex(term).and(parse_hex(index)).is_some())
-}
-
-/// Parses exactly 16 hex digits.
-fn parse_hex(digits: &str) -> Option<u64> {
-    let has_full_length = digits.len() == 16;
-    has_full_length.then(|| u64::from_str_radix(digits, 16).ok())?
 }

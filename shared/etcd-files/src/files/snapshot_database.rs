@@ -23,10 +23,7 @@ pub(super) fn check_snapshot_database(
     let name = format!("{index:016x}.snap.db");
     let report = match check_file(&dir.join(&name), options, progress) {
         Ok(report) => report,
-        Err(error) => {
-            let error = error.to_string();
-            return Some(FileFault::new(FileFaultKind::Unreadable { error }).in_file(&name));
-        }
+        Err(error) => return Some(FileFault::unreadable(&name, error)),
     };
     if report.verdict != Verdict::Damaged {
         return None;

@@ -19,10 +19,7 @@ const PROGRESS_PAGES: u64 = 4096;
 
 /// Returns the pages after the two meta pages. The iterator reports progress as it advances.
 pub(super) fn searchable_pages<'g>(context: &'g WalkContext<'_>) -> impl Iterator<Item = u64> + 'g {
-    let end = context
-        .high_water
-        .min(context.file_pages)
-        .min(MAX_SEARCHED_PAGES);
+    let end = context.page_limit().min(MAX_SEARCHED_PAGES);
     (2..end).inspect(|page| {
         if page % PROGRESS_PAGES == 0 {
             (context.progress)(Progress::Bytes(PROGRESS_PAGES * context.page_bytes));

@@ -2,6 +2,7 @@
 
 //! Reports which keys and Kubernetes objects a damaged database has lost.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::found_records::{FoundRecords, Record};
@@ -21,18 +22,11 @@ const MAX_OTHER_KEYS: usize = 50;
 pub(crate) fn find_lost_data(walk: &Walk<'_>, threads: usize) -> LostData {
     let mut data = LostData::default();
     // etcd stores all client data in the bucket named "key".
-    let mut ranges: Vec<&LostRange> = walk
-        .lost_ranges
-        .iter()
-        .filter(|lost| lost.bucket == "key")
-        .collect();
+    let all_ranges = walk.lost_ranges.iter();
+    let (mut ranges, others): (Vec<&LostRange>, Vec<&LostRange>) =
+        all_ranges.partition(|lost| lost.bucket == "key");
     ranges.sort_by(|a, b| a.from.cmp(&b.from));
-    let other_buckets: BTreeSet<&str> = walk
-        .lost_ranges
-        .iter()
-        .map(|lost| lost.bucket.as_str())
-        .filter(|name| *name != "key")
-        .collect();
+    let other_buckets: BTreeSet<&str> = others.iter().map(|lost| lost.bucket.as_str()).collect();
     data.lost_ranges = ranges.len() as u64;
     data.other_buckets = other_buckets
         .into_iter()
@@ -96,9 +90,6 @@ fn classify_lost_keys(found: &FoundRecords, readable: &ReadableRecords, data: &m
             examples,
         })
         .collect();
-    data.resources.sort_by(|a, b| {
-        b.objects
-            .cmp(&a.objects)
-            .then_with(|| a.resource.cmp(&b.resource))
-    });
+    // The sort is stable, so equal counts stay in the order of their names.
+    data.resources.sort_by_key(|lost| Reverse(lost.objects));
 }

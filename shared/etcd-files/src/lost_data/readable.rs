@@ -5,10 +5,10 @@
 use std::collections::{HashMap, HashSet};
 
 use super::found_records::{FoundRecords, RevisionId};
+use crate::CheckPhase;
 use crate::check::{BucketTree, Mode, Sink, WalkContext, Walker, walk_units};
 use crate::fault::FaultKind;
 use crate::layout::{KeyValue, Revision};
-use crate::{CheckPhase, Progress};
 
 /// What the reachable tree holds of the records and keys that a search found.
 #[derive(Default)]
@@ -63,10 +63,7 @@ pub(super) fn find_readable(
         found,
         readable: ReadableRecords::default(),
     };
-    (context.progress)(Progress::PhaseStarted {
-        part: CheckPhase::Readable,
-        bytes: context.source.len(),
-    });
+    context.begin_phase(CheckPhase::Readable, context.source.len());
     context.revisited.clear();
     let mut walker = Walker::new(context, Mode::Reread);
     let (name, order) = (bucket.name.as_str(), bucket.order);
@@ -76,13 +73,8 @@ pub(super) fn find_readable(
         bucket.walk(&mut walker, &mut sink);
         vec![sink]
     } else {
-        // A unit is a subtree that one thread walks. Depth 0 makes the whole tree a single unit.
-        let depth = if threads > 1 {
-            bucket.split_depth(context)
-        } else {
-            0
-        };
-        let (units, _) = walker.split_into_units(name, order, &bucket.root_unit(), depth);
+        // A unit is a subtree that one thread walks.
+        let (units, _) = bucket.split(&mut walker, threads);
         walk_units(
             context,
             Mode::Reread,

@@ -3,9 +3,9 @@
 //! Reads the records in unlinked leaves, which are those that the current tree does not reference.
 
 use super::leaves::{LeafReader, searchable_pages};
+use crate::CheckPhase;
 use crate::check::WalkContext;
 use crate::layout::{KeyValue, PageKind, Revision};
-use crate::{CheckPhase, Progress};
 
 /// Visits the records from `first_revision` on in the leaves that no walk has reached, each with
 /// the number of its page.
@@ -14,10 +14,7 @@ pub(crate) fn visit_unlinked_records(
     first_revision: i64,
     mut visit: impl FnMut(u64, Revision, KeyValue<'_>),
 ) {
-    (context.progress)(Progress::PhaseStarted {
-        part: CheckPhase::Unlinked,
-        bytes: context.source.len(),
-    });
+    context.begin_phase(CheckPhase::Unlinked, context.source.len());
     let mut reader = LeafReader::new(context);
     let is_wanted =
         |key: &[u8]| Revision::parse(key).is_some_and(|revision| revision.main >= first_revision);

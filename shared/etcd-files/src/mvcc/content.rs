@@ -14,12 +14,12 @@ use super::hash::{HashKv, HashOptions, HashOutcome, HashSink, SupersededRecords}
 use super::latest::{KeyCount, LatestRecords, RecordPosition};
 use super::prefix::{PrefixTally, PrefixUse};
 use super::sequence::Sequence;
+use crate::CheckPhase;
 use crate::check::{
     BucketTree, LostRange, Mode, Sink, Unit, UnitTally, WalkContext, Walker, append_crc, walk_units,
 };
 use crate::fault::{FaultKind, FaultLog};
 use crate::layout::{KeyValue, Revision};
-use crate::{CheckPhase, Progress};
 
 /// A CRC-32C and the number of bytes that it covers.
 type CrcAndBytes = (u32, u64);
@@ -99,9 +99,7 @@ pub(crate) fn scan_keys(
     // The hash treats revisions up to this one as compacted.
     let hash_compacted = hash_options.compacted_at.unwrap_or(0).max(compact);
     // Keys cannot be counted at a compacted revision.
-    let count_revision = hash_options
-        .at
-        .filter(|&count_revision| count_revision >= hash_compacted);
+    let count_revision = hash_options.at.filter(|&at| at >= hash_compacted);
     let limits = RevisionLimits {
         up_to: count_revision.unwrap_or(i64::MAX),
         hash_compacted,
@@ -132,11 +130,7 @@ pub(crate) fn scan_keys(
     let bump_keys = u64::from(scan.is_bumped);
     let by_bytes = scan.prefixes.by_bytes();
     let mut by_revisions = by_bytes.clone();
-    by_revisions.sort_by(|a, b| {
-        b.revisions
-            .cmp(&a.revisions)
-            .then_with(|| a.prefix.cmp(&b.prefix))
-    });
+    by_revisions.sort_by(|a, b| b.revisions.cmp(&a.revisions).then(a.prefix.cmp(&b.prefix)));
     let content = KeyContent {
         keys_revision: count_revision
             .map_or(revision, |count_revision| count_revision.min(revision)),
@@ -208,13 +202,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         let (units, upper_pages) = if bucket.root == 0 {
             (Vec::new(), UnitTally::default())
         } else {
-            // With one thread, use a single unit so that the order matches etcd's walk.
-            let depth = if threads > 1 {
-                bucket.split_depth(context)
-            } else {
-                0
-            };
-            splitter.split_into_units(&bucket.name, bucket.order, &bucket.root_unit(), depth)
+            bucket.split(&mut splitter, threads)
         };
         let superseded = SupersededRecords::new(units.len().max(1));
         let mut latest = LatestRecords::new();
@@ -232,17 +220,11 @@ impl<'s, 'a> Scan<'s, 'a> {
         if bucket.root == 0 {
             let mut sink = make_sink();
             sink.begin_unit(0);
-            let page = &bucket.inline_page;
-            let path = &bucket.path;
-            walked.tallies.push(splitter.walk_inline(
-                &bucket.name,
-                bucket.order,
-                path,
-                page,
-                &mut sink,
-            ));
+            walked.tallies.push(bucket.walk(&mut splitter, &mut sink));
             walked.sinks.push(sink);
         }
+
+        // Merge the results of the threads.
         let mut scan = Self {
             context,
             bucket,
@@ -279,13 +261,12 @@ impl<'s, 'a> Scan<'s, 'a> {
         for tally in &scan.tallies {
             scan.tally.append(tally);
         }
+
+        // Count the keys, and walk again for those that did not fit in memory.
         scan.count = latest.count();
         while let Some(next) = latest.next_pass() {
             latest = next;
-            (context.progress)(Progress::PhaseStarted {
-                part: CheckPhase::Keys,
-                bytes: scan.tally.pages() * context.page_bytes,
-            });
+            context.begin_phase(CheckPhase::Keys, scan.tally.pages() * context.page_bytes);
             walk_units(
                 context,
                 Mode::Reread,
@@ -315,8 +296,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             let mut sink = make_sink();
             sink.begin_unit(0);
             let mut walker = Walker::new(self.context, Mode::Reread);
-            let (page, path) = (&self.bucket.inline_page, &self.bucket.path);
-            walker.walk_inline(&self.bucket.name, self.bucket.order, path, page, &mut sink);
+            self.bucket.walk(&mut walker, &mut sink);
             vec![sink]
         } else {
             let name = (self.bucket.name.as_str(), self.bucket.order);
@@ -324,10 +304,8 @@ impl<'s, 'a> Scan<'s, 'a> {
             let tallies = self.tallies.iter().enumerate();
             let to_reread = tallies.filter(|(unit, _)| needs_reread(*unit));
             let pages: u64 = to_reread.map(|(_, tally)| tally.pages()).sum();
-            (self.context.progress)(Progress::PhaseStarted {
-                part: CheckPhase::Hash,
-                bytes: pages * self.context.page_bytes,
-            });
+            self.context
+                .begin_phase(CheckPhase::Hash, pages * self.context.page_bytes);
             walk_units(
                 self.context,
                 Mode::Reread,
@@ -382,11 +360,8 @@ impl<'s, 'a> Scan<'s, 'a> {
         if !has_live_keys {
             return Some(end);
         }
-        Some(crc_without(
-            &span.checkpoints,
-            &self.superseded.bits(unit),
-            end,
-        ))
+        let superseded = self.superseded.bits(unit);
+        Some(crc_without(&span.checkpoints, &superseded, end))
     }
 }
 

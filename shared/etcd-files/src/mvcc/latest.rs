@@ -91,12 +91,9 @@ impl LatestRecords {
     pub(crate) fn next_pass(self) -> Option<Self> {
         let from = self.to.load(Ordering::Relaxed);
         (from < SHARDS).then(|| Self {
-            max_slots: self.max_slots,
             hasher: self.hasher,
-            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             from,
-            to: AtomicUsize::new(SHARDS),
-            slots: AtomicUsize::new(0),
+            ..Self::with_slots(self.max_slots)
         })
     }
 
@@ -164,12 +161,8 @@ impl LatestRecords {
     }
 
     fn lock(&self, shard: usize) -> Option<MutexGuard<'_, Shard>> {
-        Some(
-            self.shards
-                .get(shard)?
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner),
-        )
+        let guard = self.shards.get(shard)?.lock();
+        Some(guard.unwrap_or_else(PoisonError::into_inner))
     }
 }
 

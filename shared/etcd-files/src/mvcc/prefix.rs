@@ -154,19 +154,16 @@ pub fn resource_of(key: &[u8]) -> Option<Resource> {
         [resource, object @ ..] => (kubectl_name(resource).to_owned(), object),
         [] => return None,
     };
-    match object {
-        [name] => Some(Resource {
-            resource,
-            namespace: None,
-            name: (*name).to_owned(),
-        }),
-        [namespace, name @ ..] => Some(Resource {
-            resource,
-            namespace: Some((*namespace).to_owned()),
-            name: name.join("/"),
-        }),
-        [] => None,
-    }
+    let (namespace, name) = match object {
+        [name] => (None, (*name).to_owned()),
+        [namespace, name @ ..] => (Some((*namespace).to_owned()), name.join("/")),
+        [] => return None,
+    };
+    Some(Resource {
+        resource,
+        namespace,
+        name,
+    })
 }
 
 #[cfg(test)]

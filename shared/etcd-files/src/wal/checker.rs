@@ -61,12 +61,8 @@ impl WalChecker {
         let mut records = 0;
         if !is_last && source.is_empty() {
             let why = "the segment is empty".to_owned();
-            self.stop_with_fault(
-                FileFaultKind::RecordBroken { why },
-                name,
-                0,
-                &["crc mismatch"],
-            );
+            let kind = FileFaultKind::RecordBroken { why };
+            self.stop_with_fault(kind, name, 0, &["crc mismatch"]);
         }
         while !self.is_broken {
             match frame_at(&mut window, offset) {
@@ -104,12 +100,8 @@ impl WalChecker {
                 Frame::Garbage { .. } => {
                     let why = "the data is not a valid record".to_owned();
                     let kind = FileFaultKind::RecordBroken { why };
-                    self.stop_with_fault(
-                        kind,
-                        name,
-                        offset,
-                        &["proto:", "unexpected EOF", "cannot be repaired"],
-                    );
+                    let messages = ["proto:", "unexpected EOF", "cannot be repaired"];
+                    self.stop_with_fault(kind, name, offset, &messages);
                 }
                 Frame::Unreadable(error) => {
                     let kind = FileFaultKind::Unreadable {
@@ -133,26 +125,17 @@ impl WalChecker {
             self.faults
                 .push(FileFault::new(FileFaultKind::LastSegmentFull).in_file(&name));
         }
-        let snapshot_index = self
-            .snapshots
-            .iter()
-            .map(|snapshot| snapshot.index)
-            .max()
-            .unwrap_or(0);
+        let snapshot_indexes = self.snapshots.iter().map(|snapshot| snapshot.index);
+        let snapshot_index = snapshot_indexes.max().unwrap_or(0);
         for (after, found, name, offset) in std::mem::take(&mut self.gaps) {
             // A gap is normal if a snapshot from the leader covers it.
             if found > snapshot_index.saturating_add(1) {
-                let fault = FileFault::new(FileFaultKind::EntryGap { after, found });
+                let kind = FileFaultKind::EntryGap { after, found };
                 let messages = [
                     "slice bounds out of range",
                     "wal: slice bounds out of range",
                 ];
-                self.faults.push(
-                    fault
-                        .in_file(&name)
-                        .at_offset(offset)
-                        .with_messages(&messages),
-                );
+                self.add_fault(kind, &name, offset, &messages);
             }
         }
         let last = self
@@ -235,12 +218,8 @@ impl WalChecker {
         };
         if !is_decoded {
             let why = "its content cannot be decoded".to_owned();
-            self.stop_with_fault(
-                FileFaultKind::RecordBroken { why },
-                name,
-                offset,
-                &["unmarshal"],
-            );
+            let kind = FileFaultKind::RecordBroken { why };
+            self.stop_with_fault(kind, name, offset, &["unmarshal"]);
         }
         is_decoded
     }
@@ -282,10 +261,7 @@ impl WalChecker {
     ) {
         let bytes = window.source().len();
         if is_last && offset == bytes && bytes < SEGMENT_BYTES {
-            let fault = FileFault::new(FileFaultKind::NoReservedSpace)
-                .in_file(name)
-                .at_offset(offset);
-            self.faults.push(fault);
+            self.add_fault(FileFaultKind::NoReservedSpace, name, offset, &[]);
         }
         if is_last && offset >= SEGMENT_BYTES {
             self.full_last_segment = Some(name.to_owned());
@@ -297,14 +273,9 @@ impl WalChecker {
         let records_end = offset.saturating_add(RECORD_SEARCH_BYTES);
         if is_last && let Some(follows_at) = find_record(window, offset, records_end) {
             let kind = FileFaultKind::RecordsBehindEnd { follows_at };
-            self.faults
-                .push(FileFault::new(kind).in_file(name).at_offset(offset));
+            self.add_fault(kind, name, offset, &[]);
         } else if has_trailing_data {
-            self.faults.push(
-                FileFault::new(FileFaultKind::BytesBehindEnd)
-                    .in_file(name)
-                    .at_offset(offset),
-            );
+            self.add_fault(FileFaultKind::BytesBehindEnd, name, offset, &[]);
         }
     }
 
@@ -326,8 +297,7 @@ impl WalChecker {
             Some(follows_at) => FileFaultKind::RecordsBehindEnd { follows_at },
             None => FileFaultKind::TornTail,
         };
-        self.faults
-            .push(FileFault::new(kind).in_file(name).at_offset(offset));
+        self.add_fault(kind, name, offset, &[]);
     }
 
     /// Records that the member starts from the next segment, and needs no earlier entries.
@@ -344,13 +314,13 @@ impl WalChecker {
     }
 
     /// `messages` are those that etcd is predicted to print for the fault, if any.
+    fn add_fault(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
+        let fault = FileFault::new(kind).in_file(name).at_offset(offset);
+        self.faults.push(fault.with_messages(messages));
+    }
+
     fn stop_with_fault(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
-        self.faults.push(
-            FileFault::new(kind)
-                .in_file(name)
-                .at_offset(offset)
-                .with_messages(messages),
-        );
+        self.add_fault(kind, name, offset, messages);
         self.is_broken = true;
     }
 }

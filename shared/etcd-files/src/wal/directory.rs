@@ -8,7 +8,7 @@ use std::path::Path;
 
 use super::checker::WalChecker;
 use super::report::{SegmentReport, WalReport};
-use super::segment::{Segment, list_segments, parse_segment_name};
+use super::segment::{Segment, list_segments};
 use crate::Progress;
 use crate::fault::{FileFault, FileFaultKind, Verdict};
 use crate::source::{FileSource, Source};
@@ -28,14 +28,7 @@ pub fn check_wal(
 impl WalReport {
     /// Checks the newest segments of a WAL, held in memory by file name.
     pub fn from_segments(files: &BTreeMap<String, Vec<u8>>) -> Self {
-        let segments = files.keys().filter_map(|name| {
-            let (sequence, first_index) = parse_segment_name(name)?;
-            Some(Segment {
-                sequence,
-                first_index,
-                name: name.clone(),
-            })
-        });
+        let segments = files.keys().filter_map(|name| Segment::parse(name));
         let open = |name: &str| Ok(files.get(name).map(Vec::as_slice).unwrap_or_default());
         check_segments(&segments.collect::<Vec<_>>(), open, None, &|_| ())
     }
@@ -99,12 +92,8 @@ fn check_segments<S: Source>(
                 progress(Progress::Bytes(file.len()));
             }
             Err(error) => {
-                let kind = FileFaultKind::Unreadable {
-                    error: error.to_string(),
-                };
-                checker
-                    .faults
-                    .push(FileFault::new(kind).in_file(&segment.name));
+                let fault = FileFault::unreadable(&segment.name, error);
+                checker.faults.push(fault);
                 checker.is_broken = true;
             }
         }
@@ -120,6 +109,7 @@ fn check_segments<S: Source>(
 
 impl WalChecker {
     pub(crate) fn into_report(self, segments: Vec<SegmentReport>) -> WalReport {
+        let last_snapshot = self.snapshots.iter().max_by_key(|snapshot| snapshot.index);
         let verdict =
             Verdict::from_worst_severity(self.faults.iter().map(|fault| fault.severity).max());
         WalReport {
@@ -129,11 +119,7 @@ impl WalChecker {
             first_entry: self.first_entry,
             last_entry: self.last_entry,
             hard_state: self.hard_state,
-            last_snapshot: self
-                .snapshots
-                .iter()
-                .max_by_key(|snapshot| snapshot.index)
-                .copied(),
+            last_snapshot: last_snapshot.copied(),
             starts_in: None,
             snapshots: self.snapshots,
             faults: self.faults,

@@ -26,4 +26,5 @@ pub use replay::{ReplayStart, WalReplay};
 pub use report::{EntryPosition, HardState, SegmentReport, WalReport};
 pub(crate) use requests::{Request, Write, read_requests};
 pub use scan::{ConfChange, ENTRY_CONF_CHANGE, WalScan};
+pub(crate) use segment::parse_hex;
 pub use segment::parse_segment_name;

@@ -46,11 +46,8 @@ impl WalReport {
 
     /// Returns whether a segment that the member still needs is damaged.
     pub fn has_damage_in_needed_segments(&self) -> bool {
-        let mut damages = self
-            .faults
-            .iter()
-            .filter(|fault| fault.severity == Severity::Damage);
-        damages.any(|fault| !fault.is_before_start)
+        let mut faults = self.faults.iter();
+        faults.any(|fault| fault.severity == Severity::Damage && !fault.is_before_start)
     }
 }
 

@@ -54,11 +54,8 @@ impl WalScan {
         };
         let own_member_id = report.identity.map_or(0, |identity| identity.member_id);
         for segment in report.segments.iter().skip(first_segment) {
-            scan.read_segment(
-                &directory.join(&segment.name),
-                segment.used_bytes,
-                own_member_id,
-            )?;
+            let path = directory.join(&segment.name);
+            scan.read_segment(&path, segment.used_bytes, own_member_id)?;
         }
         Ok(scan)
     }

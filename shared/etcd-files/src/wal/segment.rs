@@ -13,29 +13,33 @@ pub(crate) struct Segment {
     pub(crate) name: String,
 }
 
+impl Segment {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let (sequence, first_index) = parse_segment_name(name)?;
+        Some(Self {
+            sequence,
+            first_index,
+            name: name.to_owned(),
+        })
+    }
+}
+
 /// Parses a segment's name into its sequence number and first raft index.
 pub fn parse_segment_name(name: &str) -> Option<(u64, u64)> {
     let (sequence, index) = name.strip_suffix(".wal")?.split_once('-')?;
-    let hex = |digits: &str| {
-        (digits.len() == 16)
-            .then(|| u64::from_str_radix(digits, 16).ok())
-            .flatten()
-    };
-    Some((hex(sequence)?, hex(index)?))
+    Some((parse_hex(sequence)?, parse_hex(index)?))
+}
+
+/// Parses exactly 16 hex digits.
+pub(crate) fn parse_hex(digits: &str) -> Option<u64> {
+    (digits.len() == 16).then(|| u64::from_str_radix(digits, 16).ok())?
 }
 
 /// Lists the segments in a directory, oldest first.
 pub(crate) fn list_segments(dir: &Path) -> io::Result<Vec<Segment>> {
     let mut segments = Vec::new();
     for entry in std::fs::read_dir(dir)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        if let Some((sequence, first_index)) = parse_segment_name(&name) {
-            segments.push(Segment {
-                sequence,
-                first_index,
-                name,
-            });
-        }
+        segments.extend(Segment::parse(&entry?.file_name().to_string_lossy()));
     }
     segments.sort();
     Ok(segments)

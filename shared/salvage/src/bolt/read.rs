@@ -78,10 +78,8 @@ impl BoltFile {
             last_key: Vec::new(),
             visit,
         };
-        match BucketHeader::parse(bucket)
-            .ok_or_else(|| damaged_page_error(0))?
-            .root
-        {
+        let header = BucketHeader::parse(bucket).ok_or_else(|| damaged_page_error(0))?;
+        match header.root {
             // An inline bucket has no root page. Its leaf follows the header.
             0 => {
                 let inline = bucket.get(BucketHeader::BYTES..).unwrap_or_default();
@@ -169,8 +167,6 @@ fn visit_leaf(page: u64, node: &[u8], last_key: &mut Vec<u8>, visit: Visit<'_>) 
 }
 
 fn damaged_page_error(page: u64) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!("page {page} is damaged"),
-    )
+    let message = format!("page {page} is damaged");
+    io::Error::new(io::ErrorKind::InvalidData, message)
 }

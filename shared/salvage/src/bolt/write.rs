@@ -98,11 +98,8 @@ impl<'a> BoltWriter<'a> {
                 high_water: self.next_page,
                 txid: page + 2,
             };
-            let mut bytes = [
-                PageHeader::encode(page, PageKind::Meta, 0, 0),
-                meta.encode(),
-            ]
-            .concat();
+            let mut bytes = PageHeader::encode(page, PageKind::Meta, 0, 0);
+            bytes.extend(meta.encode());
             bytes.resize(PAGE_BYTES, 0);
             self.out.write_all(&bytes)?;
         }
