@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use clap::{Command, CommandFactory as _, FromArgMatches as _};
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
 use cli::completion::{attach, run_with_timeout};
-use docker_client::{Engine, Environment, ListFilter, context_names};
+use docker_client::{Engine, Environment, context_names};
 
 use crate::args::{Cli, EngineArgs};
 use crate::gather;
@@ -65,11 +65,7 @@ fn engine_args(words: &[OsString]) -> Option<EngineArgs> {
 }
 
 async fn list_containers(engine: &Engine) -> Option<Vec<NameAndImage>> {
-    let filter = ListFilter {
-        all: true,
-        ..ListFilter::default()
-    };
-    let list = engine.list_containers(&filter).await.ok()?;
+    let list = engine.all_containers().await.ok()?;
     let mut names: Vec<NameAndImage> = list
         .iter()
         .filter_map(|container| {

@@ -83,12 +83,11 @@ fn read_saved(input: &Input) -> Result<Vec<InspectSource>, ShownError> {
         sources.retain(|candidate| names.iter().any(|name| candidate.is_named(name)));
     }
     if input.image_file.is_some() && sources.iter().all(|source| source.image.is_none()) {
+        let first = sources.first();
+        let image = first.and_then(|source| source.container["Image"].as_str());
         return Err(ShownError::failed(format!(
             "the image file does not contain the container's image {}",
-            sources
-                .first()
-                .and_then(|source| source.container["Image"].as_str())
-                .unwrap_or_default()
+            image.unwrap_or_default()
         )));
     }
     Ok(sources)
@@ -100,11 +99,8 @@ fn from_file(file: &Path, input: &Input) -> Result<Vec<InspectSource>, ShownErro
         Some(file) => parse_images(&read_limited(file)?, &origin(file))?,
         None => Vec::new(),
     };
-    Ok(parse_containers(
-        &read_limited(file)?,
-        &origin(file),
-        &images,
-    )?)
+    let bytes = read_limited(file)?;
+    Ok(parse_containers(&bytes, &origin(file), &images)?)
 }
 
 fn is_stdin(file: &Path) -> bool {
@@ -125,15 +121,11 @@ fn read_limited(file: &Path) -> Result<Vec<u8>, ShownError> {
     let limit = MAX_SAVED_BYTES as u64 + 1;
     let mut bytes = Vec::new();
     let (result, kind) = if is_stdin(file) {
-        (
-            std::io::stdin().take(limit).read_to_end(&mut bytes),
-            Kind::Failed,
-        )
+        let result = std::io::stdin().take(limit).read_to_end(&mut bytes);
+        (result, Kind::Failed)
     } else {
-        (
-            File::open(file).and_then(|file| file.take(limit).read_to_end(&mut bytes)),
-            Kind::Usage,
-        )
+        let result = File::open(file).and_then(|file| file.take(limit).read_to_end(&mut bytes));
+        (result, Kind::Usage)
     };
     result.map_err(|error| {
         ShownError::new(kind, format!("cannot read {}", origin(file))).caused_by(error)

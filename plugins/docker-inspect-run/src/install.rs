@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Implements `install-plugin`, which makes this binary available as `docker inspectrun`.
 
+use std::env::consts::EXE_SUFFIX;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -37,10 +38,7 @@ pub fn install(
             ShownError::failed("cannot find the path of this binary").caused_by(error)
         })?;
     std::fs::create_dir_all(&dir).map_err(|error| create_error(&dir, error))?;
-    let link = dir.join(format!(
-        "docker-{PLUGIN_NAME}{}",
-        std::env::consts::EXE_SUFFIX
-    ));
+    let link = dir.join(format!("docker-{PLUGIN_NAME}{EXE_SUFFIX}"));
     if let Ok(existing) = std::fs::symlink_metadata(&link) {
         let is_this_binary = link.canonicalize().is_ok_and(|real| real == program);
         if is_this_binary && !existing.is_symlink() {
@@ -80,8 +78,7 @@ fn stable_link_target(program: &Path, link: &Path, search_path: Option<&OsStr>) 
     let folders = search_path.into_iter().flat_map(std::env::split_paths);
     folders
         .flat_map(|folder| {
-            [NAMES.file, KUBECTL_FILE]
-                .map(|name| folder.join(format!("{name}{}", std::env::consts::EXE_SUFFIX)))
+            [NAMES.file, KUBECTL_FILE].map(|name| folder.join(format!("{name}{EXE_SUFFIX}")))
         })
         .find(links_to_program)
         .unwrap_or_else(|| program.to_owned())

@@ -64,20 +64,13 @@ pub fn parse_call(mut argv: Vec<OsString>) -> PluginCall {
         .first()
         .and_then(|program| Path::new(program).file_stem())
         .is_some_and(|name| name == "docker-inspectrun");
-    if as_plugin {
-        match words.first().map(String::as_str) {
-            // `docker help inspectrun`
-            Some("help") => {
-                argv.truncate(1);
-                argv.push("--help".into());
-            }
-            _ => {
-                if let Some(index) = plugin_name_index(&words) {
-                    // Unlike `words`, `argv` begins with the program's path.
-                    argv.remove(index + 1);
-                }
-            }
-        }
+    if as_plugin && words.first().is_some_and(|word| word == "help") {
+        // `docker help inspectrun`
+        argv.truncate(1);
+        argv.push("--help".into());
+    } else if as_plugin && let Some(index) = plugin_name_index(&words) {
+        // Unlike `words`, `argv` begins with the program's path.
+        argv.remove(index + 1);
     }
     PluginCall::Run(argv)
 }

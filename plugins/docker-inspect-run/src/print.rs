@@ -5,9 +5,8 @@ use base::error::ShownError;
 use base::terminal::{visible, visible_json};
 use cli::output::Printer;
 use containers::inspect::{
-    AppliedChange, CreateRequest, EditedContainer, InspectError, InspectSource, Loss, RunSpec,
-    ShellStyle, Verb, argv, compose, edit_container, mask_entry, mask_text, redact, run_spec,
-    shell,
+    AppliedChange, CreateRequest, InspectError, InspectSource, Loss, RunSpec, ShellStyle, Verb,
+    argv, compose, edit_container, mask_entry, mask_text, redact, run_spec, shell,
 };
 
 use crate::args::{Cli, Format};
@@ -20,20 +19,18 @@ pub fn print(cli: &Cli, sources: Vec<InspectSource>, printer: Printer) -> Result
     let mut texts = Vec::new();
     let mut losses: Vec<(String, Loss)> = Vec::new();
     let mut requests = Vec::new();
+    let mut compose_engine = None;
     for source in sources {
         let engine = source.engine.clone();
-        let EditedContainer {
-            mut request,
-            changed,
-            ..
-        } = match edit_container(source, &changes, cli.output.fresh_volumes) {
+        let edited = match edit_container(source, &changes, cli.output.fresh_volumes) {
             Err(error @ InspectError::NoImage { .. }) if is_list && !cli.output.strict => {
                 printer.warning(&format!("{error}; it is skipped"));
                 continue;
             }
             result => result?,
         };
-        print_changes(&changed, printer);
+        print_changes(&edited.changed, printer);
+        let mut request = edited.request;
         if cli.output.redact {
             let count = redact(&mut request);
             let values = if count == 1 { "value is" } else { "values are" };
@@ -41,7 +38,8 @@ pub fn print(cli: &Cli, sources: Vec<InspectSource>, printer: Printer) -> Result
         }
         let name = request.name.clone();
         if cli.output.output == Format::Compose {
-            requests.push((request, engine));
+            requests.push(request);
+            compose_engine.get_or_insert(engine);
             continue;
         }
         let mut spec = run_spec(&request, &engine);
@@ -54,18 +52,11 @@ pub fn print(cli: &Cli, sources: Vec<InspectSource>, printer: Printer) -> Result
     }
     let text = match cli.output.output {
         Format::Compose => {
-            let engine = requests
-                .first()
-                .map(|(_, engine)| engine.clone())
-                .unwrap_or_default();
-            let requests: Vec<CreateRequest> =
-                requests.into_iter().map(|(request, _)| request).collect();
+            let engine = compose_engine.unwrap_or_default();
             let (text, compose_losses) = compose(&requests, &engine, cli.output.redact);
-            losses.extend(
-                compose_losses
-                    .into_iter()
-                    .map(|loss| ("compose".to_owned(), loss)),
-            );
+            for loss in compose_losses {
+                losses.push(("compose".to_owned(), loss));
+            }
             text
         }
         Format::Shell => texts.join(if cli.output.oneline { "\n" } else { "\n\n" }),
@@ -105,21 +96,16 @@ fn render(cli: &Cli, request: &CreateRequest, all_networks: bool, spec: &mut Run
             let others = request.endpoints.iter().skip(1);
             let others: Vec<&str> = others.map(|endpoint| endpoint.network.as_str()).collect();
             if !all_networks && !others.is_empty() {
-                spec.losses.push(Loss {
-                    field: "NetworkSettings.Networks".to_owned(),
-                    why: format!(
-                        "this engine accepts only one network per request; connect {} afterwards",
-                        others.join(", ")
-                    ),
-                    harmless: false,
-                });
+                let why = format!(
+                    "this engine accepts only one network per request; connect {} afterwards",
+                    others.join(", ")
+                );
+                spec.losses.push(Loss::new("NetworkSettings.Networks", why));
             }
             if let Some(platform) = &request.platform {
-                spec.losses.push(Loss {
-                    field: "ImageManifestDescriptor.platform".to_owned(),
-                    why: format!("pass it as a query parameter: create?platform={platform}"),
-                    harmless: false,
-                });
+                let why = format!("pass it as a query parameter: create?platform={platform}");
+                spec.losses
+                    .push(Loss::new("ImageManifestDescriptor.platform", why));
             }
             visible_json(&request.body(all_networks), /* pretty */ true)
         }

@@ -38,10 +38,8 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     } else {
         Printer::new(/* quiet */ false, printer.is_plain())
     };
-    let _lock = container_lock::acquire(
-        &engine_identity(&engine.info().await?, engine.host()),
-        &name,
-    )?;
+    let engine_id = engine_identity(&engine.info().await?, engine.host());
+    let _lock = container_lock::acquire(&engine_id, &name)?;
     let keeps_new_container =
         earlier_run::recover_interrupted_run(&engine, &name, cli, plan_printer, &stop).await?;
     if keeps_new_container && is_already_applied(&engine, &name, &changes).await? {
@@ -165,20 +163,14 @@ async fn warn_of_data_loss(
 ) -> Result<(), ShownError> {
     const MAX_LISTED: usize = 5;
     let files = files_outside_volumes(&engine.changed_files(&plan.old_id).await?, container);
-    let shown: Vec<String> = files
-        .iter()
-        .take(MAX_LISTED)
-        .map(|path| visible(path))
-        .collect();
     if files.is_empty() {
         return Ok(());
     }
-    let more = if files.len() > MAX_LISTED {
-        ", …"
-    } else {
-        ""
-    };
-    let list = format!("{}{more}", shown.join(", "));
+    let shown = files.iter().take(MAX_LISTED).map(|path| visible(path));
+    let mut list = shown.collect::<Vec<_>>().join(", ");
+    if files.len() > MAX_LISTED {
+        list.push_str(", …");
+    }
     // Without `--remove-old`, this function is called only for a container that has `--rm`.
     if cli.act.yes && !plan.remove_old {
         let name = &plan.name;

@@ -20,10 +20,8 @@ pub async fn remove_old(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         return Err(ShownError::usage("--remove-old requires a container name"));
     }
     let engine = gather::engine(&cli.engine)?;
-    let names = removable_old_versions(&engine, &cli.input.containers, &|text| {
-        printer.warning(text)
-    })
-    .await?;
+    let warn = |text: &str| printer.warning(text);
+    let names = removable_old_versions(&engine, &cli.input.containers, &warn).await?;
     if names.is_empty() {
         printer.note("there is no old container to remove");
         return Ok(());

@@ -31,11 +31,8 @@ fn internal_error(location: Option<&Location<'_>>) -> ShownError {
     let position = location.map_or_else(
         || "unknown location".to_owned(),
         |source| {
-            format!(
-                "{}:{}",
-                strip_registry_directory(source.file()),
-                source.line()
-            )
+            let file = strip_registry_directory(source.file());
+            format!("{file}:{}", source.line())
         },
     );
     ShownError::failed(format!(

@@ -8,7 +8,9 @@ use docker_client::{Engine, EngineError, Reply, escape_segment};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Map, Value};
 
+use crate::inspect::json::text;
 use crate::inspect::{EngineFacts, InspectSource, referred_ids, refers_to_image};
+use crate::recreate::if_exists;
 
 /// Over ssh, each call needs its own channel.
 const MAX_CONCURRENT_CALLS: usize = 8;
@@ -28,7 +30,7 @@ impl InspectSource {
         let list = engine.all_containers().await?;
         let ids: Vec<String> = list
             .iter()
-            .map(|container| text(container, "Id").to_owned())
+            .map(|container| text(&container["Id"]).to_owned())
             .collect();
         let skip_missing = true;
         fetch_sources(engine, &ids, skip_missing).await
@@ -77,11 +79,12 @@ async fn fetch_sources(
         if facts.podman {
             add_bounding_capabilities(engine, &mut container).await;
         }
-        let image = images.get(text(&container, "Image")).cloned().flatten();
+        let image = images.get(text(&container["Image"])).cloned().flatten();
         // If the image does not list the name that the container used, see what that name refers to now.
         let current_image_id = match (&image, container.pointer("/Config/Image")) {
             (Some(image), Some(Value::String(reference))) if !refers_to_image(reference, image) => {
-                image_id(engine, reference).await?
+                let current = if_exists(engine.inspect_image(reference).await)?;
+                current.map(|image| text(&image["Id"]).to_owned())
             }
             _ => None,
         };
@@ -99,10 +102,8 @@ async fn fetch_sources(
 /// Adds the granted capabilities, which only Podman's own API reports. If the call fails, they are
 /// inferred from `CapDrop` instead.
 async fn add_bounding_capabilities(engine: &Engine, container: &mut Value) {
-    let path = format!(
-        "/v4.0.0/libpod/containers/{}/json",
-        escape_segment(text(container, "Id"))
-    );
+    let id = escape_segment(text(&container["Id"]));
+    let path = format!("/v4.0.0/libpod/containers/{id}/json");
     if let Ok(native) = engine.get_json(&path).await
         && let Some(fields) = container.as_object_mut()
     {
@@ -117,7 +118,7 @@ async fn fetch_images(
 ) -> Result<BTreeMap<String, Option<Value>>, EngineError> {
     let mut ids: Vec<&str> = replies
         .iter()
-        .map(|reply| text(&reply.json, "Image"))
+        .map(|reply| text(&reply.json["Image"]))
         .collect();
     ids.sort_unstable();
     ids.dedup();
@@ -139,44 +140,23 @@ async fn referenced_names(
 ) -> Result<Map<String, Value>, EngineError> {
     let mut names = Map::new();
     for id in replies.iter().flat_map(|reply| referred_ids(&reply.json)) {
-        if names.contains_key(&id) {
-            continue;
-        }
-        match engine.inspect_container(&id).await {
-            Ok(container) => {
-                let name = text(&container, "Name").trim_start_matches('/');
-                names.insert(id, Value::from(name));
-            }
-            // A removed container can only be referred to by its ID.
-            Err(EngineError::NotFound { .. }) => {}
-            Err(error) => return Err(error),
+        // A removed container can only be referred to by its ID.
+        if !names.contains_key(&id)
+            && let Some(container) = if_exists(engine.inspect_container(&id).await)?
+        {
+            let name = text(&container["Name"]).trim_start_matches('/');
+            names.insert(id, Value::from(name));
         }
     }
     for reply in replies {
-        let mode = reply
-            .json
-            .pointer("/HostConfig/NetworkMode")
-            .and_then(Value::as_str);
-        let Some(mode) = mode.filter(|mode| is_network_id(mode)) else {
-            continue;
-        };
-        match engine.inspect_network(mode).await {
-            Ok(network) => {
-                names.insert(mode.to_owned(), Value::from(text(&network, "Name")));
-            }
-            Err(EngineError::NotFound { .. }) => {}
-            Err(error) => return Err(error),
+        let mode = text(&reply.json["HostConfig"]["NetworkMode"]);
+        if is_network_id(mode)
+            && let Some(network) = if_exists(engine.inspect_network(mode).await)?
+        {
+            names.insert(mode.to_owned(), Value::from(text(&network["Name"])));
         }
     }
     Ok(names)
-}
-
-async fn image_id(engine: &Engine, reference: &str) -> Result<Option<String>, EngineError> {
-    match engine.inspect_image(reference).await {
-        Ok(image) => Ok(Some(text(&image, "Id").to_owned())),
-        Err(EngineError::NotFound { .. }) => Ok(None),
-        Err(error) => Err(error),
-    }
 }
 
 /// Returns whether a network mode looks like a short (12 digits) or full network ID. Before a
@@ -205,8 +185,4 @@ fn retain_keys(mut object: Value, keys: &[&str]) -> Value {
         map.retain(|key, _| keys.contains(&key.as_str()));
     }
     object
-}
-
-fn text<'a>(value: &'a Value, key: &str) -> &'a str {
-    value.get(key).and_then(Value::as_str).unwrap_or_default()
 }

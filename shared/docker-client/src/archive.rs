@@ -18,12 +18,10 @@ use super::{Engine, EngineError};
 impl Engine {
     /// Returns the size in bytes of `path` in a running or stopped container.
     pub async fn file_size(&self, container: &str, path: &str) -> Result<u64, EngineError> {
-        let url = format!(
-            "/containers/{}/archive{}",
-            escape_segment(container),
-            query([("path", path)])
-        );
-        let headers = match self.http.head(&url, self.call_timeout).await {
+        let query = query([("path", path)]);
+        let url = format!("/containers/{}/archive{query}", escape_segment(container));
+        let response = self.http.headers(Method::HEAD, &url, self.call_timeout);
+        let headers = match response.await {
             // A HEAD response has no body, so the engine's message is unavailable.
             Err(EngineError::NotFound { .. }) => {
                 return Err(EngineError::NotFound {
@@ -32,10 +30,8 @@ impl Engine {
             }
             other => other?,
         };
-        let invalid_response = |why: &str| EngineError::InvalidResponse {
-            what: format!("{} {url}", Method::HEAD),
-            why: why.to_owned(),
-        };
+        let invalid_response =
+            |why: &str| EngineError::invalid_response(&format!("HEAD {url}"), why);
         let header = headers.get("x-docker-container-path-stat").ok_or_else(|| {
             invalid_response("the header X-Docker-Container-Path-Stat is missing")
         })?;

@@ -48,21 +48,14 @@ impl Engine {
                 what: what.to_owned(),
                 seconds: self.call_timeout.as_secs(),
             },
-            other => match self.http.transport_error(&other) {
-                // `transport_error` takes any unknown error for a failed connection, even invalid JSON.
-                EngineError::Connection { why, .. }
-                    if matches!(
-                        other,
-                        Error::JsonDataError { .. } | Error::JsonSerdeError { .. }
-                    ) =>
-                {
-                    EngineError::InvalidResponse {
-                        what: what.to_owned(),
-                        why,
-                    }
+            Error::JsonDataError { .. } | Error::JsonSerdeError { .. } => {
+                match self.http.transport_error(&error) {
+                    // `transport_error` takes any unknown error for a failed connection, even invalid JSON.
+                    EngineError::Connection { why, .. } => EngineError::invalid_response(what, why),
+                    engine_error => engine_error,
                 }
-                engine_error => engine_error,
-            },
+            }
+            other => self.http.transport_error(&other),
         }
     }
 }

@@ -41,16 +41,11 @@ impl Engine {
         }
         let filters = Value::Object(filters).to_string();
         let all = if filter.all { "1" } else { "0" };
-        let path = format!(
-            "/containers/json{}",
-            query([("all", all), ("filters", &filters)])
-        );
+        let query = query([("all", all), ("filters", &filters)]);
+        let path = format!("/containers/json{query}");
         match self.get_json(&path).await? {
             Value::Array(list) => Ok(list),
-            _ => Err(EngineError::InvalidResponse {
-                what: path,
-                why: "it is not a list".to_owned(),
-            }),
+            _ => Err(EngineError::invalid_response(&path, "it is not a list")),
         }
     }
 
@@ -107,20 +102,17 @@ impl Engine {
 
     /// Lists the changes to a container's file system, as `docker diff` does. Volumes are excluded.
     pub async fn changed_files(&self, container: &str) -> Result<Value, EngineError> {
-        self.get_json(&format!(
-            "/containers/{}/changes",
-            escape_segment(container)
-        ))
-        .await
+        let path = format!("/containers/{}/changes", escape_segment(container));
+        self.get_json(&path).await
     }
 
     async fn get_object(&self, path: &str) -> Result<Value, EngineError> {
         match self.get_json(path).await? {
             value @ Value::Object(_) => Ok(value),
-            _ => Err(EngineError::InvalidResponse {
-                what: path.to_owned(),
-                why: "it is not a JSON object".to_owned(),
-            }),
+            _ => Err(EngineError::invalid_response(
+                path,
+                "it is not a JSON object",
+            )),
         }
     }
 }

@@ -1,31 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Loads a context that `docker context create` stored.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use net::{Pem, TlsMaterial};
 use sha2::{Digest as _, Sha256};
 
-use super::{DockerHost, EngineError};
-
-/// A named engine in Docker's configuration directory.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Context {
-    pub name: String,
-    pub host: DockerHost,
-    pub tls: Option<TlsMaterial>,
-}
+use super::{DockerHost, Endpoint, EngineError};
 
 /// Returns the name of a context's directory, which is the SHA-256 of the context's name
 /// (docker/cli `cli/context/store/store.go`).
-fn context_id(name: &str) -> String {
+pub(super) fn context_id(name: &str) -> String {
     Sha256::digest(name.as_bytes())
         .iter()
         .map(|byte| format!("{byte:02x}"))
         .collect()
 }
 
-pub fn load_context(config_dir: &Path, name: &str) -> Result<Context, EngineError> {
+/// Loads a context, which is a named engine in Docker's configuration directory.
+pub fn load_context(config_dir: &Path, name: &str) -> Result<Endpoint, EngineError> {
     let id = context_id(name);
     let meta = config_dir.join("contexts/meta").join(&id).join("meta.json");
     let text = match std::fs::read_to_string(&meta) {
@@ -41,14 +34,10 @@ pub fn load_context(config_dir: &Path, name: &str) -> Result<Context, EngineErro
     let (host, skip_verify) = parse_meta(&text).map_err(|why| config_error(&meta, &why))?;
     let tls_dir = config_dir.join("contexts/tls").join(&id).join("docker");
     let tls = load_tls(&tls_dir, skip_verify)?;
-    Ok(Context {
-        name: name.to_owned(),
-        host,
-        tls,
-    })
+    Ok(Endpoint { host, tls })
 }
 
-fn config_error(path: &Path, why: &str) -> EngineError {
+pub(super) fn config_error(path: &Path, why: &str) -> EngineError {
     EngineError::ConfigFile {
         path: path.display().to_string(),
         why: why.to_owned(),
@@ -61,14 +50,8 @@ fn parse_meta(text: &str) -> Result<(DockerHost, bool), String> {
     let endpoint = value
         .pointer("/Endpoints/docker")
         .ok_or("it has no docker endpoint")?;
-    let host = endpoint
-        .get("Host")
-        .and_then(|host| host.as_str())
-        .unwrap_or_default();
-    let skip = endpoint
-        .get("SkipTLSVerify")
-        .and_then(|skip| skip.as_bool())
-        .unwrap_or(false);
+    let host = endpoint["Host"].as_str().unwrap_or_default();
+    let skip = endpoint["SkipTLSVerify"].as_bool().unwrap_or(false);
     let host = if host.is_empty() {
         DockerHost::default_local()
     } else {
@@ -79,13 +62,9 @@ fn parse_meta(text: &str) -> Result<(DockerHost, bool), String> {
 
 /// Loads a context's TLS files. Docker uses TLS only if one exists or verification is skipped.
 fn load_tls(directory: &Path, skip_verify: bool) -> Result<Option<TlsMaterial>, EngineError> {
-    let load = |role: &'static str, name: &str| -> Result<Option<Pem>, EngineError> {
-        let path: PathBuf = directory.join(name);
-        if path.exists() {
-            Ok(Some(Pem::load(role, &path)?))
-        } else {
-            Ok(None)
-        }
+    let load = |role: &'static str, name: &str| {
+        let path = directory.join(name);
+        path.exists().then(|| Pem::load(role, &path)).transpose()
     };
     let material = TlsMaterial {
         ca: load("CA", "ca.pem")?,

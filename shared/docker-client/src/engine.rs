@@ -46,12 +46,7 @@ impl Engine {
     /// Creates a client with a custom connection timeout. That timeout includes an ssh login, and
     /// is separate from the timeout of each call.
     pub fn with_connect_timeout(endpoint: &Endpoint, limit: Duration) -> Result<Self, EngineError> {
-        let http = Http::new(endpoint, limit)?;
-        Ok(Self {
-            http,
-            call_timeout: DEFAULT_CALL_TIMEOUT,
-            version: Arc::new(OnceCell::new()),
-        })
+        Connector::new(endpoint, limit).map(Self::with_connector)
     }
 
     /// Creates a client that calls `open` for each connection. `name` appears in messages.
@@ -59,13 +54,16 @@ impl Engine {
     where
         F: Future<Output = std::io::Result<Box<dyn TunnelStream>>> + Send + 'static,
     {
-        let connector = Connector::with_tunnel(
+        Self::with_connector(Connector::with_tunnel(
             name,
             Box::new(move || Box::pin(open())),
             DEFAULT_CONNECT_TIMEOUT,
-        );
+        ))
+    }
+
+    fn with_connector(connector: Connector) -> Self {
         Self {
-            http: Http::with_connector(connector),
+            http: Http::new(connector),
             call_timeout: DEFAULT_CALL_TIMEOUT,
             version: Arc::default(),
         }
@@ -95,27 +93,19 @@ impl Engine {
     }
 
     pub async fn get_json(&self, path: &str) -> Result<Value, EngineError> {
-        self.call(Method::GET, path, None)
-            .await
-            .map(|reply| reply.json)
+        Ok(self.call(Method::GET, path, None).await?.json)
     }
 
     pub async fn post_json(&self, path: &str, body: &Value) -> Result<Value, EngineError> {
-        self.call(Method::POST, path, Some(body))
-            .await
-            .map(|reply| reply.json)
+        Ok(self.call(Method::POST, path, Some(body)).await?.json)
     }
 
     pub async fn post(&self, path: &str) -> Result<Value, EngineError> {
-        self.call(Method::POST, path, None)
-            .await
-            .map(|reply| reply.json)
+        Ok(self.call(Method::POST, path, None).await?.json)
     }
 
     pub async fn delete(&self, path: &str) -> Result<Value, EngineError> {
-        self.call(Method::DELETE, path, None)
-            .await
-            .map(|reply| reply.json)
+        Ok(self.call(Method::DELETE, path, None).await?.json)
     }
 
     /// Returns the newest API version that the engine supports. The result is cached.
@@ -148,11 +138,8 @@ pub fn escape_segment(text: &str) -> String {
 
 /// Builds a query string with its leading question mark, or an empty string if there are no pairs.
 pub fn query<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    let mut text = url::form_urlencoded::Serializer::new(String::new());
-    for (key, value) in pairs {
-        text.append_pair(key, value);
-    }
-    let text = text.finish();
+    let mut serializer = url::form_urlencoded::Serializer::new(String::new());
+    let text = serializer.extend_pairs(pairs).finish();
     if text.is_empty() {
         text
     } else {

@@ -67,6 +67,13 @@ pub enum EngineError {
     TooLarge { what: String, limit_bytes: u64 },
 }
 
+impl EngineError {
+    pub(crate) fn invalid_response(what: &str, why: impl ToString) -> Self {
+        let (what, why) = (what.to_owned(), why.to_string());
+        Self::InvalidResponse { what, why }
+    }
+}
+
 impl Explain for EngineError {
     fn kind(&self) -> Kind {
         match self {

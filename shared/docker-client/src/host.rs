@@ -58,9 +58,7 @@ impl DockerHost {
         }
         let (scheme, rest) = trimmed.split_once("://").unwrap_or(("tcp", trimmed));
         match scheme {
-            "unix" if rest.starts_with('/') => Ok(Self::Unix {
-                path: PathBuf::from(rest),
-            }),
+            "unix" if rest.starts_with('/') => Ok(Self::Unix { path: rest.into() }),
             "unix" => Err(invalid("a unix socket needs an absolute path")),
             "tcp" | "http" | "https" => {
                 let rest = rest.strip_suffix('/').unwrap_or(rest);
@@ -68,17 +66,12 @@ impl DockerHost {
                     return Err(invalid("a path after the port is not supported"));
                 }
                 let (host, port) = host_and_port(rest).map_err(invalid)?;
-                Ok(Self::Tcp {
-                    host,
-                    port,
-                    https: scheme == "https",
-                })
+                let https = scheme == "https";
+                Ok(Self::Tcp { host, port, https })
             }
             "ssh" => parse_ssh(rest).map_err(invalid),
             "npipe" if !cfg!(windows) => Err(invalid("named pipes are available only on Windows")),
-            "npipe" if rest.starts_with("//./pipe/") => Ok(Self::NamedPipe {
-                path: PathBuf::from(rest),
-            }),
+            "npipe" if rest.starts_with("//./pipe/") => Ok(Self::NamedPipe { path: rest.into() }),
             "npipe" => Err(invalid(
                 "a named pipe must have the form `npipe:////./pipe/NAME`",
             )),
@@ -92,20 +85,16 @@ impl DockerHost {
 fn without_password(value: &str) -> String {
     let scheme_end = value.find("://").map_or(0, |index| index + "://".len());
     let (scheme, rest) = value.split_at(scheme_end);
-    match rest.rsplit_once('@') {
-        Some((login, host)) => match login.split_once(':') {
-            Some((user, _)) => format!("{scheme}{user}:…@{host}"),
-            None => value.to_owned(),
-        },
-        None => value.to_owned(),
+    if let Some((login, host)) = rest.rsplit_once('@')
+        && let Some((user, _)) = login.split_once(':')
+    {
+        return format!("{scheme}{user}:…@{host}");
     }
+    value.to_owned()
 }
 
 fn parse_ssh(rest: &str) -> Result<DockerHost, &'static str> {
-    let (authority, path) = match rest.find('/') {
-        Some(index) => rest.split_at(index),
-        None => (rest, ""),
-    };
+    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let (user, address) = match authority.rsplit_once('@') {
         Some((user, address)) => (Some(user), address),
         None => (None, authority),
@@ -135,17 +124,11 @@ fn host_and_port(text: &str) -> Result<(String, Option<u16>), &'static str> {
         let (host, after) = bracketed
             .split_once(']')
             .ok_or("the bracket is not closed")?;
-        match after {
-            "" => (host, None),
-            _ => (
-                host,
-                Some(
-                    after
-                        .strip_prefix(':')
-                        .ok_or("only :PORT may follow the bracket")?,
-                ),
-            ),
+        let port = after.strip_prefix(':');
+        if port.is_none() && !after.is_empty() {
+            return Err("only :PORT may follow the bracket");
         }
+        (host, port)
     } else {
         match text.split_once(':') {
             Some((_, port)) if port.contains(':') => {
@@ -161,12 +144,10 @@ fn host_and_port(text: &str) -> Result<(String, Option<u16>), &'static str> {
     if host.contains(|c: char| c.is_whitespace() || c.is_control() || c == '@') {
         return Err("the host name contains invalid characters");
     }
-    let port = match port {
+    let port = match port.map(str::parse::<u16>) {
         None => None,
-        Some(port) => match port.parse::<u16>() {
-            Ok(number) if number > 0 => Some(number),
-            _ => return Err("the port is not a number from 1 to 65535"),
-        },
+        Some(Ok(number)) if number > 0 => Some(number),
+        Some(_) => return Err("the port is not a number from 1 to 65535"),
     };
     Ok((host.to_owned(), port))
 }

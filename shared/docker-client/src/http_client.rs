@@ -2,19 +2,21 @@
 //! Sends HTTP requests to an engine, and converts failures to [`EngineError`]. A parameter named
 //! `what` describes the call in error messages, as in `GET /info`.
 
+use std::io;
 use std::time::Duration;
 
 use bollard::BollardRequest;
 use bytes::Bytes;
+use futures_util::stream::BoxStream;
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, Limited};
-use hyper::body::Incoming;
+use http_body_util::{BodyExt as _, Either, Full, Limited, StreamBody};
+use hyper::body::{Frame, Incoming};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use serde_json::Value;
 
 use super::connect::{Connector, TransportError};
-use super::{ApiVersion, Endpoint, EngineError, Reply};
+use super::{ApiVersion, EngineError, Reply};
 
 /// Far above any real response: 500 containers with long environments take a few MB.
 const JSON_LIMIT_BYTES: u64 = 256 << 20;
@@ -23,29 +25,14 @@ const JSON_LIMIT_BYTES: u64 = 256 << 20;
 #[derive(Clone)]
 pub(super) struct Http {
     connector: Connector,
-    client: Client<Connector, bollard_body::Body>,
+    client: Client<Connector, RequestBody>,
 }
 
 /// Repeats bollard's request body type, which bollard does not export.
-mod bollard_body {
-    pub(super) type Body = http_body_util::Either<http_body_util::Full<bytes::Bytes>, BoxedStream>;
-    pub(super) type BoxedStream = http_body_util::StreamBody<
-        std::pin::Pin<
-            Box<
-                dyn futures_util::Stream<
-                        Item = Result<hyper::body::Frame<bytes::Bytes>, std::io::Error>,
-                    > + Send,
-            >,
-        >,
-    >;
-}
+type RequestBody = Either<Full<Bytes>, StreamBody<BoxStream<'static, io::Result<Frame<Bytes>>>>>;
 
 impl Http {
-    pub(super) fn new(endpoint: &Endpoint, connect_timeout: Duration) -> Result<Self, EngineError> {
-        Connector::new(endpoint, connect_timeout).map(Self::with_connector)
-    }
-
-    pub(super) fn with_connector(connector: Connector) -> Self {
+    pub(super) fn new(connector: Connector) -> Self {
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(Duration::from_secs(20))
@@ -75,20 +62,10 @@ impl Http {
     /// Reads the API version from `/_ping`, the engine's cheapest call.
     pub(super) async fn ping(&self, timeout: Duration) -> Result<Option<ApiVersion>, EngineError> {
         let headers = self.headers(Method::GET, "/_ping", timeout).await?;
-        Ok(header(&headers, "api-version")
-            .as_deref()
-            .and_then(ApiVersion::parse))
+        Ok(header(&headers, "api-version").and_then(ApiVersion::parse))
     }
 
-    pub(super) async fn head(
-        &self,
-        path: &str,
-        timeout: Duration,
-    ) -> Result<http::HeaderMap, EngineError> {
-        self.headers(Method::HEAD, path, timeout).await
-    }
-
-    async fn headers(
+    pub(super) async fn headers(
         &self,
         method: Method,
         path: &str,
@@ -147,19 +124,14 @@ impl Http {
             if !parts.status.is_success() && parts.status != StatusCode::NOT_MODIFIED {
                 return Err(self.status_error(parts.status.as_u16(), &what, &bytes));
             }
-            let api_version = header(&parts.headers, "api-version")
-                .as_deref()
-                .and_then(ApiVersion::parse);
-            let server = header(&parts.headers, "server");
+            let api_version = header(&parts.headers, "api-version").and_then(ApiVersion::parse);
+            let server = header(&parts.headers, "server").map(str::to_owned);
             let json = if bytes.is_empty() {
                 Value::Null
             } else {
                 serde_json::from_slice(&bytes).map_err(|error| {
                     if api_version.is_some() {
-                        EngineError::InvalidResponse {
-                            what: what.clone(),
-                            why: error.to_string(),
-                        }
+                        EngineError::invalid_response(&what, error)
                     } else {
                         self.not_an_engine("the response is not JSON")
                     }
@@ -192,10 +164,7 @@ impl Http {
         }
         request
             .body(bollard::body_full(bytes))
-            .map_err(|error| EngineError::InvalidResponse {
-                what: path.to_owned(),
-                why: error.to_string(),
-            })
+            .map_err(|error| EngineError::invalid_response(path, error))
     }
 
     async fn collect(&self, body: Incoming, what: &str) -> Result<Bytes, EngineError> {
@@ -221,20 +190,15 @@ impl Http {
 
     /// Converts an error response, keeping the engine's message.
     pub(super) fn status_error(&self, status: u16, what: &str, body: &[u8]) -> EngineError {
-        let message = serde_json::from_slice::<Value>(body)
-            .ok()
-            .and_then(|value| {
-                let text = value.get("message").or_else(|| value.get("cause"))?;
-                Some(text.as_str()?.trim().to_owned())
-            });
-        let Some(message) = message else {
+        let json: Value = serde_json::from_slice(body).unwrap_or_default();
+        let Some(Value::String(message)) = json.get("message").or_else(|| json.get("cause")) else {
             let text = String::from_utf8_lossy(body);
             if text.contains("HTTP request to an HTTPS server") {
                 return self.not_an_engine("it requires TLS");
             }
             return self.not_an_engine(&format!("HTTP status {status} without a docker message"));
         };
-        error_for_status(status, what, message)
+        error_for_status(status, what, message.trim().to_owned())
     }
 
     /// Extracts the [`EngineError`] from hyper's chain of errors, or else classifies the chain.
@@ -246,7 +210,7 @@ impl Http {
                 return engine_error.clone();
             }
             // `io::Error::source` skips the error that it wraps, so that one is checked here.
-            if let Some(io) = inner.downcast_ref::<std::io::Error>()
+            if let Some(io) = inner.downcast_ref::<io::Error>()
                 && let Some(TransportError(engine_error)) = io
                     .get_ref()
                     .and_then(|inside| inside.downcast_ref::<TransportError>())
@@ -289,9 +253,6 @@ pub(super) fn error_for_status(status: u16, what: &str, message: String) -> Engi
     }
 }
 
-fn header(headers: &http::HeaderMap, name: &str) -> Option<String> {
-    headers
-        .get(name)
-        .and_then(|value| value.to_str().ok())
-        .map(str::to_owned)
+fn header<'a>(headers: &'a http::HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
 }

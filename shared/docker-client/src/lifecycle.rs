@@ -48,16 +48,11 @@ impl Engine {
     ) -> Result<CreatedContainer, EngineError> {
         let name = name.map(|name| ("name", name));
         let platform = platform.map(|platform| ("platform", platform));
-        let path = format!(
-            "/containers/create{}",
-            query(name.into_iter().chain(platform))
-        );
+        let query = query(name.into_iter().chain(platform));
+        let path = format!("/containers/create{query}");
         let reply = self.post_json(&path, request).await?;
         let Some(id) = reply.get("Id").and_then(Value::as_str) else {
-            return Err(EngineError::InvalidResponse {
-                what: path,
-                why: "it has no Id".to_owned(),
-            });
+            return Err(EngineError::invalid_response(&path, "it has no Id"));
         };
         let warnings = reply.get("Warnings").and_then(Value::as_array);
         let warnings = warnings.into_iter().flatten().filter_map(Value::as_str);
@@ -145,13 +140,10 @@ impl Engine {
             let mut responses = docker.wait_container(&container, Some(options));
             match responses.next().await {
                 Some(Ok(response)) => {
-                    let error = response
-                        .error
-                        .and_then(|error| error.message)
-                        .unwrap_or_default();
+                    let error = response.error.and_then(|error| error.message);
                     Ok(ExitState {
                         code: response.status_code,
-                        error,
+                        error: error.unwrap_or_default(),
                     })
                 }
                 // bollard reports every non-zero exit code as an error.
@@ -159,10 +151,7 @@ impl Engine {
                     Ok(ExitState { code, error })
                 }
                 Some(Err(error)) => Err(self.bollard_error("wait", error)),
-                None => Err(EngineError::InvalidResponse {
-                    what: "wait".to_owned(),
-                    why: "it is empty".to_owned(),
-                }),
+                None => Err(EngineError::invalid_response("wait", "it is empty")),
             }
         };
         self.http.with_timeout("wait", timeout, work).await

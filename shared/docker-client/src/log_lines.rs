@@ -65,7 +65,7 @@ impl Engine {
                     });
                 }
             }
-            Ok(assembler.finish())
+            Ok(assembler.lines)
         };
         self.http
             .with_timeout("logs", self.call_timeout, work)
@@ -116,10 +116,6 @@ impl LineAssembler {
             *unfinished = None;
         }
     }
-
-    fn finish(self) -> Vec<LogLine> {
-        self.lines
-    }
 }
 
 fn split_time(text: &str) -> (Option<Timestamp>, &str) {
@@ -142,7 +138,7 @@ mod tests {
         assembler.add(LogStream::Stdout, b"2026-11-22T10:00:02Z end\n");
         assembler.add(LogStream::Stdout, b"2026-11-22T10:00:03Z \nno time\n");
         let texts: Vec<_> = assembler
-            .finish()
+            .lines
             .into_iter()
             .map(|line| {
                 (

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //! The calls that create, list and remove labelled networks and volumes.
 
-use http::Method;
 use serde_json::{Value, json};
 
 use super::engine::{escape_segment, query};
@@ -21,10 +20,8 @@ impl Engine {
 
     /// Removes a network if it exists.
     pub async fn remove_network(&self, network: &str) -> Result<(), EngineError> {
-        ignore_not_found(
-            self.delete(&format!("/networks/{}", escape_segment(network)))
-                .await,
-        )
+        let path = format!("/networks/{}", escape_segment(network));
+        ignore_not_found(self.delete(&path).await)
     }
 
     /// Creates a volume with the local driver.
@@ -35,10 +32,8 @@ impl Engine {
 
     /// Removes a volume if it exists.
     pub async fn remove_volume(&self, volume: &str) -> Result<(), EngineError> {
-        ignore_not_found(
-            self.delete(&format!("/volumes/{}", escape_segment(volume)))
-                .await,
-        )
+        let path = format!("/volumes/{}", escape_segment(volume));
+        ignore_not_found(self.delete(&path).await)
     }
 
     /// Lists the networks that have a label, given as `key` or `key=value`.
@@ -57,7 +52,7 @@ impl Engine {
     async fn list_with_label(&self, path: &str, label: &str) -> Result<Value, EngineError> {
         let filters = json!({ "label": [label] }).to_string();
         let path = format!("{path}{}", query([("filters", filters.as_str())]));
-        Ok(self.call(Method::GET, &path, None).await?.json)
+        self.get_json(&path).await
     }
 }
 

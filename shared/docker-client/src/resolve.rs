@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use net::{Pem, TlsMaterial};
 
-use super::context::{Context, load_context};
+use super::context::{config_error, load_context};
 use super::{DockerHost, EngineError};
 
 /// The docker CLI's flags that select an engine.
@@ -96,50 +96,35 @@ pub fn resolve(
     let context = match (&options.context, host) {
         (Some(name), _) => Some(name.clone()),
         (None, Some(_)) => None,
-        (None, None) => match &environment.docker_context {
-            Some(name) => Some(name.clone()),
-            None => config_dir
-                .as_deref()
-                .map(current_context)
-                .transpose()?
-                .flatten(),
+        (None, None) => match (&environment.docker_context, &config_dir) {
+            (Some(name), _) => Some(name.clone()),
+            (None, Some(directory)) => current_context(directory)?,
+            (None, None) => None,
         },
     };
-    match context.filter(|name| name != "default") {
-        Some(name) => {
-            let directory = config_dir.unwrap_or_else(|| PathBuf::from(".docker"));
-            let Context { name, host, tls } = load_context(&directory, &name)?;
-            Ok(ResolvedEngine {
-                endpoint: Endpoint { host, tls },
-                context: name,
-            })
-        }
-        None => {
-            let host = match host {
-                Some(host) if !host.is_empty() => DockerHost::parse(host)?,
-                _ => DockerHost::default_local(),
-            };
-            let tls = match host {
-                DockerHost::Tcp { https, .. } => {
-                    tls_from_options(options, environment, config_dir.as_deref(), https)?
-                }
-                _ => None,
-            };
-            Ok(ResolvedEngine {
-                endpoint: Endpoint { host, tls },
-                context: "default".to_owned(),
-            })
-        }
-    }
+    let context = context.unwrap_or_else(|| "default".to_owned());
+    let endpoint = if context == "default" {
+        let host = match host {
+            Some(host) if !host.is_empty() => DockerHost::parse(host)?,
+            _ => DockerHost::default_local(),
+        };
+        let tls = match host {
+            DockerHost::Tcp { https, .. } => {
+                tls_from_options(options, environment, config_dir.as_deref(), https)?
+            }
+            _ => None,
+        };
+        Endpoint { host, tls }
+    } else {
+        let directory = config_dir.unwrap_or_else(|| PathBuf::from(".docker"));
+        load_context(&directory, &context)?
+    };
+    Ok(ResolvedEngine { endpoint, context })
 }
 
 /// Reads `currentContext` from `config.json`, if the file exists.
 fn current_context(config_dir: &Path) -> Result<Option<String>, EngineError> {
     let path = config_dir.join("config.json");
-    let config_error = |why: String| EngineError::ConfigFile {
-        path: path.display().to_string(),
-        why,
-    };
     // The docker CLI also continues if the file is unreadable.
     let Ok(text) = std::fs::read_to_string(&path) else {
         return Ok(None);
@@ -148,11 +133,8 @@ fn current_context(config_dir: &Path) -> Result<Option<String>, EngineError> {
         return Ok(None);
     }
     let value: serde_json::Value =
-        serde_json::from_str(&text).map_err(|error| config_error(error.to_string()))?;
-    let name = value
-        .get("currentContext")
-        .and_then(|name| name.as_str())
-        .unwrap_or_default();
+        serde_json::from_str(&text).map_err(|error| config_error(&path, &error.to_string()))?;
+    let name = value["currentContext"].as_str().unwrap_or_default();
     Ok(Some(name.to_owned()).filter(|name| !name.is_empty()))
 }
 
@@ -199,11 +181,7 @@ mod tests {
     fn the_engine_is_chosen_as_docker_chooses_it() -> Result<(), Box<dyn std::error::Error>> {
         let home = tempfile::tempdir()?;
         for (name, host) in [("one", "tcp://one:1"), ("two", "tcp://two:2")] {
-            use sha2::{Digest as _, Sha256};
-            let id: String = Sha256::digest(name)
-                .iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect();
+            let id = crate::context::context_id(name);
             let directory = home.path().join("contexts/meta").join(id);
             std::fs::create_dir_all(&directory)?;
             let meta = format!(r#"{{"Endpoints":{{"docker":{{"Host":"{host}"}}}}}}"#);

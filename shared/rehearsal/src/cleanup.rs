@@ -97,21 +97,13 @@ async fn removal_pass(engine: &Engine, id: &str) -> Result<Removed, EngineError>
     }
     let label = names::label(id);
     let name = |value: &Value| value["Name"].as_str().map(str::to_owned);
-    for network in engine
-        .networks_with_label(&label)
-        .await?
-        .iter()
-        .filter_map(name)
-    {
+    let networks = engine.networks_with_label(&label).await?;
+    for network in networks.iter().filter_map(name) {
         engine.remove_network(&network).await?;
         removed.networks += 1;
     }
-    for volume in engine
-        .volumes_with_label(&label)
-        .await?
-        .iter()
-        .filter_map(name)
-    {
+    let volumes = engine.volumes_with_label(&label).await?;
+    for volume in volumes.iter().filter_map(name) {
         engine.remove_volume(&volume).await?;
         removed.volumes += 1;
     }

@@ -87,12 +87,7 @@ impl ClusterSpec {
         let voters: Vec<_> = observation
             .members
             .iter()
-            .filter(|member| {
-                member
-                    .listed
-                    .as_ref()
-                    .is_some_and(|listed| !listed.is_learner)
-            })
+            .filter(|member| matches!(&member.listed, Some(listed) if !listed.is_learner))
             .collect();
         let defaults = Self::default();
         let members = if voters.is_empty() {
@@ -107,11 +102,9 @@ impl ClusterSpec {
         let target_index = selected.as_ref().and_then(|selected| {
             voters.iter().position(|member| {
                 member.listed.as_ref().is_some_and(|listed| {
+                    let is_target_url = |url: &String| selected.target.peer_urls.contains(url);
                     listed.name == selected.target.name
-                        || listed
-                            .peer_urls
-                            .iter()
-                            .any(|url| selected.target.peer_urls.contains(url))
+                        || listed.peer_urls.iter().any(is_target_url)
                 })
             })
         });

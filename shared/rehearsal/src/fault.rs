@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use docker_client::Engine;
 
 use super::error::RehearsalError;
+use super::tar_file::TAR_TRANSFER_TIMEOUT;
 use super::{damage, request, tar_file};
 
 /// Describes the fault to the user.
@@ -38,12 +39,7 @@ pub(crate) async fn break_member(
     // Upload the same tar file, to preserve the owner, mode and times.
     let tar_stream = tar_file::stream_chunks(File::open(&tar).map_err(break_error)?);
     engine
-        .put_archive_stream(
-            container,
-            &snap_dir,
-            tar_stream,
-            tar_file::TAR_TRANSFER_TIMEOUT,
-        )
+        .put_archive_stream(container, &snap_dir, tar_stream, TAR_TRANSFER_TIMEOUT)
         .await?;
     fs::remove_file(&tar).map_err(break_error)?;
     engine.start_container(container).await?;

@@ -47,14 +47,11 @@ pub(crate) async fn keep_writing(
 ) -> Infallible {
     loop {
         let key = key(KEY_COUNT + acknowledged.len());
-        if client
-            .put(wire::PutRequest {
-                key: key.clone(),
-                ..Default::default()
-            })
-            .await
-            .is_ok()
-        {
+        let request = wire::PutRequest {
+            key: key.clone(),
+            ..Default::default()
+        };
+        if client.put(request).await.is_ok() {
             acknowledged.push(key);
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -70,13 +67,8 @@ pub async fn verify(client: &EtcdClient, acknowledged: &[Vec<u8>]) -> Result<usi
         keys_only: true,
         ..Default::default()
     };
-    let stored_keys: BTreeSet<_> = client
-        .range(request)
-        .await?
-        .kvs
-        .into_iter()
-        .map(|pair| pair.key)
-        .collect();
+    let response = client.range(request).await?;
+    let stored_keys: BTreeSet<_> = response.kvs.into_iter().map(|pair| pair.key).collect();
     let expected = (0..KEY_COUNT).map(key).chain(acknowledged.iter().cloned());
     match expected.filter(|key| !stored_keys.contains(key)).count() {
         0 => Ok(KEY_COUNT + acknowledged.len()),

@@ -23,9 +23,7 @@ pub struct Leftovers {
 
 /// Finds other rehearsals on the engine and in this user's state directory.
 pub async fn leftovers(engine: &Engine, root: &Path) -> Result<Leftovers, EngineError> {
-    let mut ids: BTreeSet<String> = directory::ids_on_engine(root, engine.host())
-        .into_iter()
-        .collect();
+    let mut ids = BTreeSet::from_iter(directory::ids_on_engine(root, engine.host()));
     let id_in = |labels: &Value| labels[names::LABEL].as_str().map(str::to_owned);
     let filter = ListFilter {
         all: true,

@@ -62,31 +62,24 @@ impl MemberContainerSpec<'_> {
     /// Members use plain HTTP on a private network. TLS would not change the replacement, and would
     /// add a certificate generator to the binary.
     pub fn request(&self) -> Value {
-        let name = names::member(self.id, self.number);
-        let network = names::network(self.id);
+        let Self { id, number, .. } = *self;
+        let name = names::member(id, number);
+        let network = names::network(id);
         let client = format!("{CLIENT_PORT}/tcp");
         let mut words = vec![
             format!("--name={name}"),
             format!("--data-dir={DATA_DIR}"),
             format!("--listen-client-urls=http://0.0.0.0:{CLIENT_PORT}"),
-            format!(
-                "--advertise-client-urls={}",
-                client_url(self.id, self.number)
-            ),
+            format!("--advertise-client-urls={}", client_url(id, number)),
             format!("--listen-peer-urls=http://0.0.0.0:{PEER_PORT}"),
-            format!(
-                "--initial-advertise-peer-urls={}",
-                peer_url(self.id, self.number)
-            ),
-            format!("--initial-cluster={}", initial_cluster(self.id, self.count)),
-            format!("--initial-cluster-token={}", initial_cluster_token(self.id)),
+            format!("--initial-advertise-peer-urls={}", peer_url(id, number)),
+            format!("--initial-cluster={}", initial_cluster(id, self.count)),
+            format!("--initial-cluster-token={}", initial_cluster_token(id)),
             "--initial-cluster-state=new".to_owned(),
         ];
-        words.extend(
-            self.flags
-                .iter()
-                .map(|(flag, value)| format!("--{flag}={value}")),
-        );
+        for (flag, value) in self.flags {
+            words.push(format!("--{flag}={value}"));
+        }
         json!({
             "Image": self.image,
             "Entrypoint": ["etcd"],
@@ -94,7 +87,7 @@ impl MemberContainerSpec<'_> {
             "User": "0",
             "WorkingDir": "/",
             "Healthcheck": { "Test": ["NONE"] },
-            "Labels": { names::LABEL: self.id },
+            "Labels": { names::LABEL: id },
             "ExposedPorts": { client.as_str(): {} },
             "HostConfig": {
                 "NetworkMode": network.as_str(),

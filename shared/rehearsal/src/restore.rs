@@ -7,6 +7,8 @@ use docker_client::Engine;
 
 use super::error::RehearsalError;
 use super::one_shot::{ContainerOutput, run_once};
+use super::request::{initial_cluster, initial_cluster_token, peer_url};
+use super::tar_file::TAR_TRANSFER_TIMEOUT;
 use super::{names, request, tar_file};
 
 const SNAPSHOT_FILE: &str = "snapshot.db";
@@ -42,50 +44,22 @@ pub async fn restore(
         };
         // etcd 3.5 added etcdutl, and 3.6 removed etcdctl's restore (etcd CHANGELOG-3.5, 3.6).
         for program in ["etcdutl", "etcdctl"] {
-            let command = [
-                program.to_owned(),
-                "snapshot".to_owned(),
-                "restore".to_owned(),
-                format!("{}/{SNAPSHOT_FILE}", request::SNAPSHOT_MOUNT_POINT),
-                format!("--name={name}"),
-                format!("--data-dir={}", request::DATA_DIR),
-                format!(
-                    "--initial-cluster={}",
-                    request::initial_cluster(id, members)
-                ),
-                format!(
-                    "--initial-cluster-token={}",
-                    request::initial_cluster_token(id)
-                ),
-                format!(
-                    "--initial-advertise-peer-urls={}",
-                    request::peer_url(id, number)
-                ),
-            ];
+            let command = restore_command(program, id, number, members);
             let command: Vec<&str> = command.iter().map(String::as_str).collect();
             let body = request::one_shot(id, image, &command, &mounts);
             // All containers share the snapshot's volume, so only the first one uploads it.
             let needs_upload = number == 1 && program == "etcdutl";
-            let result = run_once(
-                engine,
-                &body,
-                tar_file::TAR_TRANSFER_TIMEOUT,
-                async |container| {
-                    if !needs_upload {
-                        return Ok(());
-                    }
-                    let tar = tar_file::stream_file(snapshot, SNAPSHOT_FILE)
-                        .map_err(|e| snapshot_error(e.to_string()))?;
-                    let directory = request::SNAPSHOT_MOUNT_POINT;
-                    let upload = engine.put_archive_stream(
-                        container,
-                        directory,
-                        tar,
-                        tar_file::TAR_TRANSFER_TIMEOUT,
-                    );
-                    Ok(upload.await?)
-                },
-            )
+            let result = run_once(engine, &body, TAR_TRANSFER_TIMEOUT, async |container| {
+                if !needs_upload {
+                    return Ok(());
+                }
+                let tar = tar_file::stream_file(snapshot, SNAPSHOT_FILE)
+                    .map_err(|e| snapshot_error(e.to_string()))?;
+                let directory = request::SNAPSHOT_MOUNT_POINT;
+                let upload =
+                    engine.put_archive_stream(container, directory, tar, TAR_TRANSFER_TIMEOUT);
+                Ok(upload.await?)
+            })
             .await;
             match result {
                 Ok(new_output) => output = new_output,
@@ -107,6 +81,20 @@ pub async fn restore(
     }
     engine.remove_volume(&volume).await?;
     Ok(())
+}
+
+fn restore_command(program: &str, id: &str, number: usize, members: usize) -> Vec<String> {
+    vec![
+        program.to_owned(),
+        "snapshot".to_owned(),
+        "restore".to_owned(),
+        format!("{}/{SNAPSHOT_FILE}", request::SNAPSHOT_MOUNT_POINT),
+        format!("--name={}", names::member(id, number)),
+        format!("--data-dir={}", request::DATA_DIR),
+        format!("--initial-cluster={}", initial_cluster(id, members)),
+        format!("--initial-cluster-token={}", initial_cluster_token(id)),
+        format!("--initial-advertise-peer-urls={}", peer_url(id, number)),
+    ]
 }
 
 fn last_line(text: &str) -> String {

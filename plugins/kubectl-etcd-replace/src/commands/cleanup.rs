@@ -68,10 +68,8 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
     }
     let leftovers = cancel_on_interrupt(async { Ok(replacement.node.leftovers().await?) }).await?;
     if leftovers.is_empty() {
-        printer.data(&format!(
-            "nothing is set aside in {}",
-            replacement.node.description()
-        ));
+        let node = replacement.node.description();
+        printer.data(&format!("nothing is set aside in {node}"));
         return Ok(exit::DONE);
     }
     let is_set_aside = |name: &str| leftovers.iter().any(|leftover| leftover.name == name);
@@ -94,18 +92,15 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
             printer.data(&format!("kept    {}", leftover.name));
         }
     }
-    Ok(if kept_count == leftovers.len() {
-        let command = replacement
-            .context
-            .options
-            .cleanup_command(&replacement.state.target.name);
-        printer.note(&format!(
-            "to delete an item, type its name when asked in a terminal, or pass `--confirm NAME` to `{command}`"
-        ));
-        exit::PLANNED
-    } else {
-        exit::DONE
-    })
+    if kept_count < leftovers.len() {
+        return Ok(exit::DONE);
+    }
+    let options = &replacement.context.options;
+    let command = options.cleanup_command(&replacement.state.target.name);
+    printer.note(&format!(
+        "to delete an item, type its name when asked in a terminal, or pass `--confirm NAME` to `{command}`"
+    ));
+    Ok(exit::PLANNED)
 }
 
 /// Returns the `--aside-dir` of an earlier run for this member, or `None` if this command has its own.
@@ -147,10 +142,8 @@ fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, 
 
 fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
     let name = &replacement.state.target.name;
-    let healthy = replacement
-        .state
-        .target_health()
-        .is_some_and(|h| h.is_healthy());
+    let health = replacement.state.target_health();
+    let healthy = health.is_some_and(|health| health.is_healthy());
     // A member that was removed on purpose is not expected to run.
     let view = ClusterView::new(&replacement.state.observation);
     let runs = load_runs(&replacement.context.options.runs_dir).unwrap_or_default();

@@ -45,11 +45,8 @@ pub struct NodeArgs {
 }
 
 pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
-    let environment = environment(
-        args.replace.options()?,
-        args.replace.run.access.clone(),
-        printer,
-    )?;
+    let access = args.replace.run.access.clone();
+    let environment = environment(args.replace.options()?, access, printer)?;
     let repair =
         open_with_spinner(environment, async |env| Repair::open(env, &args.name).await).await?;
     let mode = Mode {

@@ -121,25 +121,7 @@ async fn rebuild<'a>(
         .tempdir_in(parent);
     let scratch = scratch.map_err(cannot_write(parent))?;
     let draft = scratch.path().join("snapshot.db");
-    let paths = args.directories.clone();
-    let replay = etcd.map_or(Replay::Impossible, |_| Replay::Possible);
-    let options = Options {
-        replay,
-        auth_was_off: args.auth_was_off,
-    };
-    let read = run_with_progress(printer, move |notify| {
-        Ok(Salvage::read(&paths, options, notify))
-    })
-    .await?;
-    let mut salvage = read.map_err(|error| match error {
-        SalvageError::NeedsEtcd { version } => {
-            ShownError::refused(error.to_string()).with_hint(etcd::download_hint(version))
-        }
-        error => error.into(),
-    })?;
-    if let Some(etcd) = etcd.filter(|_| salvage.needs_replay()) {
-        etcd::check_version(etcd, &salvage).await?;
-    }
+    let mut salvage = read_files(args, etcd, printer).await?;
     let mut summary = salvage.summary();
     let may_write = |summary: &Summary| !summary.loses_data() || args.accept_data_loss;
     if may_write(&summary) {
@@ -163,12 +145,8 @@ async fn rebuild<'a>(
         schema: "kubectl-etcd/salvage-report/v1",
         snapshot: may_write(&summary).then_some(&args.file),
         restore: may_write(&summary).then(|| {
-            restore_snapshot(
-                args.directories
-                    .iter()
-                    .find_map(|path| distribution_of(path)),
-                &target.to_string_lossy(),
-            )
+            let distribution = args.directories.iter().find_map(|dir| distribution_of(dir));
+            restore_snapshot(distribution, &target.to_string_lossy())
         }),
         unconfirmed_file: review_file
             .as_deref()
@@ -179,6 +157,34 @@ async fn rebuild<'a>(
         summary,
         review_file,
     })
+}
+
+/// Reads the damaged files, and checks that `etcd` is recent enough if it must replay their log.
+async fn read_files(
+    args: &SalvageArgs,
+    etcd: Option<&Path>,
+    printer: Printer,
+) -> Result<Salvage, ShownError> {
+    let paths = args.directories.clone();
+    let replay = etcd.map_or(Replay::Impossible, |_| Replay::Possible);
+    let options = Options {
+        replay,
+        auth_was_off: args.auth_was_off,
+    };
+    let read = run_with_progress(printer, move |notify| {
+        Ok(Salvage::read(&paths, options, notify))
+    })
+    .await?;
+    let salvage = read.map_err(|error| match error {
+        SalvageError::NeedsEtcd { version } => {
+            ShownError::refused(error.to_string()).with_hint(etcd::download_hint(version))
+        }
+        error => error.into(),
+    })?;
+    if let Some(etcd) = etcd.filter(|_| salvage.needs_replay()) {
+        etcd::check_version(etcd, &salvage).await?;
+    }
+    Ok(salvage)
 }
 
 /// RKE2 and k3s keep etcd's settings in the data directory, so a copy still names its original path.
@@ -282,12 +288,9 @@ fn format_report(report: &Report<'_>) -> String {
     }));
     if let Some(restore) = &report.restore {
         lines.push(restore.text.clone());
-        lines.extend(
-            restore
-                .commands
-                .iter()
-                .map(|command| format!("  $ {command}")),
-        );
+        for command in &restore.commands {
+            lines.push(format!("  $ {command}"));
+        }
     }
     lines.join("\n")
 }

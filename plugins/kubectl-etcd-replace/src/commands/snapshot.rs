@@ -40,11 +40,8 @@ pub async fn run(args: &SnapshotArgs, printer: Printer) -> Result<u8, ShownError
         access: args.access.clone(),
         ..RunArgs::default()
     };
-    let saved = cancel_on_interrupt(backup::save(
-        flags.environment(printer)?,
-        args.file.as_deref(),
-    ))
-    .await?;
+    let environment = flags.environment(printer)?;
+    let saved = cancel_on_interrupt(backup::save(environment, args.file.as_deref())).await?;
     match args.output {
         Format::Text => printer.data(&format!(
             "{} {}: {} from {} at revision {}, with a verified checksum and pages",

@@ -61,11 +61,10 @@ fn select_run(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, Sho
         .with_hint("pass a member name, or the run id if two have the same name"));
     }
     if runs.is_empty() && name.is_none() {
-        return Err(
-            ShownError::usage("no run that was started on this machine is unfinished").with_hint(
-                "if it was started on another machine, pass the member's name and the access flags",
-            ),
-        );
+        let error = ShownError::usage("no run that was started on this machine is unfinished");
+        return Err(error.with_hint(
+            "if it was started on another machine, pass the member's name and the access flags",
+        ));
     }
     Ok(runs.pop())
 }

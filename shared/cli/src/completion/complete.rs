@@ -29,10 +29,7 @@ pub fn complete(mut command: Command, words: &[OsString]) -> String {
         args.push(OsString::new());
     }
     let cursor_index = args.len() - 1;
-    let word = args
-        .last()
-        .map(|word| word.to_string_lossy().into_owned())
-        .unwrap_or_default();
+    let word = args[cursor_index].to_string_lossy().into_owned();
     let directory = std::env::current_dir().ok();
     let candidates =
         clap_complete::engine::complete(&mut command, args, cursor_index, directory.as_deref());

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::InspectSource;
 use super::endpoints;
-use super::json::{list, lookup, text};
+use super::json::{list, text};
 use super::redact::{mask_command, mask_field};
 
 /// Appended to the field of a variable that is set more than once.
@@ -43,11 +43,8 @@ pub fn diff(left: &InspectSource, right: &InspectSource) -> Vec<Difference> {
 
 /// Formats one difference. Lists show only the differing range, because etcd's command is long.
 fn describe(field: &str, sides: [(&InspectSource, Option<&Value>); 2]) -> String {
-    let common_lengths = match sides {
-        [
-            (_, Some(Value::Array(left))),
-            (_, Some(Value::Array(right))),
-        ] => common_prefix_and_suffix(left, right),
+    let common_lengths = match sides.map(|(_, value)| value?.as_array()) {
+        [Some(left), Some(right)] => common_prefix_and_suffix(left, right),
         _ => None,
     };
     let [left, right] = sides
@@ -90,11 +87,11 @@ fn common_prefix_and_suffix(left: &[Value], right: &[Value]) -> Option<(usize, u
 fn comparable_fields(source: &InspectSource) -> BTreeMap<String, Value> {
     let container = &source.container;
     let mut fields = BTreeMap::new();
-    fields.insert("Name".to_owned(), lookup(container, "Name").clone());
-    fields.insert("Image".to_owned(), lookup(container, "Image").clone());
-    let short_id = text(lookup(container, "Id")).get(..12).unwrap_or_default();
+    fields.insert("Name".to_owned(), container["Name"].clone());
+    fields.insert("Image".to_owned(), container["Image"].clone());
+    let short_id = text(&container["Id"]).get(..12).unwrap_or_default();
     for section in ["Config", "HostConfig"] {
-        flatten(section, lookup(container, section), &mut fields);
+        flatten(section, &container[section], &mut fields);
     }
     let hostname = fields.get("Config.Hostname").map(text);
     if hostname == Some(short_id) {
@@ -108,12 +105,12 @@ fn comparable_fields(source: &InspectSource) -> BTreeMap<String, Value> {
             fields.insert(format!("{name}.{key}"), value.clone());
         }
     }
-    for mount in list(lookup(container, "Mounts")) {
-        let name = format!("Mounts[{}]", text(lookup(mount, "Destination")));
+    for mount in list(&container["Mounts"]) {
+        let name = format!("Mounts[{}]", text(&mount["Destination"]));
         for key in ["Type", "Name", "Source", "Mode", "RW", "Propagation"] {
-            let value = lookup(mount, key);
+            let value = &mount[key];
             // The path of a volume follows from its name.
-            let is_volume_path = key == "Source" && text(lookup(mount, "Type")) == "volume";
+            let is_volume_path = key == "Source" && text(&mount["Type"]) == "volume";
             if !value.is_null() && !is_volume_path {
                 fields.insert(format!("{name}.{key}"), value.clone());
             }

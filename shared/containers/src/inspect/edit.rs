@@ -6,6 +6,7 @@ use base::terminal::visible;
 use super::build::run_spec;
 use super::change::{AppliedChange, Changes, change_request, change_source};
 use super::diff::diff;
+use super::json::text;
 use super::{CreateRequest, InspectError, InspectSource, mask_text};
 
 /// A container with the requested changes applied.
@@ -53,15 +54,15 @@ impl EditedContainer {
             .collect();
         let request = &self.request;
         // A new image or name is only in the request, so comparing the inspect data does not find it.
+        let old = &original.container;
         for (field, from, to) in [
             (
                 "Config.Image",
-                original.container.pointer("/Config/Image"),
+                text(&old["Config"]["Image"]),
                 &request.image,
             ),
-            ("Name", original.container.get("Name"), &request.name),
+            ("Name", text(&old["Name"]), &request.name),
         ] {
-            let from = from.and_then(|value| value.as_str()).unwrap_or_default();
             let is_listed = differences
                 .iter()
                 .any(|difference| difference.field == field);
@@ -78,11 +79,8 @@ impl EditedContainer {
         }
         let spec = run_spec(request, &self.source.engine);
         for loss in spec.losses {
-            lines.push(format!(
-                "{}: {}",
-                loss.field,
-                visible(&mask_text(&loss.why))
-            ));
+            let why = visible(&mask_text(&loss.why));
+            lines.push(format!("{}: {why}", loss.field));
         }
         lines
     }

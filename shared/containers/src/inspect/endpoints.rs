@@ -4,7 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use super::InspectSource;
-use super::json::{int, is_empty, lookup, pairs, text, texts};
+use super::json::{int, non_empty_entries, pairs, text, texts};
 
 /// A container's requested attachment to a network.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -32,14 +32,14 @@ pub(super) fn is_user_defined(mode: &str) -> bool {
 /// such as assigned addresses and endpoint IDs.
 pub(super) fn requested(source: &InspectSource) -> Vec<Endpoint> {
     let container = &source.container;
-    let mode = text(lookup(lookup(container, "HostConfig"), "NetworkMode"));
+    let mode = text(&container["HostConfig"]["NetworkMode"]);
     if mode.starts_with("container:") {
         return Vec::new();
     }
-    let networks = pairs(lookup(lookup(container, "NetworkSettings"), "Networks"));
+    let networks = pairs(&container["NetworkSettings"]["Networks"]);
     let mode_name = source.names_by_id.get(mode).and_then(Value::as_str);
     let is_primary = |name: &str, endpoint: &Value| {
-        let id = text(lookup(endpoint, "NetworkID"));
+        let id = text(&endpoint["NetworkID"]);
         let is_default_network = (mode == "default" && matches!(name, "bridge" | "nat" | "podman"))
             || (mode == "bridge" && name == "podman");
         let is_short_or_full_id = mode.len() >= 12 && id.starts_with(mode);
@@ -48,63 +48,39 @@ pub(super) fn requested(source: &InspectSource) -> Vec<Endpoint> {
     let mut endpoints = Vec::new();
     for (name, endpoint) in networks {
         let primary = is_primary(name, endpoint);
-        let settings = settings(source, endpoint, primary);
-        let id = text(lookup(endpoint, "NetworkID")).to_owned();
-        if primary {
-            let network = if mode.is_empty() { name } else { mode };
-            let endpoint = Endpoint {
-                network: network.to_owned(),
-                network_id: id,
-                settings,
-            };
-            endpoints.insert(0, endpoint);
-        } else {
-            endpoints.push(Endpoint {
-                network: name.to_owned(),
-                network_id: id,
-                settings,
-            });
-        }
+        let is_named_by_mode = primary && !mode.is_empty();
+        let endpoint = Endpoint {
+            network: if is_named_by_mode { mode } else { name }.to_owned(),
+            network_id: text(&endpoint["NetworkID"]).to_owned(),
+            settings: settings(source, endpoint, primary),
+        };
+        let position = if primary { 0 } else { endpoints.len() };
+        endpoints.insert(position, endpoint);
     }
     endpoints
 }
 
 /// Returns [`Endpoint::settings`]. The primary endpoint is the one that the network mode selects.
 fn settings(source: &InspectSource, endpoint: &Value, primary: bool) -> Map<String, Value> {
-    let container = &source.container;
-    let mut settings = Map::new();
-    let aliases = aliases(container, endpoint);
-    if !aliases.is_empty() {
-        settings.insert("Aliases".to_owned(), json!(aliases));
-    }
-    for key in ["IPAMConfig", "Links", "DriverOpts"] {
-        let value = lookup(endpoint, key);
-        if !is_empty(value) {
-            settings.insert(key.to_owned(), value.clone());
-        }
-    }
-    if int(lookup(endpoint, "GwPriority")) != 0 {
-        settings.insert(
-            "GwPriority".to_owned(),
-            lookup(endpoint, "GwPriority").clone(),
-        );
-    }
-    let mac = mac_address(source, endpoint, primary);
-    if !mac.is_empty() {
-        settings.insert("MacAddress".to_owned(), json!(mac));
-    }
-    settings
+    non_empty_entries(&[
+        ("Aliases", &json!(aliases(&source.container, endpoint))),
+        ("IPAMConfig", &endpoint["IPAMConfig"]),
+        ("Links", &endpoint["Links"]),
+        ("DriverOpts", &endpoint["DriverOpts"]),
+        ("GwPriority", &json!(int(&endpoint["GwPriority"]))),
+        ("MacAddress", &json!(mac_address(source, endpoint, primary))),
+    ])
 }
 
 /// Returns the aliases that the user set. Engines before API 1.44 append the short ID and then the
 /// host name, if it differs. Later engines add both in any position, if the client uses an API before 1.45.
 fn aliases<'a>(container: &'a Value, endpoint: &'a Value) -> Vec<&'a str> {
-    let short_id = text(lookup(container, "Id")).get(..12).unwrap_or_default();
-    let mut aliases = texts(lookup(endpoint, "Aliases"));
+    let short_id = text(&container["Id"]).get(..12).unwrap_or_default();
+    let mut aliases = texts(&endpoint["Aliases"]);
     let Some(index) = aliases.iter().position(|alias| *alias == short_id) else {
         return aliases;
     };
-    let hostname = text(lookup(lookup(container, "Config"), "Hostname"));
+    let hostname = text(&container["Config"]["Hostname"]);
     let is_later_engine = endpoint.get("DNSNames").is_some();
     if is_later_engine {
         aliases.retain(|alias| *alias != hostname);
@@ -122,11 +98,10 @@ fn aliases<'a>(container: &'a Value, endpoint: &'a Value) -> Vec<&'a str> {
 /// endpoint IDs and keeps a stopped container's address, so its status is used instead.
 fn mac_address(source: &InspectSource, endpoint: &Value, primary: bool) -> String {
     let container = &source.container;
-    let requested_mac = text(lookup(lookup(container, "Config"), "MacAddress"));
-    let reported_mac = text(lookup(endpoint, "MacAddress"));
-    let has_run = text(lookup(lookup(container, "State"), "Status")) != "created";
-    let attached =
-        !text(lookup(endpoint, "EndpointID")).is_empty() || (source.engine.podman && has_run);
+    let requested_mac = text(&container["Config"]["MacAddress"]);
+    let reported_mac = text(&endpoint["MacAddress"]);
+    let has_run = text(&container["State"]["Status"]) != "created";
+    let attached = !text(&endpoint["EndpointID"]).is_empty() || (source.engine.podman && has_run);
     match (primary, attached) {
         (true, _) if !requested_mac.is_empty() => requested_mac.to_owned(),
         (_, true) => String::new(),

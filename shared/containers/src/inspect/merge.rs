@@ -12,15 +12,17 @@ pub(super) struct CommandLine {
     pub(super) cmd: Option<Vec<String>>,
 }
 
+impl CommandLine {
+    pub(super) fn new(entrypoint: &Value, cmd: &Value) -> Self {
+        let (entrypoint, cmd) = (strings(entrypoint), strings(cmd));
+        Self { entrypoint, cmd }
+    }
+}
+
 /// Returns the strings of a JSON array, or `None` for any other value.
 pub(super) fn strings(value: &Value) -> Option<Vec<String>> {
-    let list = value.as_array()?;
-    Some(
-        list.iter()
-            .filter_map(Value::as_str)
-            .map(str::to_owned)
-            .collect(),
-    )
+    let words = value.as_array()?.iter().filter_map(Value::as_str);
+    Some(words.map(str::to_owned).collect())
 }
 
 fn is_none_or_empty(list: &Option<Vec<String>>) -> bool {
@@ -56,82 +58,56 @@ pub(super) fn requested_command(
     } else {
         result.entrypoint.clone()
     };
+    let line = |entrypoint, cmd| CommandLine { entrypoint, cmd };
+    let explicit = line(explicit_entrypoint.clone(), result.cmd.clone());
     let candidates = [
-        CommandLine {
-            entrypoint: None,
-            cmd: None,
-        },
-        CommandLine {
-            entrypoint: None,
-            cmd: result.cmd.clone(),
-        },
-        CommandLine {
-            entrypoint: explicit_entrypoint.clone(),
-            cmd: None,
-        },
-        CommandLine {
-            entrypoint: explicit_entrypoint.clone(),
-            cmd: result.cmd.clone(),
-        },
+        line(None, None),
+        line(None, result.cmd.clone()),
+        line(explicit_entrypoint, None),
+        explicit.clone(),
     ];
-    if let Some(exact) = candidates
-        .iter()
-        .find(|request| merge_command(request, image) == *result)
-    {
-        return Ok(exact.clone());
-    }
+    let is_exact = |request: &&CommandLine| merge_command(request, image) == *result;
     // An empty list and null start the same process.
-    let same = |a: &CommandLine, b: &CommandLine| {
-        let eq = |x: &Option<Vec<String>>, y: &Option<Vec<String>>| {
-            x == y || (is_none_or_empty(x) && is_none_or_empty(y))
-        };
-        eq(&a.entrypoint, &b.entrypoint) && eq(&a.cmd, &b.cmd)
+    let same = |a: &Option<Vec<String>>, b: &Option<Vec<String>>| {
+        a == b || (is_none_or_empty(a) && is_none_or_empty(b))
     };
-    match candidates
-        .iter()
-        .find(|request| same(&merge_command(request, image), result))
-    {
-        Some(equivalent) => Ok(equivalent.clone()),
-        None => Err(CommandLine {
-            entrypoint: explicit_entrypoint,
-            cmd: result.cmd.clone(),
-        }),
-    }
+    let is_equivalent = |request: &&CommandLine| {
+        let merged = merge_command(request, image);
+        same(&merged.entrypoint, &result.entrypoint) && same(&merged.cmd, &result.cmd)
+    };
+    let exact = candidates.iter().find(is_exact);
+    let best = exact.or_else(|| candidates.iter().find(is_equivalent));
+    best.cloned().ok_or(explicit)
 }
 
 /// Appends the variables of `image` that `request` does not set.
 pub(super) fn merge_env(request: &[String], image: &[String]) -> Vec<String> {
-    let inherited = image.iter().filter(|entry| {
-        !request
-            .iter()
-            .any(|other| variable_name(other) == variable_name(entry))
-    });
-    request.iter().chain(inherited).cloned().collect()
+    [request.to_vec(), missing_variables(request, image)].concat()
 }
 
-fn variable_name(entry: &str) -> &str {
-    entry
-        .split_once('=')
-        .map_or(entry, |(variable_name, _)| variable_name)
+fn missing_variables(env: &[String], image: &[String]) -> Vec<String> {
+    let is_missing = |entry: &&String| !has_variable(env, env_name(entry));
+    image.iter().filter(is_missing).cloned().collect()
+}
+
+pub(super) fn has_variable(env: &[String], name: &str) -> bool {
+    env.iter().any(|entry| env_name(entry) == name)
+}
+
+pub(super) fn env_name(entry: &str) -> &str {
+    entry.split_once('=').map_or(entry, |(name, _)| name)
 }
 
 /// Returns the user's variables, which are the shortest prefix of `result` that merges with `image`
 /// to give `result`. Also returns the image's variables that the container lacks.
 pub(super) fn requested_env(result: &[String], image: &[String]) -> (Vec<String>, Vec<String>) {
     for length in 0..=result.len() {
-        let Some(request) = result.get(..length) else {
-            break;
-        };
+        let request = &result[..length];
         if merge_env(request, image) == result {
             return (request.to_vec(), Vec::new());
         }
     }
-    let missing = image.iter().filter(|entry| {
-        !result
-            .iter()
-            .any(|other| variable_name(other) == variable_name(entry))
-    });
-    (result.to_vec(), missing.cloned().collect())
+    (result.to_vec(), missing_variables(result, image))
 }
 
 #[cfg(test)]
@@ -146,16 +122,8 @@ mod tests {
         image: (Option<Vec<String>>, Option<Vec<String>>),
         result: (Option<Vec<String>>, Option<Vec<String>>),
     ) -> Result<CommandLine, CommandLine> {
-        requested_command(
-            &CommandLine {
-                entrypoint: result.0,
-                cmd: result.1,
-            },
-            &CommandLine {
-                entrypoint: image.0,
-                cmd: image.1,
-            },
-        )
+        let line = |(entrypoint, cmd)| CommandLine { entrypoint, cmd };
+        requested_command(&line(result), &line(image))
     }
 
     #[test]

@@ -11,7 +11,7 @@ mod diff;
 mod edit;
 mod endpoints;
 mod error;
-mod json;
+pub(crate) mod json;
 mod merge;
 mod options;
 mod paths;

@@ -4,8 +4,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::json::{int, is_true, list, lookup, map_get, text, texts};
-use super::merge::strings;
+use super::json::{insert_nested, int, is_true, list, map_get, text, texts};
 use super::{Endpoint, InspectSource};
 
 /// Podman's defaults, from containers.conf(5).
@@ -47,13 +46,11 @@ pub(super) fn subtract_defaults(
     let ulimits: Vec<Value> = list(map_get(host, "Ulimits"))
         .iter()
         .filter_map(|ulimit| {
-            let name = text(lookup(ulimit, "Name"))
+            let name = text(&ulimit["Name"])
                 .trim_start_matches("RLIMIT_")
                 .to_lowercase();
-            let (soft, hard) = (int(lookup(ulimit, "Soft")), int(lookup(ulimit, "Hard")));
-            let is_default = DEFAULT_ULIMITS.iter().any(|(default_name, value)| {
-                *default_name == name && *value == soft && soft == hard
-            });
+            let (soft, hard) = (int(&ulimit["Soft"]), int(&ulimit["Hard"]));
+            let is_default = soft == hard && DEFAULT_ULIMITS.contains(&(name.as_str(), soft));
             (!is_default).then(|| json!({ "Name": name, "Soft": soft, "Hard": hard }))
         })
         .collect();
@@ -73,14 +70,13 @@ fn remove_process_defaults(
     host: &mut Map<String, Value>,
     source: &InspectSource,
 ) {
-    let image = source.image.as_ref().map(|image| lookup(image, "Config"));
-    let image_value = |key: &str| image.map_or("", |image| text(lookup(image, key)));
+    let image = source.image_config();
     for (key, default) in [
         ("WorkingDir", "/"),
         ("StopSignal", "15"),
         ("StopSignal", "SIGTERM"),
     ] {
-        if image_value(key).is_empty() && text(map_get(config, key)) == default {
+        if text(&image[key]).is_empty() && text(map_get(config, key)) == default {
             config.shift_remove(key);
         }
     }
@@ -112,54 +108,35 @@ fn resolve_network_mode(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
 /// show that they were added.
 fn convert_capabilities(host: &mut Map<String, Value>, source: &InspectSource) {
     let unprefixed = |name: &str| name.trim_start_matches("CAP_").to_owned();
-    let reported_drops: Vec<String> = texts(map_get(host, "CapDrop"))
-        .into_iter()
-        .map(unprefixed)
-        .collect();
-    let mut added: Vec<String> = texts(map_get(host, "CapAdd"))
-        .into_iter()
-        .map(str::to_owned)
-        .collect();
+    let lists = |names: &[&str], name: &str| names.iter().any(|other| unprefixed(other) == name);
+    let is_docker_only =
+        |name: &&str| DOCKER_ONLY_CAPABILITIES.contains(&unprefixed(name).as_str());
+    let mut dropped = texts(map_get(host, "CapDrop"));
+    let mut added = texts(map_get(host, "CapAdd"));
     // `BoundingCaps` lists the granted capabilities. Without it, a dropped Docker-only capability shows
     // that this Podman reports like 4.3, so the ones that it does not list as dropped were added.
     let may_be_granted = |name: &str| match source.container.get("BoundingCaps") {
-        Some(granted) => texts(granted)
-            .into_iter()
-            .any(|other| unprefixed(other) == name),
-        None => reported_drops
-            .iter()
-            .any(|other| DOCKER_ONLY_CAPABILITIES.contains(&other.as_str())),
+        Some(granted) => lists(&texts(granted), name),
+        None => dropped.iter().any(is_docker_only),
     };
     if !is_true(map_get(host, "Privileged")) {
         for name in DOCKER_ONLY_CAPABILITIES {
-            if may_be_granted(name)
-                && !reported_drops
-                    .iter()
-                    .chain(&added)
-                    .any(|other| unprefixed(other) == name)
-            {
-                added.push(name.to_owned());
+            if may_be_granted(name) && !lists(&dropped, name) && !lists(&added, name) {
+                added.push(name);
             }
         }
     }
-    let dropped: Vec<&str> = texts(map_get(host, "CapDrop"))
-        .into_iter()
-        .filter(|name| !DOCKER_ONLY_CAPABILITIES.contains(&unprefixed(name).as_str()))
-        .collect();
-    let dropped = json!(dropped);
+    dropped.retain(|name| !is_docker_only(name));
+    let (dropped, added) = (json!(dropped), json!(added));
     host.insert("CapDrop".to_owned(), dropped);
-    host.insert("CapAdd".to_owned(), json!(added));
+    host.insert("CapAdd".to_owned(), added);
 }
 
 /// Returns the user's variables. Podman mixes its own among them, in no fixed order.
 fn user_environment(source: &InspectSource) -> Value {
-    let config = lookup(&source.container, "Config");
-    let image = source
-        .image
-        .as_ref()
-        .map(|image| lookup(lookup(image, "Config"), "Env"));
-    let image = image.and_then(strings).unwrap_or_default();
-    let hostname = format!("HOSTNAME={}", text(lookup(config, "Hostname")));
+    let config = &source.container["Config"];
+    let inherited = texts(&source.image_config()["Env"]);
+    let hostname = format!("HOSTNAME={}", text(&config["Hostname"]));
     // With `--uts host`, HOSTNAME is the name of the engine's machine.
     let machine_name = source.engine.host_name.as_deref().unwrap_or_default();
     let host_variable = format!("HOSTNAME={machine_name}");
@@ -171,12 +148,8 @@ fn user_environment(source: &InspectSource) -> Value {
         hostname.as_str(),
         host_variable.as_str(),
     ];
-    let user_env: Vec<&str> = texts(lookup(config, "Env"))
-        .into_iter()
-        .filter(|entry| {
-            !podman_defaults.contains(entry) && !image.iter().any(|inherited| inherited == entry)
-        })
-        .collect();
+    let mut user_env = texts(&config["Env"]);
+    user_env.retain(|entry| !podman_defaults.contains(entry) && !inherited.contains(entry));
     json!(user_env)
 }
 
@@ -187,32 +160,16 @@ pub(super) fn request_fresh_volumes(
     source: &InspectSource,
 ) {
     let is_generated = |name: &str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
-    let image = source
-        .image
-        .as_ref()
-        .map(|image| lookup(lookup(image, "Config"), "Volumes").clone());
+    let image_volumes = &source.image_config()["Volumes"];
     let mut remaining_binds = Vec::new();
     for bind in texts(map_get(host, "Binds")) {
         let mut parts = bind.split(':');
-        let (name, destination) = (
-            parts.next().unwrap_or_default(),
-            parts.next().unwrap_or_default(),
-        );
+        let name = parts.next().unwrap_or_default();
+        let destination = parts.next().unwrap_or_default();
         if !is_generated(name) {
             remaining_binds.push(bind.to_owned());
-            continue;
-        }
-        let is_image_volume = image
-            .as_ref()
-            .is_some_and(|volumes| volumes.get(destination).is_some());
-        if !is_image_volume {
-            let volumes = config.entry("Volumes").or_insert(Value::Null);
-            if !volumes.is_object() {
-                *volumes = json!({});
-            }
-            if let Some(volumes) = volumes.as_object_mut() {
-                volumes.insert(destination.to_owned(), json!({}));
-            }
+        } else if image_volumes.get(destination).is_none() {
+            insert_nested(config, "Volumes", destination, json!({}));
         }
     }
     host.insert("Binds".to_owned(), json!(remaining_binds));

@@ -5,7 +5,7 @@
 use serde_json::{Map, Value, json};
 
 use super::CreateRequest;
-use super::json::{lookup, map_get, pairs, text};
+use super::json::{map_get, pairs, text, to_map};
 
 /// The prefixes of the annotations that Podman adds itself.
 const INTERNAL_ANNOTATIONS: [&str; 5] = [
@@ -18,10 +18,10 @@ const INTERNAL_ANNOTATIONS: [&str; 5] = [
 
 /// Recognises Podman's output by a field that Docker lacks, or by a mode that Docker rejects.
 pub(super) fn is_podman(container: &Value) -> bool {
-    let host = lookup(container, "HostConfig");
+    let host = &container["HostConfig"];
     container.get("OCIRuntime").is_some()
-        || lookup(host, "PidMode") == "private"
-        || lookup(host, "UTSMode") == "private"
+        || host["PidMode"] == "private"
+        || host["UTSMode"] == "private"
 }
 
 /// Removes the defaults of Podman's own fields, and converts those that have a Docker equivalent.
@@ -66,16 +66,13 @@ pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
         let why = "the user namespace is omitted, because its mode is not reported; add --userns or --uidmap";
         request.add_loss("HostConfig.UsernsMode", why);
     }
-    if !text(lookup(container, "Pod")).is_empty() {
+    if !text(&container["Pod"]).is_empty() {
         request.add_loss("Pod", "the command does not add the container to its pod");
     }
 }
 
 fn convert_log_options(log: &mut Map<String, Value>) {
-    let mut options = map_get(log, "Config")
-        .as_object()
-        .cloned()
-        .unwrap_or_default();
+    let mut options = to_map(map_get(log, "Config"));
     for (field, option) in [("Size", "max-size"), ("Tag", "tag"), ("Path", "path")] {
         let value = text(map_get(log, field));
         let is_unset = matches!(value, "" | "0B" | "-1B");

@@ -3,17 +3,17 @@
 
 use serde_json::{Map, Value, json};
 
-use super::json::{lookup, map_get, text};
+use super::json::{map_get, text};
 
 /// Fields that name another container as `container:ID`.
 const NAMESPACE_FIELDS: [&str; 3] = ["NetworkMode", "PidMode", "IpcMode"];
 
 /// Returns the IDs of the containers whose network, PID or IPC namespace this container uses.
 pub fn referred_ids(container: &Value) -> Vec<String> {
-    let host = lookup(container, "HostConfig");
+    let host = &container["HostConfig"];
     let mut ids: Vec<String> = NAMESPACE_FIELDS
         .iter()
-        .filter_map(|key| text(lookup(host, key)).strip_prefix("container:"))
+        .filter_map(|key| text(&host[key]).strip_prefix("container:"))
         .map(str::to_owned)
         .collect();
     ids.dedup();
@@ -23,10 +23,9 @@ pub fn referred_ids(container: &Value) -> Vec<String> {
 /// Replaces `container:ID` with `container:NAME`.
 pub fn resolve_references(host_config: &mut Map<String, Value>, names: &Map<String, Value>) {
     for key in NAMESPACE_FIELDS {
-        let id = text(map_get(host_config, key))
-            .strip_prefix("container:")
-            .map(str::to_owned);
-        if let Some(name) = id.and_then(|id| names.get(&id)).and_then(Value::as_str) {
+        if let Some(id) = text(map_get(host_config, key)).strip_prefix("container:")
+            && let Some(name) = map_get(names, id).as_str()
+        {
             let name = name.trim_start_matches('/');
             host_config.insert(key.to_owned(), json!(format!("container:{name}")));
         }

@@ -5,8 +5,8 @@
 use serde_json::{Map, Value, json};
 
 use super::endpoints::{self, Endpoint};
-use super::json::{int, is_empty, is_true, list, lookup, map_get, pairs, text, texts};
-use super::merge::{CommandLine, requested_command, requested_env, strings};
+use super::json::{int, is_empty, is_true, list, map_get, pairs, text, texts, to_map};
+use super::merge::{CommandLine, env_name, requested_command, requested_env, strings};
 use super::paths::same_path;
 use super::references::resolve_references;
 use super::spec::Loss;
@@ -53,18 +53,10 @@ impl CreateRequest {
     pub fn from_source(source: &InspectSource) -> Self {
         let container = &source.container;
         let mut request = Self {
-            id: text(lookup(container, "Id")).to_owned(),
-            name: text(lookup(container, "Name"))
-                .trim_start_matches('/')
-                .to_owned(),
-            config: lookup(container, "Config")
-                .as_object()
-                .cloned()
-                .unwrap_or_default(),
-            host_config: lookup(container, "HostConfig")
-                .as_object()
-                .cloned()
-                .unwrap_or_default(),
+            id: text(&container["Id"]).to_owned(),
+            name: text(&container["Name"]).trim_start_matches('/').to_owned(),
+            config: to_map(&container["Config"]),
+            host_config: to_map(&container["HostConfig"]),
             ..Self::default()
         };
         request.config.shift_remove("Image");
@@ -81,12 +73,8 @@ impl CreateRequest {
         request.anonymous_volumes = anonymous_volumes(container);
         request.endpoints = endpoints::requested(source);
         if source.engine.podman {
-            podman::subtract_defaults(
-                &mut request.config,
-                &mut request.host_config,
-                &request.endpoints,
-                source,
-            );
+            let (config, host) = (&mut request.config, &mut request.host_config);
+            podman::subtract_defaults(config, host, &request.endpoints, source);
         }
         resolve_references(&mut request.host_config, &source.names_by_id);
         subtract_system_paths(&mut request.host_config);
@@ -98,11 +86,8 @@ impl CreateRequest {
     pub fn reuse_volumes(&mut self) {
         let binds = self.host_config.entry("Binds").or_insert(Value::Null);
         let mut new_binds = list(binds).to_vec();
-        for volume in self
-            .anonymous_volumes
-            .iter()
-            .filter(|candidate| candidate.mount.is_none())
-        {
+        let volumes = &self.anonymous_volumes;
+        for volume in volumes.iter().filter(|volume| volume.mount.is_none()) {
             let mode = if volume.read_only { ":ro" } else { "" };
             let bind = json!(format!("{}:{}{mode}", volume.name, volume.destination));
             match volume.bind.and_then(|index| new_binds.get_mut(index)) {
@@ -113,14 +98,11 @@ impl CreateRequest {
         if !new_binds.is_empty() {
             *binds = Value::Array(new_binds);
         }
-        for volume in &self.anonymous_volumes {
-            let slot = volume.mount.and_then(|index| {
-                self.host_config
-                    .get_mut("Mounts")?
-                    .as_array_mut()?
-                    .get_mut(index)
-            });
-            if let Some(Value::Object(mount)) = slot {
+        for volume in volumes {
+            if let Some(index) = volume.mount
+                && let Some(Value::Array(mounts)) = self.host_config.get_mut("Mounts")
+                && let Some(Value::Object(mount)) = mounts.get_mut(index)
+            {
                 mount.insert("Source".to_owned(), json!(volume.name));
             }
         }
@@ -136,7 +118,7 @@ impl CreateRequest {
     /// Keeps the ports of `--publish-all` published even if a new image exposes fewer.
     pub fn keep_published_ports(&mut self, source: &InspectSource) {
         if is_true(map_get(&self.host_config, "PublishAllPorts")) {
-            let exposed = lookup(lookup(&source.container, "Config"), "ExposedPorts");
+            let exposed = &source.container["Config"]["ExposedPorts"];
             self.config
                 .insert("ExposedPorts".to_owned(), exposed.clone());
         }
@@ -147,55 +129,34 @@ impl CreateRequest {
     pub fn body(&self, all_networks: bool) -> Value {
         let mut body = self.config.clone();
         body.insert("Image".to_owned(), json!(self.image));
-        body.insert(
-            "HostConfig".to_owned(),
-            Value::Object(self.host_config.clone()),
-        );
-        let count = if all_networks {
-            self.endpoints.len()
-        } else {
-            1
-        };
-        let endpoints: Map<String, Value> = self
-            .endpoints
-            .iter()
-            .take(count)
-            .map(|endpoint| {
-                (
-                    endpoint.network.clone(),
-                    Value::Object(endpoint.settings.clone()),
-                )
-            })
-            .collect();
+        body.insert("HostConfig".to_owned(), json!(self.host_config));
+        let limit = if all_networks { usize::MAX } else { 1 };
+        let mut endpoints = Map::new();
+        for endpoint in self.endpoints.iter().take(limit) {
+            endpoints.insert(endpoint.network.clone(), json!(endpoint.settings));
+        }
         if !endpoints.is_empty() {
-            body.insert(
-                "NetworkingConfig".to_owned(),
-                json!({ "EndpointsConfig": endpoints }),
-            );
+            let networking = json!({ "EndpointsConfig": endpoints });
+            body.insert("NetworkingConfig".to_owned(), networking);
         }
         Value::Object(body)
     }
 
     /// Selects the image by name if the name still refers to it, or else by ID.
     fn select_image(&mut self, source: &InspectSource) {
-        let reference = text(lookup(lookup(&source.container, "Config"), "Image"));
-        let id = text(lookup(&source.container, "Image"));
+        let reference = text(&source.container["Config"]["Image"]);
+        let id = text(&source.container["Image"]);
         self.image = reference.to_owned();
         let Some(image) = &source.image else {
-            if source.engine.api.is_some() {
-                self.add_loss(
-                    "Image",
-                    "the image no longer exists, so its defaults are printed as options",
-                );
+            let why = if source.engine.api.is_some() {
+                "the image no longer exists, so its defaults are printed as options"
             } else {
-                self.add_loss(
-                    "Image",
-                    "without `--image-file`, the image's defaults are printed as options",
-                );
-            }
+                "without `--image-file`, the image's defaults are printed as options"
+            };
+            self.add_loss("Image", why);
             return;
         };
-        let image_id = text(lookup(image, "Id"));
+        let image_id = text(&image["Id"]);
         let is_same_image = refers_to_image(reference, image)
             || source.current_image_id.as_deref() == Some(image_id);
         if !is_same_image && source.engine.api.is_some() {
@@ -211,12 +172,10 @@ impl CreateRequest {
     /// assigns such a port a host port, but has deprecated that. Podman does not assign one.
     fn publish_bare_ports(&mut self) {
         let exposed = map_get(&self.config, "ExposedPorts");
-        let bindings = self.host_config.get_mut("PortBindings");
-        for (port, list) in bindings
-            .and_then(Value::as_object_mut)
-            .into_iter()
-            .flatten()
-        {
+        let Some(Value::Object(bindings)) = self.host_config.get_mut("PortBindings") else {
+            return;
+        };
+        for (port, list) in bindings {
             if is_empty(list) && exposed.get(port.as_str()).is_some() {
                 *list = json!([{ "HostIp": "", "HostPort": "" }]);
             }
@@ -225,27 +184,23 @@ impl CreateRequest {
 
     /// Removes the settings that are inherited from the image.
     fn subtract_image(&mut self, source: &InspectSource) {
-        let none = Value::Null;
-        let image = source
-            .image
-            .as_ref()
-            .map_or(&none, |image| lookup(image, "Config"));
+        let image = source.image_config();
         let config = &mut self.config;
         for key in ["User", "WorkingDir", "StopSignal", "Shell"] {
-            if !is_empty(lookup(image, key)) && map_get(config, key) == lookup(image, key) {
+            if !is_empty(&image[key]) && *map_get(config, key) == image[key] {
                 config.shift_remove(key);
             }
         }
         let published = map_get(&self.host_config, "PortBindings");
         for key in ["Labels", "Volumes", "ExposedPorts"] {
             if let (Some(Value::Object(actual)), Value::Object(default)) =
-                (config.get_mut(key), lookup(image, key))
+                (config.get_mut(key), &image[key])
             {
                 // For volumes and ports, only the keys matter.
                 let is_inherited = |name: &str, value: &Value| match default.get(name) {
                     // The engine publishes only ports that are exposed as well (moby
                     // `daemon/network.go`), and another image may not expose this one.
-                    Some(_) if key == "ExposedPorts" && !is_empty(lookup(published, name)) => false,
+                    Some(_) if key == "ExposedPorts" && !is_empty(&published[name]) => false,
                     Some(default) => key != "Labels" || default == value,
                     None => false,
                 };
@@ -253,35 +208,43 @@ impl CreateRequest {
             }
         }
         // The engine treats null and false as equal.
-        if is_true(map_get(config, "ArgsEscaped")) == is_true(lookup(image, "ArgsEscaped")) {
+        if is_true(map_get(config, "ArgsEscaped")) == is_true(&image["ArgsEscaped"]) {
             config.shift_remove("ArgsEscaped");
         }
-        let health = map_get(config, "Healthcheck").clone();
-        if let (Value::Object(mut actual), Value::Object(default)) =
-            (health, lookup(image, "Healthcheck"))
+        if let (Some(Value::Object(actual)), Value::Object(default)) =
+            (config.get_mut("Healthcheck"), &image["Healthcheck"])
         {
             actual.retain(|name, value| default.get(name) != Some(value));
-            match actual.is_empty() {
-                true => drop(config.shift_remove("Healthcheck")),
-                false => drop(config.insert("Healthcheck".to_owned(), Value::Object(actual))),
+            if actual.is_empty() {
+                config.shift_remove("Healthcheck");
             }
         }
 
+        self.subtract_env_and_command(image);
+        for key in ["User", "WorkingDir"] {
+            // An inherited value was removed above, so it is null here.
+            let value = map_get(&self.config, key);
+            let is_cleared = is_empty(value) && !value.is_null();
+            if is_cleared && !is_empty(&image[key]) {
+                let why = "the image sets it and the container does not";
+                self.add_loss(&format!("Config.{key}"), why);
+            }
+        }
+    }
+
+    /// Keeps only the user's variables, entrypoint and command. `image` is the image's `Config`.
+    fn subtract_env_and_command(&mut self, image: &Value) {
+        let config = &mut self.config;
         let actual = strings(map_get(config, "Env")).unwrap_or_default();
         let (user_env, missing_env) =
-            requested_env(&actual, &strings(lookup(image, "Env")).unwrap_or_default());
-        let mut stored_line = CommandLine {
-            entrypoint: strings(map_get(config, "Entrypoint")),
-            cmd: strings(map_get(config, "Cmd")),
-        };
+            requested_env(&actual, &strings(&image["Env"]).unwrap_or_default());
+        let mut stored_line =
+            CommandLine::new(map_get(config, "Entrypoint"), map_get(config, "Cmd"));
         // For a cleared entrypoint, Docker stores null and Podman an empty string.
         if stored_line.entrypoint.as_deref() == Some(&[String::new()]) {
             stored_line.entrypoint = None;
         }
-        let image_line = CommandLine {
-            entrypoint: strings(lookup(image, "Entrypoint")),
-            cmd: strings(lookup(image, "Cmd")),
-        };
+        let image_line = CommandLine::new(&image["Entrypoint"], &image["Cmd"]);
         let (user_line, exact) = match requested_command(&stored_line, &image_line) {
             Ok(line) => (line, true),
             Err(closest) => (closest, false),
@@ -290,31 +253,13 @@ impl CreateRequest {
         config.insert("Entrypoint".to_owned(), json!(user_line.entrypoint));
         config.insert("Cmd".to_owned(), json!(user_line.cmd));
         for entry in missing_env {
-            let name = entry
-                .split_once('=')
-                .map_or(entry.as_str(), |(name, _)| name)
-                .to_owned();
-            self.add_loss(
-                "Config.Env",
-                &format!("the image sets {name} and the container does not"),
-            );
+            let name = env_name(&entry);
+            let why = format!("the image sets {name} and the container does not");
+            self.add_loss("Config.Env", &why);
         }
         if !exact {
-            self.add_loss(
-                "Config.Cmd",
-                "no combination of entrypoint and command reproduces it with this image",
-            );
-        }
-        for key in ["User", "WorkingDir"] {
-            // An inherited value was removed above, so it is null here.
-            let value = map_get(&self.config, key);
-            let is_cleared = is_empty(value) && !value.is_null();
-            if is_cleared && !is_empty(lookup(image, key)) {
-                self.add_loss(
-                    &format!("Config.{key}"),
-                    "the image sets it and the container does not",
-                );
-            }
+            let why = "no combination of entrypoint and command reproduces it with this image";
+            self.add_loss("Config.Cmd", why);
         }
     }
 
@@ -331,11 +276,10 @@ impl CreateRequest {
             self.config.shift_remove("Hostname");
         } else if mode == "host" && source.engine.api.is_none() && !hostname.is_empty() {
             // Saved output does not name the host, so there is nothing to compare with.
-            self.losses.push(Loss {
-                field: "Config.Hostname".to_owned(),
-                why: format!("{hostname:?} is omitted, because host networking uses the name of the host; add --hostname if it was set explicitly"),
-                harmless: true,
-            });
+            let why = format!(
+                "{hostname:?} is omitted, because host networking uses the name of the host; add --hostname if it was set explicitly"
+            );
+            self.losses.push(Loss::harmless("Config.Hostname", why));
             self.config.shift_remove("Hostname");
         }
         if shares_network {
@@ -360,13 +304,10 @@ impl CreateRequest {
         let adds_label_option = is_true(map_get(host, "Privileged"))
             || text(map_get(host, "PidMode")) == "host"
             || text(map_get(host, "IpcMode")) == "host";
+        let is_label_option = |option: &&Value| text(option).starts_with("label");
         if let Some(Value::Array(options)) = host.get_mut("SecurityOpt")
             && adds_label_option
-            && options
-                .iter()
-                .filter(|option| text(option).starts_with("label"))
-                .count()
-                == 1
+            && options.iter().filter(is_label_option).count() == 1
             && options.last().map(text) == Some("label=disable")
         {
             options.pop();
@@ -374,10 +315,8 @@ impl CreateRequest {
                 host.insert("SecurityOpt".to_owned(), Value::Null);
             }
         }
-        let (memory, swap) = (
-            int(map_get(host, "Memory")),
-            int(map_get(host, "MemorySwap")),
-        );
+        let memory = int(map_get(host, "Memory"));
+        let swap = int(map_get(host, "MemorySwap"));
         // The engine's default for `MemorySwap` is twice the memory limit.
         if memory > 0 && swap == memory.saturating_mul(2) {
             host.insert("MemorySwap".to_owned(), json!(0));
@@ -385,23 +324,15 @@ impl CreateRequest {
     }
 
     pub(super) fn add_loss(&mut self, field: &str, why: &str) {
-        let loss = Loss {
-            field: field.to_owned(),
-            why: why.to_owned(),
-            harmless: false,
-        };
-        self.losses.push(loss);
+        self.losses.push(Loss::new(field, why));
     }
 }
 
 /// Returns the container's platform if it is known to differ from the engine's. Engines report it
 /// from API 1.48, if they use the containerd image store.
 fn foreign_platform(source: &InspectSource) -> Option<String> {
-    let descriptor = lookup(
-        lookup(&source.container, "ImageManifestDescriptor"),
-        "platform",
-    );
-    let part = |key: &str| Some(text(lookup(descriptor, key))).filter(|part| !part.is_empty());
+    let descriptor = &source.container["ImageManifestDescriptor"]["platform"];
+    let part = |key: &str| Some(text(&descriptor[key])).filter(|part| !part.is_empty());
     let platform = format!("{}/{}", part("os")?, part("architecture")?);
     if source.engine.platform.as_ref()? == &platform {
         return None;
@@ -415,12 +346,12 @@ fn foreign_platform(source: &InspectSource) -> Option<String> {
 /// Returns whether `reference` is a tag, digest or ID in the image's inspect data.
 pub fn refers_to_image(reference: &str, image: &Value) -> bool {
     let bare = |id: &str| id.trim_start_matches("sha256:").to_owned();
-    let names = texts(lookup(image, "RepoTags"))
+    let names = texts(&image["RepoTags"])
         .into_iter()
-        .chain(texts(lookup(image, "RepoDigests")));
+        .chain(texts(&image["RepoDigests"]));
     // A reference of under seven characters, such as `db`, could match the ID by chance.
     let is_id_prefix =
-        reference.len() >= 7 && bare(text(lookup(image, "Id"))).starts_with(&bare(reference));
+        reference.len() >= 7 && bare(text(&image["Id"])).starts_with(&bare(reference));
     is_id_prefix
         || names
             .map(full_reference)
@@ -437,16 +368,11 @@ fn full_reference(name: &str) -> String {
         Some((first, rest)) if first.contains(['.', ':']) || first == "localhost" => (first, rest),
         _ => ("docker.io", path),
     };
-    let library = if registry == "docker.io" && !rest.contains('/') {
-        "library/"
-    } else {
-        ""
-    };
+    let is_official = registry == "docker.io" && !rest.contains('/');
+    let library = if is_official { "library/" } else { "" };
     match digest {
         Some(digest) => {
-            let repository = rest
-                .split_once(':')
-                .map_or(rest, |(repository, _)| repository);
+            let (repository, _tag) = rest.split_once(':').unwrap_or((rest, ""));
             format!("{registry}/{library}{repository}@{digest}")
         }
         None if rest.contains(':') => format!("{registry}/{library}{rest}"),
@@ -457,13 +383,13 @@ fn full_reference(name: &str) -> String {
 /// Returns a volume's name. For a bare path in `Binds`, Docker 28.5 omits the name, unlike 20.10,
 /// so it is read from the source path `…/volumes/NAME/_data`.
 fn volume_name(mount: &Value) -> &str {
-    let reported_name = text(lookup(mount, "Name"));
-    if !reported_name.is_empty() || text(lookup(mount, "Driver")) != "local" {
+    let reported_name = text(&mount["Name"]);
+    if !reported_name.is_empty() || text(&mount["Driver"]) != "local" {
         return reported_name;
     }
     let is_generated =
         |name: &&str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
-    let source = text(lookup(mount, "Source")).strip_suffix("/_data");
+    let source = text(&mount["Source"]).strip_suffix("/_data");
     source
         .and_then(|path| path.rsplit_once("/volumes/"))
         .map(|(_, name)| name)
@@ -473,38 +399,33 @@ fn volume_name(mount: &Value) -> &str {
 
 /// Finds the volumes created by the image, by `-v /path`, or by `--mount` without a source.
 fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
-    let host = lookup(container, "HostConfig");
+    let host = &container["HostConfig"];
     // Requested paths are stored as typed, but mount destinations are normalised.
-    let binds: Vec<Vec<&str>> = texts(lookup(host, "Binds"))
+    let binds: Vec<Vec<&str>> = texts(&host["Binds"])
         .into_iter()
         .map(|bind| bind.split(':').collect())
         .collect();
     let mut found = Vec::new();
-    for mount in list(lookup(container, "Mounts")) {
-        let destination = text(lookup(mount, "Destination"));
+    for mount in list(&container["Mounts"]) {
+        let destination = text(&mount["Destination"]);
         let name = volume_name(mount);
         // A bind is `SOURCE:TARGET[:OPTIONS]`, or only `TARGET` for an anonymous volume.
-        let has_bind_source = binds.iter().any(|parts| {
-            parts
-                .get(1)
-                .is_some_and(|path| same_path(path, destination))
-        });
-        if text(lookup(mount, "Type")) != "volume" || name.is_empty() || has_bind_source {
+        let mut bind_targets = binds.iter().filter_map(|parts| parts.get(1));
+        let has_bind_source = bind_targets.any(|path| same_path(path, destination));
+        if text(&mount["Type"]) != "volume" || name.is_empty() || has_bind_source {
             continue;
         }
-        let mounts = list(lookup(host, "Mounts"));
+        let mounts = list(&host["Mounts"]);
         let mount_index = mounts
             .iter()
-            .position(|mount| same_path(text(lookup(mount, "Target")), destination));
+            .position(|mount| same_path(text(&mount["Target"]), destination));
         let bind = binds
             .iter()
             .position(|parts| matches!(parts.as_slice(), [path] if same_path(path, destination)));
         let anonymous = match mount_index.and_then(|index| mounts.get(index)) {
-            Some(mount) => {
-                text(lookup(mount, "Source")).is_empty() && text(lookup(mount, "Type")) == "volume"
-            }
+            Some(mount) => text(&mount["Source"]).is_empty() && text(&mount["Type"]) == "volume",
             None => {
-                let volumes = pairs(lookup(lookup(container, "Config"), "Volumes"));
+                let volumes = pairs(&container["Config"]["Volumes"]);
                 bind.is_some() || volumes.iter().any(|(path, _)| same_path(path, destination))
             }
         };
@@ -514,7 +435,7 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
                 name: name.to_owned(),
                 mount: mount_index,
                 bind,
-                read_only: lookup(mount, "RW").as_bool() == Some(false),
+                read_only: mount["RW"].as_bool() == Some(false),
             });
         }
     }

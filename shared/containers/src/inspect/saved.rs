@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use serde_json::{Deserializer, Value};
 
-use super::json::{lookup, text};
+use super::json::text;
 use super::podman_saved::is_podman;
 use super::saved_types::normalize;
 use super::{EngineFacts, InspectError, InspectSource, referred_ids};
@@ -41,23 +41,19 @@ pub fn parse_containers(
             }
         });
     }
-    let id = |object: &Value| text(lookup(object, "Id")).to_owned();
+    let id = |object: &Value| text(&object["Id"]).to_owned();
     let images: HashMap<_, _> = images
         .iter()
         .chain(&included_images)
         .map(|image| (id(image), image))
         .collect();
-    let name =
-        |container: &Value| Value::from(text(lookup(container, "Name")).trim_start_matches('/'));
+    let name = |container: &Value| Value::from(text(&container["Name"]).trim_start_matches('/'));
     let names: HashMap<_, _> = containers
         .iter()
         .map(|entry| (id(entry), name(entry)))
         .collect();
     let sources = containers.into_iter().map(|container| InspectSource {
-        image: images
-            .get(text(lookup(&container, "Image")))
-            .copied()
-            .cloned(),
+        image: images.get(text(&container["Image"])).copied().cloned(),
         names_by_id: referred_ids(&container)
             .into_iter()
             .filter_map(|id| names.get(&id).map(|name| (id, name.clone())))

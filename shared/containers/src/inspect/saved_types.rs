@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use super::json::{lookup, text, texts};
+use super::json::{text, texts};
 
 // The field names of each type. A space-separated string takes less room in the binary than a slice.
 const INTEGERS: &str = "BlkioWeight Count CpuCount CpuPercent CpuPeriod CpuQuota CpuRealtimePeriod \
@@ -43,16 +43,16 @@ pub(super) fn normalize(object: &mut Value) -> Result<(), Mismatch> {
 /// Splits an entrypoint that `podman inspect` before version 5 joined with spaces. `Path` and `Args`
 /// show where its elements end.
 fn split_entrypoint(object: &Value) -> Option<Value> {
-    let joined = lookup(lookup(object, "Config"), "Entrypoint").as_str()?;
+    let joined = object["Config"]["Entrypoint"].as_str()?;
     if joined.is_empty() {
         return Some(Value::Null);
     }
     if !joined.contains(' ') {
         return Some(vec![joined].into());
     }
-    let mut words = vec![text(lookup(object, "Path"))];
+    let mut words = vec![text(&object["Path"])];
     let mut rest = joined.strip_prefix(words.first()?)?;
-    let mut arguments = texts(lookup(object, "Args")).into_iter();
+    let mut arguments = texts(&object["Args"]).into_iter();
     while !rest.is_empty() {
         let word = arguments.next()?;
         rest = rest.strip_prefix(' ')?.strip_prefix(word)?;
@@ -75,20 +75,14 @@ fn check_types(path: &str, key: &str, value: &mut Value) -> Result<(), Mismatch>
     let is_list_of =
         |test: fn(&Value) -> bool| value.as_array().is_some_and(|all| all.iter().all(test));
     let is_integer = value.is_i64() || value.is_u64();
+    let is_string_list = is_list_of(Value::is_string);
+    let is_object_list = is_list_of(Value::is_object);
     for (names, is_valid, expected) in [
         (INTEGERS, is_integer, "an integer"),
         (BOOLEANS, value.is_boolean(), "true or false"),
         (STRINGS, value.is_string(), "a string"),
-        (
-            STRING_LISTS,
-            is_list_of(Value::is_string),
-            "a list of strings",
-        ),
-        (
-            OBJECT_LISTS,
-            is_list_of(Value::is_object),
-            "a list of objects",
-        ),
+        (STRING_LISTS, is_string_list, "a list of strings"),
+        (OBJECT_LISTS, is_object_list, "a list of objects"),
         (OBJECTS, value.is_object(), "an object"),
         (STRING_MAPS, value.is_object(), "an object"),
     ] {

@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value};
 
-use super::json::{lookup, text};
+use super::json::text;
 
 /// An engine's version and defaults, from `docker info`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -26,13 +26,13 @@ pub struct EngineFacts {
 impl EngineFacts {
     pub fn from_info(info: &Value, api: Option<(u16, u16)>) -> Self {
         let non_empty =
-            |key: &str| Some(text(lookup(info, key)).to_owned()).filter(|text| !text.is_empty());
+            |key: &str| Some(text(&info[key]).to_owned()).filter(|text| !text.is_empty());
         Self {
             api,
             default_runtime: non_empty("DefaultRuntime"),
             logging_driver: non_empty("LoggingDriver"),
             cgroup_version: non_empty("CgroupVersion"),
-            private_cgroups: lookup(info, "SecurityOptions")
+            private_cgroups: info["SecurityOptions"]
                 .as_array()
                 .map(|options| options.iter().any(|option| text(option) == "name=cgroupns")),
             platform: non_empty("OSType")
@@ -40,7 +40,7 @@ impl EngineFacts {
                 .map(|(os, architecture)| format!("{os}/{}", image_architecture(&architecture))),
             host_name: non_empty("Name"),
             // Only Podman reports the version of Buildah, its image builder.
-            podman: !lookup(info, "BuildahVersion").is_null(),
+            podman: !info["BuildahVersion"].is_null(),
         }
     }
 
@@ -94,11 +94,19 @@ pub struct InspectSource {
 }
 
 impl InspectSource {
+    /// The image's `Config`, or null if the image is unknown.
+    pub(super) fn image_config(&self) -> &Value {
+        &self.image.as_ref().unwrap_or(&Value::Null)["Config"]
+    }
+
+    pub(super) fn config_mut(&mut self) -> Option<&mut Map<String, Value>> {
+        self.container.get_mut("Config")?.as_object_mut()
+    }
+
     /// Whether the container has this name, or an ID that starts with it. An ID prefix needs 4 or more digits.
     pub fn is_named(&self, name: &str) -> bool {
-        text(lookup(&self.container, "Name")).trim_start_matches('/')
-            == name.trim_start_matches('/')
-            || (name.len() >= 4 && text(lookup(&self.container, "Id")).starts_with(name))
+        text(&self.container["Name"]).trim_start_matches('/') == name.trim_start_matches('/')
+            || (name.len() >= 4 && text(&self.container["Id"]).starts_with(name))
     }
 }
 

@@ -33,6 +33,23 @@ pub struct Loss {
     pub harmless: bool,
 }
 
+impl Loss {
+    pub fn new(field: &str, why: impl Into<String>) -> Self {
+        Self {
+            field: field.to_owned(),
+            why: why.into(),
+            harmless: false,
+        }
+    }
+
+    pub(super) fn harmless(field: &str, why: impl Into<String>) -> Self {
+        Self {
+            harmless: true,
+            ..Self::new(field, why)
+        }
+    }
+}
+
 /// A network that `docker network connect` adds after the container was created.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NetworkConnect {
@@ -83,46 +100,34 @@ impl RunSpec {
             self.detach = true;
             // Docker rejects --attach together with --detach.
             self.options.retain(|option| option.flag != "--attach");
-            self.add_harmless_loss(
-                "Config.AttachStdout",
-                "it ran in the foreground; `--detach` is added so that the command returns",
-            );
+            let why = "it ran in the foreground; `--detach` is added so that the command returns";
+            self.add_harmless_loss("Config.AttachStdout", why);
         }
         let loses_detach = !is_run && self.detach;
         if !loses_detach || self.streams_unknown {
             return;
         }
-        if self
-            .options
-            .iter()
-            .any(|option| option.flag == "--interactive")
-        {
-            self.add_loss(
-                "Config.StdinOnce",
-                "`docker create` has no --detach: stdin closes after the first client",
-            );
+        let is_interactive = |option: &RunOption| option.flag == "--interactive";
+        if self.options.iter().any(is_interactive) {
+            let why = "`docker create` has no --detach: stdin closes after the first client";
+            self.add_loss("Config.StdinOnce", why);
         }
-        self.add_harmless_loss(
-            "Config.AttachStdout",
-            "`docker create` has no --detach: this only affects how a client attaches",
-        );
+        let why = "`docker create` has no --detach: this only affects how a client attaches";
+        self.add_harmless_loss("Config.AttachStdout", why);
+    }
+
+    fn push_option(&mut self, flag: &'static str, value: Option<Value>, field: &str) {
+        let field = field.to_owned();
+        self.options.push(RunOption { flag, value, field });
     }
 
     pub(super) fn add_switch(&mut self, flag: &'static str, field: &str) {
-        self.options.push(RunOption {
-            flag,
-            value: None,
-            field: field.to_owned(),
-        });
+        self.push_option(flag, None, field);
     }
 
     pub(super) fn add_option(&mut self, flag: &'static str, value: impl Into<String>, field: &str) {
         let word = self.strip_nul(value.into(), field);
-        self.options.push(RunOption {
-            flag,
-            value: Some(Value::Word(word)),
-            field: field.to_owned(),
-        });
+        self.push_option(flag, Some(Value::Word(word)), field);
     }
 
     /// Adds an option whose value names a file.
@@ -134,15 +139,8 @@ impl RunSpec {
         field: &str,
     ) {
         let content = self.strip_nul(content.to_owned(), field);
-        let value = Value::File {
-            prefix: prefix.to_owned(),
-            content,
-        };
-        self.options.push(RunOption {
-            flag,
-            value: Some(value),
-            field: field.to_owned(),
-        });
+        let prefix = prefix.to_owned();
+        self.push_option(flag, Some(Value::File { prefix, content }), field);
     }
 
     /// Removes NUL characters, which the engine stores but a command line cannot contain.
@@ -150,29 +148,19 @@ impl RunSpec {
         if !word.contains('\0') {
             return word;
         }
-        self.add_loss(
-            field,
-            "it is omitted, because a command line cannot contain a NUL character",
-        );
+        let why = "it is omitted, because a command line cannot contain a NUL character";
+        self.add_loss(field, why);
         word.replace('\0', "")
     }
 
     /// Records a setting that the command cannot reproduce.
     pub(super) fn add_loss(&mut self, field: &str, why: impl Into<String>) {
-        self.losses.push(Loss {
-            field: field.to_owned(),
-            why: why.into(),
-            harmless: false,
-        });
+        self.losses.push(Loss::new(field, why));
     }
 
     /// Records an omission that does not affect how the container runs.
     pub(super) fn add_harmless_loss(&mut self, field: &str, why: impl Into<String>) {
-        self.losses.push(Loss {
-            field: field.to_owned(),
-            why: why.into(),
-            harmless: true,
-        });
+        self.losses.push(Loss::harmless(field, why));
     }
 }
 

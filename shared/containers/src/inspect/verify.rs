@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use super::json::{int, is_empty, lookup, map_get, text, texts};
+use super::json::{int, is_empty, map_get, text, texts};
 use super::{CreateRequest, InspectSource, mask_field};
 
 /// Lists the fields in which a container differs from the request that created it. Ignores defaults
@@ -17,11 +17,11 @@ pub fn differing_fields(sent: &CreateRequest, created: &InspectSource) -> Vec<St
         ("Config", &sent.config, &actual.config),
         ("HostConfig", &sent.host_config, &actual.host_config),
     ] {
-        let stored = lookup(&created.container, section);
+        let stored = &created.container[section];
         let keys: BTreeSet<&String> = sent.keys().chain(actual.keys()).collect();
         for key in keys {
             let (requested, derived) = (map_get(sent, key), map_get(actual, key));
-            if !is_equivalent(key, requested, derived, lookup(stored, key)) {
+            if !is_equivalent(key, requested, derived, &stored[key]) {
                 let name = format!("{section}.{key}");
                 // Mask the values, because they appear in an error message.
                 let (requested, derived) =
@@ -54,18 +54,8 @@ fn differing_settings(sent: &Map<String, Value>, actual: &Map<String, Value>) ->
     let differs = |key: &&String| match key.as_str() {
         // A running container reports a generated address in this field.
         "MacAddress" => false,
-        "Aliases" => {
-            let names = |map| {
-                texts(map_get(map, key))
-                    .into_iter()
-                    .collect::<BTreeSet<_>>()
-            };
-            names(sent) != names(actual)
-        }
-        _ => {
-            !(is_empty(map_get(sent, key)) && is_empty(map_get(actual, key)))
-                && map_get(sent, key) != map_get(actual, key)
-        }
+        "Aliases" => text_set(map_get(sent, key)) != text_set(map_get(actual, key)),
+        _ => !is_same(map_get(sent, key), map_get(actual, key)),
     };
     let keys: BTreeSet<&String> = sent.keys().chain(actual.keys()).collect();
     keys.into_iter().filter(differs).cloned().collect()
@@ -75,7 +65,7 @@ fn differing_settings(sent: &Map<String, Value>, actual: &Map<String, Value>) ->
 /// and `derived` is that value without defaults.
 fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) -> bool {
     let is_cleared = |value: &Value| texts(value) == [""];
-    if requested == derived || requested == stored || (is_empty(requested) && is_empty(derived)) {
+    if is_same(requested, derived) || requested == stored {
         return true;
     }
     match (key, requested, stored) {
@@ -85,10 +75,7 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
             // The engine appends the image's variables.
             stored.starts_with(requested)
         }
-        ("Binds", _, _) => {
-            let sorted = |value| texts(value).into_iter().collect::<BTreeSet<_>>();
-            sorted(requested) == sorted(derived)
-        }
+        ("Binds", _, _) => text_set(requested) == text_set(derived),
         // Engines before 25 store "" for an omitted policy, which means "no".
         ("RestartPolicy", _, _) => policy(requested) == policy(derived),
         // A stored link includes the container's own name, which may have changed.
@@ -98,32 +85,35 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
             Value::Object(requested),
             Value::Object(stored),
         ) => {
-            let has_unrequested_key = derived
-                .as_object()
-                .into_iter()
-                .flatten()
-                .any(|(key, _)| !requested.contains_key(key));
+            let mut derived_keys = derived.as_object().into_iter().flat_map(Map::keys);
+            let has_unrequested_key = derived_keys.any(|key| !requested.contains_key(key));
             !has_unrequested_key
                 && requested
                     .iter()
                     .all(|(key, value)| stored.get(key) == Some(value))
         }
         ("LogConfig", _, _) => {
-            text(lookup(requested, "Type")) == text(lookup(derived, "Type"))
-                && (lookup(requested, "Config") == lookup(derived, "Config")
-                    || (is_empty(lookup(requested, "Config"))
-                        && is_empty(lookup(derived, "Config"))))
+            text(&requested["Type"]) == text(&derived["Type"])
+                && is_same(&requested["Config"], &derived["Config"])
         }
         _ => false,
     }
 }
 
+fn is_same(a: &Value, b: &Value) -> bool {
+    a == b || (is_empty(a) && is_empty(b))
+}
+
+fn text_set(value: &Value) -> BTreeSet<&str> {
+    texts(value).into_iter().collect()
+}
+
 fn policy(value: &Value) -> (&str, i64) {
-    let name = match text(lookup(value, "Name")) {
+    let name = match text(&value["Name"]) {
         "" => "no",
         name => name,
     };
-    (name, int(lookup(value, "MaximumRetryCount")))
+    (name, int(&value["MaximumRetryCount"]))
 }
 
 /// Converts each link, stored as `/source:/container/alias`, to `(source, alias)`.

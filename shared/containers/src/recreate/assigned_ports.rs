@@ -5,36 +5,30 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use crate::inspect::json::{list, text};
+
 /// Lists the published ports whose host port the engine assigned, such as `80/tcp at 32768`. They
 /// change when the container is re-created or restarted.
 pub fn assigned_ports(container: &Value) -> Vec<String> {
-    let host_ports = |list: Option<&Value>| -> BTreeSet<String> {
-        let list = list.and_then(Value::as_array).into_iter().flatten();
-        let ports = list.filter_map(|binding| binding.get("HostPort")?.as_str());
-        // An empty port or 0 asks the engine to choose one.
-        let specific = ports.filter(|port| !matches!(*port, "" | "0"));
-        specific.map(str::to_owned).collect()
-    };
-    let bindings = container.pointer("/HostConfig/PortBindings");
-    let published = container.pointer("/NetworkSettings/Ports");
-    let published = published.and_then(Value::as_object).into_iter().flatten();
-    published
-        .filter_map(|(port, list)| {
-            let requested = host_ports(bindings.and_then(|bindings| bindings.get(port)));
-            // If a range such as `8000-8010` was requested, every host port counts as requested.
-            let is_requested = |host_port: &&String| {
-                requested.contains(*host_port)
-                    || requested.iter().any(|wanted| wanted.contains('-'))
-            };
-            let current = host_ports(Some(list));
-            let assigned: Vec<&str> = current
-                .iter()
-                .filter(|host_port| !is_requested(host_port))
-                .map(String::as_str)
-                .collect();
-            (!assigned.is_empty()).then(|| format!("{port} at {}", assigned.join(", ")))
-        })
-        .collect()
+    let published = container["NetworkSettings"]["Ports"].as_object();
+    let mut descriptions = Vec::new();
+    for (port, bindings) in published.into_iter().flatten() {
+        let requested = host_ports(&container["HostConfig"]["PortBindings"][port]);
+        // If a range such as `8000-8010` was requested, every host port counts as requested.
+        let has_range = requested.iter().any(|wanted| wanted.contains('-'));
+        let current = host_ports(bindings);
+        let assigned: Vec<&str> = current.difference(&requested).copied().collect();
+        if !has_range && !assigned.is_empty() {
+            descriptions.push(format!("{port} at {}", assigned.join(", ")));
+        }
+    }
+    descriptions
+}
+
+/// Omits an empty port and 0, which ask the engine to choose one.
+fn host_ports(bindings: &Value) -> BTreeSet<&str> {
+    let ports = list(bindings).iter().map(|entry| text(&entry["HostPort"]));
+    ports.filter(|port| !matches!(*port, "" | "0")).collect()
 }
 
 #[cfg(test)]

@@ -4,7 +4,9 @@
 use docker_client::{Engine, EngineError};
 use serde_json::Value;
 
+use super::state::{id_of, if_exists};
 use crate::inspect::InspectSource;
+use crate::inspect::json::{pairs, text, texts};
 
 /// Lists the containers that use this one's network, PID or IPC namespace or volumes, or that link
 /// to it. Each entry names the kind of reference, as in `web (network)`.
@@ -13,35 +15,20 @@ pub async fn dependents(
     source: &InspectSource,
 ) -> Result<Vec<String>, EngineError> {
     let list = engine.all_containers().await?;
-    let target_id = text(&source.container, "/Id");
-    let target_name = text(&source.container, "/Name").trim_start_matches('/');
+    let target_id = id_of(&source.container);
+    let target_name = text(&source.container["Name"]).trim_start_matches('/');
     let mut descriptions = Vec::new();
-    for other in &list {
-        let id = text(other, "/Id");
-        if id == target_id {
-            continue;
-        }
-        let other = match engine.inspect_container(id).await {
-            Ok(other) => other,
-            // The container was removed after it was listed.
-            Err(EngineError::NotFound { .. }) => continue,
-            Err(error) => return Err(error),
-        };
-        if let Some(kind) = reference_kind(&other, target_id, target_name) {
-            descriptions.push(format!(
-                "{} ({kind})",
-                text(&other, "/Name").trim_start_matches('/')
-            ));
+    for id in list.iter().map(id_of) {
+        // A container may have been removed after it was listed.
+        if id != target_id
+            && let Some(other) = if_exists(engine.inspect_container(id).await)?
+            && let Some(kind) = reference_kind(&other, target_id, target_name)
+        {
+            let name = text(&other["Name"]).trim_start_matches('/');
+            descriptions.push(format!("{name} ({kind})"));
         }
     }
     Ok(descriptions)
-}
-
-fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
-    value
-        .pointer(pointer)
-        .and_then(Value::as_str)
-        .unwrap_or_default()
 }
 
 /// Returns the kind of reference that `other` has to the given container.
@@ -51,39 +38,27 @@ fn reference_kind(other: &Value, id: &str, name: &str) -> Option<&'static str> {
         let is_short_or_full_id = word.len() >= 12 && id.starts_with(word);
         word == name || is_short_or_full_id
     };
-    for (pointer, kind) in [
-        ("/HostConfig/NetworkMode", "network"),
-        ("/HostConfig/PidMode", "pid namespace"),
-        ("/HostConfig/IpcMode", "ipc namespace"),
+    let host = &other["HostConfig"];
+    for (key, kind) in [
+        ("NetworkMode", "network"),
+        ("PidMode", "pid namespace"),
+        ("IpcMode", "ipc namespace"),
     ] {
-        if text(other, pointer)
-            .strip_prefix("container:")
-            .is_some_and(is_target)
-        {
+        let owner = text(&host[key]).strip_prefix("container:");
+        if owner.is_some_and(is_target) {
             return Some(kind);
         }
     }
-    let words = |value: Option<&Value>| -> Vec<String> {
-        let list = value.and_then(Value::as_array).into_iter().flatten();
-        list.filter_map(Value::as_str).map(str::to_owned).collect()
-    };
     // The container comes before the colon, as in `web:ro` or `web:alias`.
-    let names_target = |word: &String| word.split(':').next().is_some_and(is_target);
-    if words(other.pointer("/HostConfig/VolumesFrom"))
-        .iter()
-        .any(names_target)
-    {
+    let names_target = |word: &str| word.split(':').next().is_some_and(is_target);
+    if texts(&host["VolumesFrom"]).into_iter().any(names_target) {
         return Some("volumes");
     }
-    let networks = other
-        .pointer("/NetworkSettings/Networks")
-        .and_then(Value::as_object);
-    let mut links = networks
-        .into_iter()
-        .flatten()
-        .flat_map(|(_, endpoint)| words(endpoint.get("Links")))
-        .chain(words(other.pointer("/HostConfig/Links")));
-    links.any(|link| names_target(&link)).then_some("link")
+    let mut links = texts(&host["Links"]);
+    for (_, endpoint) in pairs(&other["NetworkSettings"]["Networks"]) {
+        links.extend(texts(&endpoint["Links"]));
+    }
+    links.into_iter().any(names_target).then_some("link")
 }
 
 #[cfg(test)]

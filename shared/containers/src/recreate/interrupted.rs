@@ -6,7 +6,8 @@ use docker_client::{Engine, EngineError};
 
 use super::names::{parse_temporary_old_name, temporary_new_name};
 use super::recover::{Leftover, leftovers};
-use super::state::id_of;
+use super::state::{id_of, if_exists};
+use crate::inspect::json::text;
 use crate::inspect::{Changes, InspectError, InspectSource, change_source};
 
 /// Returns whether an interrupted run already applied `changes`: a setting that they remove is
@@ -16,10 +17,8 @@ pub async fn is_already_applied(
     name: &str,
     changes: &Changes,
 ) -> Result<bool, ShownError> {
-    let inspected = match engine.inspect_named(name).await {
-        Ok(inspected) => inspected,
-        Err(EngineError::NotFound { .. }) => return Ok(changes.name.is_some()),
-        Err(error) => return Err(error.into()),
+    let Some(inspected) = if_exists(engine.inspect_named(name).await)? else {
+        return Ok(changes.name.is_some());
     };
     let mut source = InspectSource::fetch(engine, id_of(&inspected)).await?;
     let changed = change_source(&mut source, changes);
@@ -34,10 +33,7 @@ pub async fn original_name(engine: &Engine, container: &str) -> Result<String, S
         return Ok(container.to_owned());
     }
     let inspected = engine.inspect_container(container).await?;
-    let name = inspected["Name"]
-        .as_str()
-        .unwrap_or_default()
-        .trim_start_matches('/');
+    let name = text(&inspected["Name"]).trim_start_matches('/');
     Ok(parse_temporary_old_name(name).map_or_else(|| name.to_owned(), |old| old.name))
 }
 

@@ -5,7 +5,7 @@
 use base::stamp::is_stamp;
 
 const MACHINE_ID_LEN: usize = 8;
-const SHORT_ID_LEN: usize = 12;
+pub(super) const SHORT_ID_LEN: usize = 12;
 
 /// The state that the old container's name records during a re-creation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,12 +44,7 @@ pub struct NewContainerName {
 
 /// Returns the new container's temporary name.
 pub fn temporary_new_name(next: &NewContainerName) -> String {
-    let NewContainerName {
-        name,
-        time,
-        machine_id,
-    } = next;
-    format!("{name}-next-{time}.{machine_id}")
+    format!("{}-next-{}.{}", next.name, next.time, next.machine_id)
 }
 
 /// Returns the old container's name after the re-creation.
@@ -59,20 +54,12 @@ pub fn final_old_name(name: &str, time: &str) -> String {
 
 /// Returns the old container's name during the re-creation.
 pub fn temporary_old_name(old: &OldContainerName) -> String {
-    let OldContainerName {
-        name,
-        time,
-        policy,
-        retries,
-        was_running,
-        new_id,
-        machine_id,
-    } = old;
-    let state = if *was_running { "up" } else { "down" };
-    let short_id: String = new_id.chars().take(SHORT_ID_LEN).collect();
+    let final_name = final_old_name(&old.name, &old.time);
+    let state = if old.was_running { "up" } else { "down" };
+    let short_id: String = old.new_id.chars().take(SHORT_ID_LEN).collect();
     format!(
-        "{}.{policy}.{retries}.{state}.{short_id}.{machine_id}",
-        final_old_name(name, time)
+        "{final_name}.{}.{}.{state}.{short_id}.{}",
+        old.policy, old.retries, old.machine_id
     )
 }
 
@@ -88,12 +75,8 @@ pub fn parse_temporary_old_name(text: &str) -> Option<OldContainerName> {
         _ => return None,
     };
     let retries = parts.next()?.parse().ok()?;
-    let policy = parts.next().filter(|policy| {
-        matches!(
-            *policy,
-            "no" | "always" | "unless-stopped" | "on-failure" | AUTO_REMOVE
-        )
-    })?;
+    let policies = ["no", "always", "unless-stopped", "on-failure", AUTO_REMOVE];
+    let policy = parts.next().filter(|policy| policies.contains(policy))?;
     let (name, time) = parse_final_old_name(parts.next()?)?;
     Some(OldContainerName {
         name,

@@ -11,10 +11,8 @@ use crate::inspect::{CreateRequest, Endpoint};
 pub fn restart_policy(container: &Value) -> (&str, i64) {
     let policy = &container["HostConfig"]["RestartPolicy"];
     let name = policy["Name"].as_str().filter(|name| is_auto_restart(name));
-    (
-        name.unwrap_or("no"),
-        policy["MaximumRetryCount"].as_i64().unwrap_or(0),
-    )
+    let retries = policy["MaximumRetryCount"].as_i64().unwrap_or(0);
+    (name.unwrap_or("no"), retries)
 }
 
 /// Whether the engine may start a container with this policy by itself.
@@ -33,11 +31,7 @@ pub async fn ensure_restart_policy(
     if (current_policy, current_retries) == (policy, retries) || neither_restarts {
         return Ok(());
     }
-    let policy = if is_auto_restart(policy) {
-        policy
-    } else {
-        "no"
-    };
+    let policy = if policy.is_empty() { "no" } else { policy };
     let id = container["Id"].as_str().unwrap_or_default();
     engine.set_restart_policy(id, policy, retries).await
 }
@@ -56,12 +50,9 @@ pub async fn create(
     request: &CreateRequest,
     all_networks: bool,
 ) -> Result<CreatedContainer, EngineError> {
+    let (platform, body) = (request.platform.as_deref(), request.body(all_networks));
     let created = engine
-        .create_container_for_platform(
-            request.platform.as_deref(),
-            Some(name),
-            &request.body(all_networks),
-        )
+        .create_container_for_platform(platform, Some(name), &body)
         .await?;
     if !all_networks {
         connect_missing_networks(engine, &created.id, request).await?;

@@ -9,12 +9,7 @@ use serde_json::Value;
 /// Compose file or a systemd unit may define. A Compose container is refused unless the old container will
 /// be removed (`removes_old`), because its labels cannot be changed and would keep it in the project.
 pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String>, ShownError> {
-    let label = |name: &str| {
-        container
-            .pointer("/Config/Labels")
-            .and_then(|labels| labels.get(name))
-            .and_then(Value::as_str)
-    };
+    let label = |name: &str| container["Config"]["Labels"][name].as_str();
     if label("com.docker.swarm.task.id").is_some() {
         let service = label("com.docker.swarm.service.name").unwrap_or("SERVICE");
         return Err(ShownError::refused(format!(

@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::RecreateError;
 use super::operations::restart_policy;
+use crate::inspect::json::{int, is_true, map_get, text};
 use crate::inspect::{CreateRequest, InspectSource, one_line_command};
 
 /// The data needed to restore a container with `--rm` after it has stopped.
@@ -53,21 +54,11 @@ pub struct Plan {
 impl Plan {
     /// Plans to replace `old` with a container created from `request`. Refuses a paused container.
     pub fn new(old: &InspectSource, request: CreateRequest) -> Result<Self, RecreateError> {
-        let text = |pointer: &str| {
-            old.container
-                .pointer(pointer)
-                .and_then(Value::as_str)
-                .unwrap_or_default()
-                .to_owned()
-        };
-        let flag = |pointer: &str| {
-            old.container
-                .pointer(pointer)
-                .and_then(Value::as_bool)
-                .unwrap_or_default()
-        };
-        let name = text("/Name").trim_start_matches('/').to_owned();
-        if flag("/State/Paused") {
+        let state = &old.container["State"];
+        let name = text(&old.container["Name"])
+            .trim_start_matches('/')
+            .to_owned();
+        if is_true(&state["Paused"]) {
             return Err(RecreateError::Refused {
                 why: "it is paused".to_owned(),
                 hint: format!("unpause it first with `docker unpause {name}`"),
@@ -75,15 +66,16 @@ impl Plan {
             });
         }
         let (policy, retries) = restart_policy(&old.container);
-        let was_running = flag("/State/Running") || flag("/State/Restarting");
-        let auto_removed = (flag("/HostConfig/AutoRemove") && was_running).then(|| {
+        let was_running = is_true(&state["Running"]) || is_true(&state["Restarting"]);
+        let has_auto_remove = is_true(&old.container["HostConfig"]["AutoRemove"]);
+        let auto_removed = (has_auto_remove && was_running).then(|| {
             let mut request = CreateRequest::from_source(old);
             request.reuse_volumes();
             let command = one_line_command(&request, &old.engine);
             AutoRemoved { request, command }
         });
         Ok(Self {
-            old_id: text("/Id"),
+            old_id: text(&old.container["Id"]).to_owned(),
             name,
             request,
             auto_removed,
@@ -102,16 +94,9 @@ impl Plan {
     }
 
     /// The restart policy that the new container gets at the end.
-    pub(super) fn new_policy(&self) -> (String, i64) {
-        let policy = self.request.host_config.get("RestartPolicy");
-        let name = policy
-            .and_then(|policy| policy.get("Name"))
-            .and_then(Value::as_str);
-        let retries = policy.and_then(|policy| policy.get("MaximumRetryCount"));
-        (
-            name.unwrap_or_default().to_owned(),
-            retries.and_then(Value::as_i64).unwrap_or_default(),
-        )
+    pub(super) fn new_policy(&self) -> (&str, i64) {
+        let policy = map_get(&self.request.host_config, "RestartPolicy");
+        (text(&policy["Name"]), int(&policy["MaximumRetryCount"]))
     }
 }
 

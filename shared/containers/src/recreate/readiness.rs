@@ -7,6 +7,8 @@ use docker_client::{Engine, EngineError};
 use serde_json::Value;
 
 use super::retry::retry_transient;
+use super::state::if_exists;
+use crate::inspect::json::{int, is_true};
 use crate::inspect::mask_text;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -16,11 +18,8 @@ const MIN_HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 /// Returns the time that a health check needs for its start period and all its retries. A setting
 /// of zero means the engine's default (moby `daemon/health.go`).
 fn health_check_timeout(container: &Value) -> Duration {
-    let number = |key: &str| {
-        let check = container.pointer("/Config/Healthcheck");
-        let number = check.and_then(|check| check.get(key));
-        number.and_then(Value::as_u64).filter(|number| *number > 0)
-    };
+    let check = &container["Config"]["Healthcheck"];
+    let number = |key: &str| check[key].as_u64().filter(|number| *number > 0);
     let time = |key, default| number(key).map_or(default, Duration::from_nanos);
     let engine_default = Duration::from_secs(30);
     let attempt = time("Interval", engine_default).saturating_add(time("Timeout", engine_default));
@@ -41,23 +40,17 @@ pub(super) async fn wait_until_ready(
 ) -> Result<Option<String>, EngineError> {
     let start = Instant::now();
     loop {
-        let container = match retry_transient(async || engine.inspect_container(id).await).await {
-            Ok(container) => container,
-            Err(EngineError::NotFound { .. }) => {
-                return Ok(Some("it exited and was removed".to_owned()));
-            }
-            Err(error) => return Err(error),
+        let inspected = retry_transient(async || engine.inspect_container(id).await).await;
+        let Some(container) = if_exists(inspected)? else {
+            return Ok(Some("it exited and was removed".to_owned()));
         };
-        let running = container.pointer("/State/Running").and_then(Value::as_bool);
-        if running != Some(true) {
-            let code = container.pointer("/State/ExitCode").and_then(Value::as_i64);
-            let code = code.unwrap_or_default();
+        let state = &container["State"];
+        if !is_true(&state["Running"]) {
+            let code = int(&state["ExitCode"]);
             let log = log_excerpt(engine, id).await;
             return Ok(Some(format!("it stopped with exit code {code}{log}")));
         }
-        let health = container
-            .pointer("/State/Health/Status")
-            .and_then(Value::as_str);
+        let health = state["Health"]["Status"].as_str();
         let health_timeout = health_timeout.unwrap_or_else(|| health_check_timeout(&container));
         match health {
             None | Some("none" | "") if start.elapsed() >= min_uptime => return Ok(None),

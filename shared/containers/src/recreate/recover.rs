@@ -183,10 +183,8 @@ fn created_at(container: &Value) -> Option<Timestamp> {
 
 fn refusal(old: &OldContainerName, ambiguity: Ambiguity) -> RecreateError {
     let name = old.name.clone();
-    let (temporary_name, final_name) = (
-        temporary_old_name(old),
-        final_old_name(&old.name, &old.time),
-    );
+    let temporary_name = temporary_old_name(old);
+    let final_name = final_old_name(&old.name, &old.time);
     let (why, hint) = match ambiguity {
         Ambiguity::BothRunning => (
             format!(
@@ -299,71 +297,41 @@ mod tests {
     fn a_running_replacement_is_never_rolled_back() {
         const OLD: &str = "aaaaaaaaaaaa";
         const OTHER: &str = "bbbbbbbbbbbb";
+        let (roll_back, complete) = (Ok(Resolution::RollBack), Ok(Resolution::Complete));
+        let old = |status| inspected(OLD, status, 0);
+        let new = |status| inspected(NEW, status, 1);
+        let copy = |status| inspected(OLD, status, 2);
+        let other = |status, minute| inspected(OTHER, status, minute);
         let always = old_name("always");
         for (old, new, name_holder, expected) in [
             // The run was killed before the new container started.
-            (
-                inspected(OLD, "running", 0),
-                inspected(NEW, "created", 1),
-                None,
-                Ok(Resolution::RollBack),
-            ),
-            (
-                inspected(OLD, "exited", 0),
-                inspected(NEW, "created", 1),
-                inspected(NEW, "created", 1),
-                Ok(Resolution::RollBack),
-            ),
-            (
-                inspected(OLD, "exited", 0),
-                None,
-                None,
-                Ok(Resolution::RollBack),
-            ),
+            (old("running"), new("created"), None, roll_back),
+            (old("exited"), new("created"), new("created"), roll_back),
+            (old("exited"), None, None, roll_back),
             // The run was killed later, so the new container may have served for weeks.
-            (
-                inspected(OLD, "exited", 0),
-                inspected(NEW, "running", 1),
-                inspected(NEW, "running", 1),
-                Ok(Resolution::Complete),
-            ),
+            (old("exited"), new("running"), new("running"), complete),
             // The new container has a different name.
+            (old("exited"), new("running"), None, complete),
             (
-                inspected(OLD, "exited", 0),
-                inspected(NEW, "running", 1),
-                None,
-                Ok(Resolution::Complete),
-            ),
-            (
-                inspected(OLD, "exited", 0),
-                inspected(NEW, "exited", 1),
-                inspected(NEW, "exited", 1),
+                old("exited"),
+                new("exited"),
+                new("exited"),
                 Err(Ambiguity::NameHolderStopped),
             ),
             // The user renamed the new container.
+            (old("exited"), new("exited"), None, roll_back),
             (
-                inspected(OLD, "exited", 0),
-                inspected(NEW, "exited", 1),
-                None,
-                Ok(Resolution::RollBack),
-            ),
-            (
-                inspected(OLD, "running", 0),
-                inspected(NEW, "running", 1),
-                inspected(NEW, "running", 1),
+                old("running"),
+                new("running"),
+                new("running"),
                 Err(Ambiguity::BothRunning),
             ),
             // The user created another container.
+            (old("exited"), new("created"), other("running", 2), complete),
             (
-                inspected(OLD, "exited", 0),
-                inspected(NEW, "created", 1),
-                inspected(OTHER, "running", 2),
-                Ok(Resolution::Complete),
-            ),
-            (
-                inspected(OLD, "exited", 0),
-                inspected(NEW, "created", 1),
-                inspected(OTHER, "created", 2),
+                old("exited"),
+                new("created"),
+                other("created", 2),
                 Err(Ambiguity::NameHolderStopped),
             ),
         ] {
@@ -378,42 +346,17 @@ mod tests {
         for (old, new, name_holder, expected) in [
             // The original container still exists beside its copy.
             (
-                inspected(OLD, "created", 2),
-                inspected(NEW, "created", 1),
-                inspected(OTHER, "running", 0),
-                Ok(Resolution::RollBack),
+                copy("created"),
+                new("created"),
+                other("running", 0),
+                roll_back,
             ),
-            (
-                inspected(OLD, "created", 2),
-                None,
-                None,
-                Ok(Resolution::RollBack),
-            ),
+            (copy("created"), None, None, roll_back),
             // A rollback was killed.
-            (
-                inspected(OLD, "created", 2),
-                None,
-                inspected(OTHER, "created", 3),
-                Ok(Resolution::RollBack),
-            ),
-            (
-                inspected(OLD, "created", 2),
-                inspected(NEW, "created", 1),
-                inspected(NEW, "created", 1),
-                Ok(Resolution::RollBack),
-            ),
-            (
-                inspected(OLD, "created", 2),
-                inspected(NEW, "running", 1),
-                inspected(NEW, "running", 1),
-                Ok(Resolution::Complete),
-            ),
-            (
-                inspected(OLD, "exited", 2),
-                None,
-                None,
-                Err(Ambiguity::CopyWasStarted),
-            ),
+            (copy("created"), None, other("created", 3), roll_back),
+            (copy("created"), new("created"), new("created"), roll_back),
+            (copy("created"), new("running"), new("running"), complete),
+            (copy("exited"), None, None, Err(Ambiguity::CopyWasStarted)),
         ] {
             let observed = Observed {
                 old,

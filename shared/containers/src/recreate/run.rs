@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::names::{
-    AUTO_REMOVE, NewContainerName, OldContainerName, final_old_name, temporary_new_name,
-    temporary_old_name,
+    AUTO_REMOVE, NewContainerName, OldContainerName, SHORT_ID_LEN, final_old_name,
+    temporary_new_name, temporary_old_name,
 };
 use super::operations::{create, is_auto_restart, remove_stopped};
 use super::plan::without_restart;
@@ -18,6 +18,7 @@ use super::readiness::wait_until_ready;
 use super::recover::remove_orphans;
 use super::retry::{is_transient, retry_transient};
 use super::rollback::{restore_after_engine_restart, rollback};
+use super::state::if_exists;
 use super::{Cancellation, Plan, RecreateError};
 use crate::inspect::{InspectSource, differing_fields};
 
@@ -36,6 +37,17 @@ enum StepError {
     Engine(&'static str, EngineError),
     NotReady(String),
     Mismatch(String),
+}
+
+fn failed_at(step_name: &'static str) -> impl FnOnce(EngineError) -> StepError {
+    move |error| StepError::Engine(step_name, error)
+}
+
+fn check_cancelled(cancellation: &Cancellation) -> Result<(), StepError> {
+    if cancellation.is_cancelled() {
+        return Err(StepError::Cancelled);
+    }
+    Ok(())
 }
 
 /// Re-creates a container, and restores the old one after a failure or cancellation. Calls `progress`
@@ -83,7 +95,7 @@ pub async fn recreate(
         policy: policy.to_owned(),
         retries: *old_retries,
         was_running: plan.was_running,
-        new_id: new.id.chars().take(12).collect(),
+        new_id: new.id.chars().take(SHORT_ID_LEN).collect(),
         machine_id: plan.machine_id.clone(),
     };
     let failure = match swap_containers(engine, plan, &old, progress, cancellation).await {
@@ -228,14 +240,42 @@ async fn swap_containers(
     progress: &dyn Fn(&str),
     cancellation: &Cancellation,
 ) -> Result<(), StepError> {
-    let check_cancelled = || {
-        if cancellation.is_cancelled() {
-            Err(StepError::Cancelled)
-        } else {
-            Ok(())
-        }
-    };
-    let failed_at = |step_name: &'static str| move |error| StepError::Engine(step_name, error);
+    retire_old_container(engine, plan, old, progress, cancellation).await?;
+    check_cancelled(cancellation)?;
+    let renamed = engine
+        .rename_container(&old.new_id, &plan.request.name)
+        .await;
+    renamed.map_err(failed_at("renaming the new container"))?;
+    if plan.start {
+        start_new_container(engine, plan, old, progress, cancellation).await?;
+    }
+    let (policy, retries) = plan.new_policy();
+    if is_auto_restart(policy) {
+        let set = engine
+            .set_restart_policy(&old.new_id, policy, retries)
+            .await;
+        set.map_err(failed_at("setting the new container's restart policy"))?;
+    }
+    let source = InspectSource::fetch(engine, &old.new_id)
+        .await
+        .map_err(failed_at("reading the new container"))?;
+    check_cancelled(cancellation)?;
+    let fields = differing_fields(&plan.request, &source);
+    if fields.is_empty() {
+        Ok(())
+    } else {
+        Err(StepError::Mismatch(fields.join("; ")))
+    }
+}
+
+/// Renames or copies the old container, disables its restart policy and stops it.
+async fn retire_old_container(
+    engine: &Engine,
+    plan: &Plan,
+    old: &OldContainerName,
+    progress: &dyn Fn(&str),
+    cancellation: &Cancellation,
+) -> Result<(), StepError> {
     let temporary_name = temporary_old_name(old);
     let (old_policy, _) = &plan.old_policy;
     let mut is_restart_disabled = !is_auto_restart(old_policy);
@@ -256,7 +296,7 @@ async fn swap_containers(
             is_restart_disabled = set.is_ok();
         }
     }
-    check_cancelled()?;
+    check_cancelled(cancellation)?;
     if plan.was_running {
         progress(&format!("stopping the old container \"{}\"", plan.name));
     }
@@ -274,31 +314,7 @@ async fn swap_containers(
             .await
             .map_err(failed_at("waiting for the old container to be removed"))?;
     }
-    check_cancelled()?;
-    let renamed = engine
-        .rename_container(&old.new_id, &plan.request.name)
-        .await;
-    renamed.map_err(failed_at("renaming the new container"))?;
-    if plan.start {
-        start_new_container(engine, plan, old, progress, cancellation).await?;
-    }
-    let (policy, retries) = plan.new_policy();
-    if is_auto_restart(&policy) {
-        let set = engine
-            .set_restart_policy(&old.new_id, &policy, retries)
-            .await;
-        set.map_err(failed_at("setting the new container's restart policy"))?;
-    }
-    let source = InspectSource::fetch(engine, &old.new_id)
-        .await
-        .map_err(failed_at("reading the new container"))?;
-    check_cancelled()?;
-    let fields = differing_fields(&plan.request, &source);
-    if fields.is_empty() {
-        Ok(())
-    } else {
-        Err(StepError::Mismatch(fields.join("; ")))
-    }
+    Ok(())
 }
 
 /// Starts the new container and waits until it is ready.
@@ -309,13 +325,10 @@ async fn start_new_container(
     progress: &dyn Fn(&str),
     cancellation: &Cancellation,
 ) -> Result<(), StepError> {
-    let failed_at = |step_name: &'static str| move |error| StepError::Engine(step_name, error);
     progress("starting the new container");
     let started = engine.start_container(&old.new_id).await;
     started.map_err(failed_at("starting the new container"))?;
-    if cancellation.is_cancelled() {
-        return Err(StepError::Cancelled);
-    }
+    check_cancelled(cancellation)?;
     progress("waiting for it to stay up or become healthy");
     let readiness = tokio::select! {
         biased;
@@ -340,11 +353,8 @@ async fn finish(
     let temporary_name = temporary_old_name(old);
     let final_name = final_old_name(&old.name, &old.time);
     let rename = retry_transient(async || {
-        match engine.rename_container(&temporary_name, &final_name).await {
-            // An earlier attempt succeeded, but its response was lost.
-            Err(EngineError::NotFound { .. }) => Ok(()),
-            other => other,
-        }
+        // "Not found" means that an earlier attempt succeeded, but its response was lost.
+        if_exists(engine.rename_container(&temporary_name, &final_name).await)
     });
     rename.await.map_err(|error| RecreateError::CleanupFailed {
         next_command: format!("docker rename {temporary_name} {final_name}"),
@@ -352,31 +362,18 @@ async fn finish(
         source: Box::new(error),
     })?;
     remove_orphans(engine, old).await;
-    if !plan.remove_old {
-        return Ok(Recreated {
-            id,
-            old: Some(final_name),
-            warnings,
-        });
-    }
-    progress("removing the old container");
-    // Keep the volumes, which the new container may be using.
-    let removed = retry_transient(async || match remove_stopped(engine, &final_name).await {
-        Err(EngineError::NotFound { .. }) => Ok(()),
-        other => other,
-    });
-    removed
-        .await
-        .map_err(|error| RecreateError::CleanupFailed {
+    if plan.remove_old {
+        progress("removing the old container");
+        // Keep the volumes, which the new container may be using.
+        let remove = retry_transient(async || if_exists(remove_stopped(engine, &final_name).await));
+        remove.await.map_err(|error| RecreateError::CleanupFailed {
             next_command: format!("docker rm {final_name}"),
             old: final_name.clone(),
             source: Box::new(error),
         })?;
-    Ok(Recreated {
-        id,
-        old: None,
-        warnings,
-    })
+    }
+    let old = (!plan.remove_old).then_some(final_name);
+    Ok(Recreated { id, old, warnings })
 }
 
 /// Polls for about one minute.

@@ -2,9 +2,10 @@
 //! Reads a container's state from its inspect data.
 
 use docker_client::EngineError;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::operations::restart_policy;
+use crate::inspect::json::{is_true, text};
 
 /// Whether a container has run, according to its inspect data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,15 +19,11 @@ pub(super) enum RunState {
 }
 
 pub(super) fn run_state(container: &Value) -> RunState {
-    let is_set = |state: &&str| container.pointer(state) == Some(&json!(true));
-    let status = container.pointer("/State/Status").and_then(Value::as_str);
-    if ["/State/Running", "/State/Paused", "/State/Restarting"]
-        .iter()
-        .any(is_set)
-    {
+    let state = &container["State"];
+    if is_true(&state["Running"]) || is_true(&state["Paused"]) || is_true(&state["Restarting"]) {
         return RunState::Running;
     }
-    match status {
+    match state["Status"].as_str() {
         // "configured" and "initialized" are Podman's states.
         Some("created" | "configured" | "initialized" | "removing" | "dead") => RunState::Unused,
         _ => RunState::Exited,
@@ -34,8 +31,7 @@ pub(super) fn run_state(container: &Value) -> RunState {
 }
 
 pub(super) fn id_of(container: &Value) -> &str {
-    let id = container.get("Id").and_then(Value::as_str);
-    id.unwrap_or_default()
+    text(&container["Id"])
 }
 
 /// Whether a container has this restart policy. An empty policy counts as `no`.
@@ -44,7 +40,7 @@ pub(super) fn has_policy(container: &Value, policy: &str, retries: i64) -> bool 
 }
 
 /// Converts a "not found" error to `None`.
-pub(super) fn if_exists<T>(result: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
+pub(crate) fn if_exists<T>(result: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
     match result {
         Ok(found) => Ok(Some(found)),
         Err(EngineError::NotFound { .. }) => Ok(None),
@@ -54,6 +50,8 @@ pub(super) fn if_exists<T>(result: Result<T, EngineError>) -> Result<Option<T>, 
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Selects the transport for an engine's address, and opens connections for hyper's pool.
 
-use std::future::Future;
-use std::pin::Pin;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -47,8 +46,8 @@ impl Drop for PendingConnection<'_> {
 }
 
 enum Transport {
-    Unix(unix::Unix),
-    NamedPipe(named_pipe::NamedPipe),
+    Unix(PathBuf),
+    NamedPipe(PathBuf),
     Tcp(tcp::Tcp),
     Tls(tcp::Tcp, tls::Tls),
     Ssh(ssh::Ssh),
@@ -69,10 +68,8 @@ impl Connector {
     pub(crate) fn new(endpoint: &Endpoint, connect_timeout: Duration) -> Result<Self, EngineError> {
         let name = endpoint.host.to_string();
         let transport = match &endpoint.host {
-            DockerHost::Unix { path } => Transport::Unix(unix::Unix::new(path)),
-            DockerHost::NamedPipe { path } => {
-                Transport::NamedPipe(named_pipe::NamedPipe::new(path))
-            }
+            DockerHost::Unix { path } => Transport::Unix(path.clone()),
+            DockerHost::NamedPipe { path } => Transport::NamedPipe(path.clone()),
             DockerHost::Tcp { host, port, .. } => match &endpoint.tls {
                 None => Transport::Tcp(tcp::Tcp::new(host, port.unwrap_or(DEFAULT_PORT))),
                 Some(material) => Transport::Tls(
@@ -145,8 +142,8 @@ impl Connector {
         let name = self.name();
         let work = async {
             match &self.0.transport {
-                Transport::Unix(unix) => unix.connect(name).await,
-                Transport::NamedPipe(pipe) => pipe.connect(name).await,
+                Transport::Unix(path) => unix::connect(path, name).await,
+                Transport::NamedPipe(path) => named_pipe::connect(path, name).await,
                 Transport::Tcp(tcp) => tcp.connect(name).await.map(Stream::new),
                 Transport::Tls(tcp, tls) => tls.wrap(tcp.connect(name).await?).await,
                 Transport::Ssh(ssh) => ssh.connect(name).await,
@@ -170,7 +167,7 @@ impl Connector {
 impl tower::Service<http::Uri> for Connector {
     type Response = Stream;
     type Error = TransportError;
-    type Future = Pin<Box<dyn Future<Output = Result<Stream, TransportError>> + Send>>;
+    type Future = BoxFuture<'static, Result<Stream, TransportError>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), TransportError>> {
         Poll::Ready(Ok(()))

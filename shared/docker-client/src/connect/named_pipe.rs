@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! The transport for `npipe://` addresses on Windows.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use tokio::net::windows::named_pipe::ClientOptions;
@@ -13,27 +13,15 @@ use crate::EngineError;
 const ERROR_PIPE_BUSY: i32 = 231;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(super) struct NamedPipe {
-    path: PathBuf,
-}
-
-impl NamedPipe {
-    pub(super) fn new(path: &Path) -> Self {
-        Self {
-            path: path.to_owned(),
-        }
-    }
-
-    /// Opens the pipe, and retries while it is busy. The caller must apply a timeout.
-    pub(super) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
-        loop {
-            match ClientOptions::new().open(&self.path) {
-                Ok(pipe) => return Ok(Stream::new(pipe)),
-                Err(error) if error.raw_os_error() == Some(ERROR_PIPE_BUSY) => {
-                    tokio::time::sleep(RETRY_INTERVAL).await;
-                }
-                Err(error) => return Err(super::stream::connect_error(name, &error)),
+/// Opens the pipe, and retries while it is busy. The caller must apply a timeout.
+pub(super) async fn connect(path: &Path, name: &str) -> Result<Stream, EngineError> {
+    loop {
+        match ClientOptions::new().open(path) {
+            Ok(pipe) => return Ok(Stream::new(pipe)),
+            Err(error) if error.raw_os_error() == Some(ERROR_PIPE_BUSY) => {
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
+            Err(error) => return Err(super::stream::connect_error(name, &error)),
         }
     }
 }

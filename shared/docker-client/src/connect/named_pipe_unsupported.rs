@@ -7,17 +7,9 @@ use super::stream::Stream;
 use crate::EngineError;
 
 /// A placeholder for systems other than Windows, where `npipe://` addresses are rejected.
-pub(super) struct NamedPipe;
-
-impl NamedPipe {
-    pub(super) fn new(_: &Path) -> Self {
-        Self
-    }
-
-    pub(super) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
-        Err(EngineError::Unsupported {
-            host: name.to_owned(),
-            why: "named pipes are available only on Windows",
-        })
-    }
+pub(super) async fn connect(_: &Path, name: &str) -> Result<Stream, EngineError> {
+    Err(EngineError::Unsupported {
+        host: name.to_owned(),
+        why: "named pipes are available only on Windows",
+    })
 }

@@ -1,37 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 //! The transport for `unix://` addresses.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::stream::Stream;
 use crate::EngineError;
 
-pub(super) struct Unix {
-    path: PathBuf,
+#[cfg(unix)]
+pub(super) async fn connect(path: &Path, name: &str) -> Result<Stream, EngineError> {
+    match tokio::net::UnixStream::connect(path).await {
+        Ok(stream) => Ok(Stream::new(stream)),
+        Err(error) => Err(super::stream::connect_error(name, &error)),
+    }
 }
 
-impl Unix {
-    pub(super) fn new(path: &Path) -> Self {
-        Self {
-            path: path.to_owned(),
-        }
-    }
-
-    #[cfg(unix)]
-    pub(super) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
-        match tokio::net::UnixStream::connect(&self.path).await {
-            Ok(stream) => Ok(Stream::new(stream)),
-            Err(error) => Err(super::stream::connect_error(name, &error)),
-        }
-    }
-
-    #[cfg(not(unix))]
-    pub(super) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
-        // Avoids a warning about the unused field.
-        let _ = &self.path;
-        Err(EngineError::Unsupported {
-            host: name.to_owned(),
-            why: "unix sockets are not supported here; use tcp",
-        })
-    }
+#[cfg(not(unix))]
+pub(super) async fn connect(_: &Path, name: &str) -> Result<Stream, EngineError> {
+    Err(EngineError::Unsupported {
+        host: name.to_owned(),
+        why: "unix sockets are not supported here; use tcp",
+    })
 }

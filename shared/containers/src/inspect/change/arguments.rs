@@ -2,11 +2,12 @@
 
 //! Applies `--set-arg` and `--unset-arg` to an argument in any form: `--k=v`, `--k v` or `ETCD_K=v`.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::changed::AppliedChange;
 use super::environment;
-use crate::inspect::json::{lookup, text, texts};
+use crate::inspect::json::text;
+use crate::inspect::merge::strings;
 use crate::inspect::{InspectError, InspectSource};
 
 /// The entrypoint followed by the command.
@@ -19,17 +20,14 @@ struct CommandLine {
 }
 
 fn command_line(source: &InspectSource) -> CommandLine {
-    let config = lookup(&source.container, "Config");
-    let mut words: Vec<String> = texts(lookup(config, "Entrypoint"))
-        .into_iter()
-        .map(str::to_owned)
-        .collect();
+    let config = &source.container["Config"];
+    let mut words = strings(&config["Entrypoint"]).unwrap_or_default();
     let entrypoint_len = words.len();
-    words.extend(texts(lookup(config, "Cmd")).into_iter().map(str::to_owned));
+    words.extend(strings(&config["Cmd"]).unwrap_or_default());
     CommandLine {
         words,
         entrypoint_len,
-        had_cmd: !lookup(config, "Cmd").is_null(),
+        had_cmd: !config["Cmd"].is_null(),
     }
 }
 
@@ -38,22 +36,14 @@ fn store_command_line(source: &mut InspectSource, command: &CommandLine) {
         .words
         .split_at_checked(command.entrypoint_len)
         .unwrap_or((&command.words, &[]));
-    if let Some(config) = source
-        .container
-        .get_mut("Config")
-        .and_then(Value::as_object_mut)
-    {
+    if let Some(config) = source.config_mut() {
         if !entrypoint.is_empty() {
             config.insert("Entrypoint".to_owned(), json!(entrypoint));
         }
         if command.had_cmd || !cmd.is_empty() {
             // The docker CLI sends null for an empty command.
-            let cmd = if cmd.is_empty() {
-                Value::Null
-            } else {
-                json!(cmd)
-            };
-            config.insert("Cmd".to_owned(), cmd);
+            let cmd = (!cmd.is_empty()).then_some(cmd);
+            config.insert("Cmd".to_owned(), json!(cmd));
         }
     }
 }
@@ -108,8 +98,7 @@ fn program_index(words: &[String]) -> usize {
 fn find_occurrences(words: &[String], name: &str) -> Vec<Occurrence> {
     let mut occurrences = Vec::new();
     let first_argument = program_index(words) + 1;
-    let mut rest = words.iter().enumerate().skip(first_argument).peekable();
-    while let Some((index, word)) = rest.next() {
+    for (index, word) in words.iter().enumerate().skip(first_argument) {
         if word == "--" {
             break;
         }
@@ -117,28 +106,20 @@ fn find_occurrences(words: &[String], name: &str) -> Vec<Occurrence> {
         let Some(bare) = bare else { continue };
         let dashes = word.len() - bare.len();
         let flag = format!("{}{name}", word.get(..dashes).unwrap_or_default());
-        match bare.split_once('=') {
-            Some((key, value)) if key == name => {
-                let value = Some(value.to_owned());
-                occurrences.push(Occurrence {
-                    index,
-                    flag,
-                    has_separate_value: false,
-                    value,
-                });
-            }
+        let (value, has_separate_value) = match bare.split_once('=') {
+            Some((key, value)) if key == name => (Some(value), false),
             None if bare == name => {
-                let next = rest.peek().map(|(_, next)| (*next).clone());
-                let value = next.filter(|next| is_value(next));
-                occurrences.push(Occurrence {
-                    index,
-                    flag,
-                    has_separate_value: value.is_some(),
-                    value,
-                });
+                let next = words.get(index + 1).filter(|next| is_value(next));
+                (next.map(String::as_str), next.is_some())
             }
-            _ => {}
-        }
+            _ => continue,
+        };
+        occurrences.push(Occurrence {
+            index,
+            flag,
+            has_separate_value,
+            value: value.map(str::to_owned),
+        });
     }
     occurrences
 }
@@ -171,7 +152,7 @@ fn is_inside_shell_command(words: &[String], name: &str) -> bool {
 fn equivalent_variables(source: &InspectSource, name: &str) -> Vec<String> {
     let upper = |text: &str| text.to_uppercase().replace(['-', '.'], "_");
     let words = command_line(source).words;
-    let image = text(lookup(lookup(&source.container, "Config"), "Image"));
+    let image = text(&source.container["Config"]["Image"]);
     let is_etcd = image.contains("etcd") || words.iter().any(|word| word.contains("etcd"));
     let program = words.get(program_index(&words));
     let program = program.map_or("", |word| file_name(word));
@@ -191,13 +172,12 @@ fn strip_dashes(name: &str) -> &str {
 }
 
 /// Returns the name of the inspect field that holds the word at `index`.
-fn field_at(command: &CommandLine, index: usize) -> String {
-    let part = if index < command.entrypoint_len {
+fn field_at(command: &CommandLine, index: usize) -> &'static str {
+    if index < command.entrypoint_len {
         "Config.Entrypoint"
     } else {
         "Config.Cmd"
-    };
-    part.to_owned()
+    }
 }
 
 fn format_argument(occurrence: &Occurrence) -> String {
@@ -218,27 +198,20 @@ pub(super) fn set(
     let name = strip_dashes(name);
     let mut command = command_line(source);
     let mut changed = Vec::new();
-    let occurrences = find_editable(source, &command.words, name)?;
-    for occurrence in occurrences {
+    for mut occurrence in find_editable(source, &command.words, name)? {
         let from = format_argument(&occurrence);
+        occurrence.value = Some(value.to_owned());
+        let to = format_argument(&occurrence);
         let (slot, word) = if occurrence.has_separate_value {
             (occurrence.index + 1, value.to_owned())
         } else {
-            (occurrence.index, format!("{}={value}", occurrence.flag))
-        };
-        let to = if occurrence.has_separate_value {
-            format!("{} {value}", occurrence.flag)
-        } else {
-            word.clone()
+            (occurrence.index, to.clone())
         };
         if let Some(old) = command.words.get_mut(slot) {
             *old = word;
         }
-        changed.push(AppliedChange {
-            field: field_at(&command, occurrence.index),
-            from: Some(from),
-            to: Some(to),
-        });
+        let field = field_at(&command, occurrence.index);
+        changed.push(AppliedChange::new(field, Some(from), Some(to)));
     }
     store_command_line(source, &command);
     for variable in equivalent_variables(source, name) {
@@ -272,14 +245,8 @@ pub(super) fn unset(
                 }
             }
         }
-        changed.insert(
-            0,
-            AppliedChange {
-                field,
-                from: Some(format_argument(occurrence)),
-                to: None,
-            },
-        );
+        let from = format_argument(occurrence);
+        changed.insert(0, AppliedChange::new(field, Some(from), None));
     }
     store_command_line(source, &command);
     for variable in equivalent_variables(source, name) {
@@ -323,6 +290,7 @@ fn no_match(source: &InspectSource, name: &str) -> InspectError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::inspect::json::texts;
 
     fn source(entrypoint: &[&str], cmd: &[&str], env: &[&str]) -> InspectSource {
         let config = json!({ "Entrypoint": entrypoint, "Cmd": cmd, "Env": env });
@@ -333,11 +301,11 @@ mod tests {
     }
 
     fn entrypoint_cmd_env(source: &InspectSource) -> (Vec<&str>, Vec<&str>, Vec<&str>) {
-        let config = lookup(&source.container, "Config");
+        let config = &source.container["Config"];
         (
-            texts(lookup(config, "Entrypoint")),
-            texts(lookup(config, "Cmd")),
-            texts(lookup(config, "Env")),
+            texts(&config["Entrypoint"]),
+            texts(&config["Cmd"]),
+            texts(&config["Env"]),
         )
     }
 

@@ -11,3 +11,10 @@ pub struct AppliedChange {
     /// The new value, or `None` if it was removed.
     pub to: Option<String>,
 }
+
+impl AppliedChange {
+    pub(super) fn new(field: &str, from: Option<String>, to: Option<String>) -> Self {
+        let field = field.to_owned();
+        Self { field, from, to }
+    }
+}

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Parses the changes that the user requested, and applies them to a container's settings.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::changed::AppliedChange;
 use super::{arguments, environment};
-use crate::inspect::json::lookup;
+use crate::inspect::json::insert_nested;
 use crate::inspect::{CreateRequest, InspectError, InspectSource};
 
 /// The changes from `--set-arg` and the related flags. Each pair is a name and a value.
@@ -72,30 +72,13 @@ pub fn change_source(
         changed.push(environment::unset(source, name)?);
     }
     for (name, value) in &changes.set_labels {
-        let labels = lookup(lookup(&source.container, "Config"), "Labels");
-        let from = labels
-            .get(name)
-            .and_then(Value::as_str)
-            .map(|old| format!("{name}={old}"));
-        if let Some(config) = source
-            .container
-            .get_mut("Config")
-            .and_then(Value::as_object_mut)
-        {
-            let labels = config.entry("Labels").or_insert(Value::Null);
-            if !labels.is_object() {
-                *labels = json!({});
-            }
-            if let Some(labels) = labels.as_object_mut() {
-                labels.insert(name.clone(), json!(value));
-            }
+        let old = source.container["Config"]["Labels"][name].as_str();
+        let from = old.map(|old| format!("{name}={old}"));
+        if let Some(config) = source.config_mut() {
+            insert_nested(config, "Labels", name, json!(value));
         }
-        let to = Some(format!("{name}={value}"));
-        changed.push(AppliedChange {
-            field: "Config.Labels".to_owned(),
-            from,
-            to,
-        });
+        let to = format!("{name}={value}");
+        changed.push(AppliedChange::new("Config.Labels", from, Some(to)));
     }
     Ok(changed)
 }
@@ -111,11 +94,7 @@ pub fn change_request(request: &mut CreateRequest, changes: &Changes) -> Vec<App
             && wanted != slot
         {
             let from = std::mem::replace(slot, wanted.clone());
-            changed.push(AppliedChange {
-                field: field.to_owned(),
-                from: Some(from),
-                to: Some(wanted.clone()),
-            });
+            changed.push(AppliedChange::new(field, Some(from), Some(wanted.clone())));
         }
     }
     changed

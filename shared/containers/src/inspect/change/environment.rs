@@ -2,26 +2,18 @@
 
 //! Applies `--set-env` and `--unset-env`. Variables inherited from the image stay inherited.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::changed::AppliedChange;
-use crate::inspect::json::lookup;
-use crate::inspect::merge::{requested_env, strings};
+use crate::inspect::merge::{env_name, has_variable, requested_env, strings};
 use crate::inspect::{InspectError, InspectSource};
 
-pub(super) fn env_name(entry: &str) -> &str {
-    entry.split_once('=').map_or(entry, |(key, _)| key)
-}
-
 pub(super) fn container_env(source: &InspectSource) -> Vec<String> {
-    strings(lookup(lookup(&source.container, "Config"), "Env")).unwrap_or_default()
+    strings(&source.container["Config"]["Env"]).unwrap_or_default()
 }
 
 pub(super) fn image_env(source: &InspectSource) -> Vec<String> {
-    let image = source.image.as_ref();
-    image
-        .and_then(|image| strings(lookup(lookup(image, "Config"), "Env")))
-        .unwrap_or_default()
+    strings(&source.image_config()["Env"]).unwrap_or_default()
 }
 
 /// The container's entry for a variable.
@@ -35,18 +27,11 @@ pub(super) fn get(source: &InspectSource, name: &str) -> Option<String> {
 fn store(source: &mut InspectSource, user_env: Vec<String>) {
     let mut env = user_env;
     for entry in image_env(source) {
-        if !env
-            .iter()
-            .any(|existing| env_name(existing) == env_name(&entry))
-        {
+        if !has_variable(&env, env_name(&entry)) {
             env.push(entry);
         }
     }
-    if let Some(config) = source
-        .container
-        .get_mut("Config")
-        .and_then(Value::as_object_mut)
-    {
+    if let Some(config) = source.config_mut() {
         config.insert("Env".to_owned(), json!(env));
     }
 }
@@ -60,11 +45,7 @@ pub(super) fn set(source: &mut InspectSource, name: &str, value: &str) -> Applie
     user_env.retain(|entry| env_name(entry) != name);
     user_env.insert(index.unwrap_or(user_env.len()), to.clone());
     store(source, user_env);
-    AppliedChange {
-        field: "Config.Env".to_owned(),
-        from,
-        to: Some(to),
-    }
+    AppliedChange::new("Config.Env", from, Some(to))
 }
 
 pub(super) fn unset(source: &mut InspectSource, name: &str) -> Result<AppliedChange, InspectError> {
@@ -80,19 +61,13 @@ pub(super) fn unset(source: &mut InspectSource, name: &str) -> Result<AppliedCha
     let (mut user_env, _) = requested_env(&container_env(source), &image_env(source));
     user_env.retain(|entry| env_name(entry) != name);
     // In Docker, a name without a value unsets a variable of the image.
-    let inherited = image_env(source)
-        .iter()
-        .any(|entry| env_name(entry) == name);
+    let inherited = has_variable(&image_env(source), name);
     if inherited {
         user_env.push(name.to_owned());
     }
     store(source, user_env);
     let to = inherited.then(|| name.to_owned());
-    Ok(AppliedChange {
-        field: "Config.Env".to_owned(),
-        from: Some(from),
-        to,
-    })
+    Ok(AppliedChange::new("Config.Env", Some(from), to))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::inspect::json::{is_empty, lookup, map_get};
+use crate::inspect::json::{is_empty, map_get, to_map};
 use crate::inspect::merge::{CommandLine, merge_command, merge_env, strings};
 use crate::inspect::{CreateRequest, InspectSource};
 
@@ -14,13 +14,12 @@ pub fn predict_with_image(
     request: &CreateRequest,
     image: &Value,
 ) -> InspectSource {
-    let defaults = lookup(image, "Config");
+    let defaults = &image["Config"];
     let mut predicted = source.clone();
     if let Some(container) = predicted.container.as_object_mut() {
-        container.insert("Image".to_owned(), lookup(image, "Id").clone());
+        container.insert("Image".to_owned(), image["Id"].clone());
     }
-    let config = predicted.container.get_mut("Config");
-    if let Some(config) = config.and_then(Value::as_object_mut) {
+    if let Some(config) = predicted.config_mut() {
         config.insert("Image".to_owned(), json!(request.image));
         for (key, value) in merge_config(&request.config, defaults) {
             let before = map_get(config, key);
@@ -40,33 +39,23 @@ fn merge_config(requested: &Map<String, Value>, defaults: &Value) -> Vec<(&'stat
     for key in ["User", "WorkingDir", "StopSignal", "Shell"] {
         let user_value = map_get(requested, key);
         let value = if is_empty(user_value) {
-            lookup(defaults, key)
+            &defaults[key]
         } else {
             user_value
         };
         fields.push((key, value.clone()));
     }
     for key in ["Labels", "Volumes", "ExposedPorts", "Healthcheck"] {
-        let map = |value: &Value| value.as_object().cloned().unwrap_or_default();
-        let mut merged = map(lookup(defaults, key));
-        merged.extend(map(map_get(requested, key)));
+        let mut merged = to_map(&defaults[key]);
+        merged.extend(to_map(map_get(requested, key)));
         fields.push((key, Value::Object(merged)));
     }
     let list = |value: &Value| strings(value).unwrap_or_default();
-    let environment = merge_env(
-        &list(map_get(requested, "Env")),
-        &list(lookup(defaults, "Env")),
-    );
+    let environment = merge_env(&list(map_get(requested, "Env")), &list(&defaults["Env"]));
     fields.push(("Env", json!(environment)));
-    let command_line = |entrypoint, cmd| CommandLine {
-        entrypoint: strings(entrypoint),
-        cmd: strings(cmd),
-    };
-    let user_line = command_line(map_get(requested, "Entrypoint"), map_get(requested, "Cmd"));
-    let merged = merge_command(
-        &user_line,
-        &command_line(lookup(defaults, "Entrypoint"), lookup(defaults, "Cmd")),
-    );
+    let user_line = CommandLine::new(map_get(requested, "Entrypoint"), map_get(requested, "Cmd"));
+    let image_line = CommandLine::new(&defaults["Entrypoint"], &defaults["Cmd"]);
+    let merged = merge_command(&user_line, &image_line);
     fields.push(("Entrypoint", json!(merged.entrypoint)));
     fields.push(("Cmd", json!(merged.cmd)));
     fields

@@ -6,10 +6,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::environment::{container_env, env_name, image_env};
+use super::environment::{container_env, image_env};
 use crate::inspect::InspectSource;
-use crate::inspect::json::lookup;
-use crate::inspect::merge::{requested_env, strings};
+use crate::inspect::merge::{env_name, requested_env, strings};
 
 /// The settings that start a container's process, including those inherited from its image.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,8 +22,8 @@ pub struct ProcessConfig {
 }
 
 pub fn process_config(source: &InspectSource) -> ProcessConfig {
-    let config = lookup(&source.container, "Config");
-    let list = |key| strings(lookup(config, key)).unwrap_or_default();
+    let config = &source.container["Config"];
+    let list = |key: &str| strings(&config[key]).unwrap_or_default();
     ProcessConfig {
         entrypoint: list("Entrypoint"),
         command: list("Cmd"),
@@ -36,16 +35,11 @@ pub fn process_config(source: &InspectSource) -> ProcessConfig {
 /// image's variables that `process` omits are unset.
 pub fn set_process_config(source: &mut InspectSource, process: &ProcessConfig) {
     let environment = ordered_environment(source, &process.environment);
-    let Some(config) = source
-        .container
-        .get_mut("Config")
-        .and_then(Value::as_object_mut)
-    else {
-        return;
-    };
-    set_list(config, "Entrypoint", &process.entrypoint);
-    set_list(config, "Cmd", &process.command);
-    set_list(config, "Env", &environment);
+    if let Some(config) = source.config_mut() {
+        set_list(config, "Entrypoint", &process.entrypoint);
+        set_list(config, "Cmd", &process.command);
+        set_list(config, "Env", &environment);
+    }
 }
 
 /// Writes a list only if it changed, which preserves the difference between null and empty.

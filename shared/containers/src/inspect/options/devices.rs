@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::client;
 use super::gpus;
 use super::view::{OptionFamily, RequestView};
-use crate::inspect::json::{list, lookup, text, texts};
+use crate::inspect::json::{list, text, texts};
 use crate::inspect::spec::RunSpec;
 
 pub(super) const FAMILY: OptionFamily = OptionFamily {
@@ -46,9 +46,9 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
 
 /// Formats a device for `--device` and Compose, or explains why that is impossible.
 pub(in crate::inspect) fn device_value(device: &Value) -> Result<String, String> {
-    let host = text(lookup(device, "PathOnHost"));
-    let container_path = text(lookup(device, "PathInContainer"));
-    let mode = text(lookup(device, "CgroupPermissions"));
+    let host = text(&device["PathOnHost"]);
+    let container_path = text(&device["PathInContainer"]);
+    let mode = text(&device["CgroupPermissions"]);
     let is_valid = container_path.starts_with('/')
         && !host.is_empty()
         && !mode.is_empty()

@@ -29,13 +29,6 @@ const FAMILIES: &[OptionFamily] = &[
 /// Fields without an option or an effect: they describe the image or the client's terminal.
 const IGNORED_FIELDS: &[&str] = &["Config.OnBuild", "HostConfig.ConsoleSize"];
 
-/// Every field that some option prints.
-fn option_fields() -> impl Iterator<Item = &'static str> {
-    FAMILIES
-        .iter()
-        .flat_map(|family| family.fields.iter().copied())
-}
-
 /// Adds the options of all families, and a loss for each non-empty field that none of them handles.
 pub(in crate::inspect) fn emit(request: &CreateRequest, facts: &EngineFacts, spec: &mut RunSpec) {
     let view = RequestView { request, facts };
@@ -56,9 +49,8 @@ pub(in crate::inspect) fn unknown_fields(request: &CreateRequest) -> Vec<(String
     ] {
         for (key, value) in map {
             let name = format!("{section}.{key}");
-            let known = option_fields()
-                .chain(IGNORED_FIELDS.iter().copied())
-                .any(|field| field == name);
+            let handles = |family: &OptionFamily| family.fields.contains(&name.as_str());
+            let known = FAMILIES.iter().any(handles) || IGNORED_FIELDS.contains(&name.as_str());
             if !known && !is_empty(value) {
                 // An unknown field may hold a secret.
                 let value = abbreviate(&mask_field(&name, value));

@@ -6,17 +6,17 @@
 use serde_json::Value;
 
 use crate::inspect::csv;
-use crate::inspect::json::{int, is_empty, list, lookup, pairs, text, texts};
+use crate::inspect::json::{int, is_empty, list, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
 
 const FIELD: &str = "HostConfig.DeviceRequests";
 
 pub(super) fn emit(request: &Value, spec: &mut RunSpec) {
-    let devices = texts(lookup(request, "DeviceIDs"));
-    let is_cdi = text(lookup(request, "Driver")) == "cdi"
-        && int(lookup(request, "Count")) == 0
-        && is_empty(lookup(request, "Capabilities"))
-        && is_empty(lookup(request, "Options"));
+    let devices = texts(&request["DeviceIDs"]);
+    let is_cdi = text(&request["Driver"]) == "cdi"
+        && int(&request["Count"]) == 0
+        && is_empty(&request["Capabilities"])
+        && is_empty(&request["Options"]);
     let is_cdi_name = |device: &&str| device.contains('/') && device.contains('=');
     if is_cdi && devices.iter().all(is_cdi_name) {
         for device in devices {
@@ -32,10 +32,10 @@ pub(super) fn emit(request: &Value, spec: &mut RunSpec) {
 
 /// Returns the value of `--gpus` that produces this request (docker/cli `opts/gpus.go`).
 fn gpus_value(request: &Value) -> Result<String, String> {
-    let count = int(lookup(request, "Count"));
-    let devices = texts(lookup(request, "DeviceIDs"));
+    let count = int(&request["Count"]);
+    let devices = texts(&request["DeviceIDs"]);
     let mut fields = Vec::new();
-    match text(lookup(request, "Driver")) {
+    match text(&request["Driver"]) {
         "" => {}
         driver => fields.push(format!("driver={driver}")),
     }
@@ -45,17 +45,14 @@ fn gpus_value(request: &Value) -> Result<String, String> {
         _ => fields.push(format!("count={count}")),
     }
     if !devices.is_empty() {
-        if devices
-            .iter()
-            .any(|device| device.contains(',') || device.is_empty())
-        {
-            return Err(
-                "a device's name has a comma, which docker treats as a separator".to_owned(),
-            );
+        let breaks_list = |device: &&str| device.contains(',') || device.is_empty();
+        if devices.iter().any(breaks_list) {
+            let why = "a device's name has a comma, which docker treats as a separator";
+            return Err(why.to_owned());
         }
         fields.push(format!("device={}", devices.join(",")));
     }
-    let [capabilities] = list(lookup(request, "Capabilities")) else {
+    let [capabilities] = list(&request["Capabilities"]) else {
         return Err("--gpus accepts only one list of capabilities".to_owned());
     };
     match texts(capabilities).as_slice() {
@@ -65,7 +62,7 @@ fn gpus_value(request: &Value) -> Result<String, String> {
         }
         _ => return Err("--gpus always puts \"gpu\" at the end of the capabilities".to_owned()),
     }
-    let options: Vec<String> = pairs(lookup(request, "Options"))
+    let options: Vec<String> = pairs(&request["Options"])
         .into_iter()
         .map(|(key, value)| format!("{key}={}", text(value)))
         .collect();

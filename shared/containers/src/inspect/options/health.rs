@@ -5,7 +5,7 @@
 use base::shell::join;
 
 use super::view::{OptionFamily, RequestView};
-use crate::inspect::json::{int, lookup, texts};
+use crate::inspect::json::{int, texts};
 use crate::inspect::spec::RunSpec;
 
 pub(super) const FAMILY: OptionFamily = OptionFamily {
@@ -23,16 +23,14 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         ("--health-start-period", "StartPeriod"),
         ("--health-start-interval", "StartInterval"),
     ];
-    match texts(lookup(health, "Test")).as_slice() {
+    match texts(&health["Test"]).as_slice() {
         [] => {}
         ["NONE", ..] => {
             spec.add_switch("--no-healthcheck", FIELD);
             let others = durations.iter().map(|(_, key)| *key).chain(["Retries"]);
-            for key in others.filter(|key| int(lookup(health, key)) != 0) {
-                spec.add_loss(
-                    FIELD,
-                    format!("docker rejects {key} together with --no-healthcheck"),
-                );
+            for key in others.filter(|key| int(&health[key]) != 0) {
+                let why = format!("docker rejects {key} together with --no-healthcheck");
+                spec.add_loss(FIELD, why);
             }
             return;
         }
@@ -49,12 +47,12 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         other => spec.add_loss(FIELD, format!("no option sets the test {other:?}")),
     }
     for (option, key) in durations {
-        let nanoseconds = int(lookup(health, key));
+        let nanoseconds = int(&health[key]);
         if nanoseconds != 0 {
             spec.add_option(option, go_duration(nanoseconds), FIELD);
         }
     }
-    let retries = int(lookup(health, "Retries"));
+    let retries = int(&health["Retries"]);
     if retries != 0 {
         spec.add_option("--health-retries", retries.to_string(), FIELD);
     }

@@ -3,7 +3,7 @@
 //! The options for the name, platform, host name, labels and restart policy.
 
 use super::view::{OptionFamily, RequestView};
-use crate::inspect::json::{int, is_true, lookup, pairs, text};
+use crate::inspect::json::{int, is_true, pairs, text};
 use crate::inspect::spec::RunSpec;
 
 pub(super) const FAMILY: OptionFamily = OptionFamily {
@@ -26,14 +26,8 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     if let Some(platform) = &view.request.platform {
         spec.add_option("--platform", platform, "ImageManifestDescriptor.platform");
     }
-    for (option, field) in [
-        ("--hostname", "Config.Hostname"),
-        ("--domainname", "Config.Domainname"),
-    ] {
-        if view.is_set(field) {
-            spec.add_option(option, text(view.field(field)), field);
-        }
-    }
+    view.add_if_set("--hostname", "Config.Hostname", spec);
+    view.add_if_set("--domainname", "Config.Domainname", spec);
     if is_true(view.host_config("AutoRemove")) {
         spec.add_switch("--rm", "HostConfig.AutoRemove");
     }
@@ -42,13 +36,8 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         add_key_value_option("--label", "Config.Labels", key, text(value), spec);
     }
     for (key, value) in pairs(view.host_config("Annotations")) {
-        add_key_value_option(
-            "--annotation",
-            "HostConfig.Annotations",
-            key,
-            text(value),
-            spec,
-        );
+        let field = "HostConfig.Annotations";
+        add_key_value_option("--annotation", field, key, text(value), spec);
     }
     if view.is_set("HostConfig.ContainerIDFile") {
         let why = "--cidfile is omitted, because docker fails if the file exists";
@@ -59,8 +48,8 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
 fn add_restart_policy(view: &RequestView<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.RestartPolicy";
     let policy = view.host_config("RestartPolicy");
-    let name = text(lookup(policy, "Name"));
-    let count = int(lookup(policy, "MaximumRetryCount"));
+    let name = text(&policy["Name"]);
+    let count = int(&policy["MaximumRetryCount"]);
     match (name, count) {
         ("" | "no", _) => {}
         ("on-failure", count) if count != 0 => {

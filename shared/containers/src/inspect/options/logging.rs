@@ -2,7 +2,7 @@
 //! The `docker run` options for the log driver.
 
 use super::view::{OptionFamily, RequestView};
-use crate::inspect::json::{lookup, pairs, text};
+use crate::inspect::json::{pairs, text};
 use crate::inspect::spec::RunSpec;
 
 pub(super) const FAMILY: OptionFamily = OptionFamily {
@@ -13,18 +13,16 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.LogConfig";
     let log = view.host_config("LogConfig");
-    let driver = text(lookup(log, "Type"));
-    let options = pairs(lookup(log, "Config"));
+    let driver = text(&log["Type"]);
+    let options = pairs(&log["Config"]);
     let default = view.facts.logging_driver.as_deref().unwrap_or("json-file");
     // Log options are specific to a driver, so name even the default driver with them.
     if !driver.is_empty() && (driver != default || !options.is_empty()) {
         spec.add_option("--log-driver", driver, field);
     }
     if driver == "none" && !options.is_empty() {
-        spec.add_loss(
-            field,
-            "docker rejects log options with the log driver \"none\"",
-        );
+        let why = "docker rejects log options with the log driver \"none\"";
+        spec.add_loss(field, why);
         return;
     }
     for (key, value) in options {

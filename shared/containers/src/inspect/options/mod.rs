@@ -23,3 +23,4 @@ pub(super) use devices::device_value;
 pub(super) use families::{emit, unknown_fields};
 pub(super) use health::go_duration;
 pub(super) use mount_csv::unknown_keys;
+pub(super) use resources::{DEFAULT_SHM_BYTES, format_cpus};

@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 use crate::inspect::csv;
-use crate::inspect::json::{int, is_empty, is_true, lookup, pairs, text};
+use crate::inspect::json::{int, is_empty, is_true, pairs, text};
 use crate::inspect::spec::RunSpec;
 
 const FIELD: &str = "HostConfig.Mounts";
@@ -34,11 +34,11 @@ const SECTION_KEYS: &[(&str, &[&str])] = &[
 
 /// Adds the option for one mount. `has_bind_recursive` allows `bind-recursive`, which needs Docker 25.
 pub(super) fn emit(mount: &Value, has_bind_recursive: bool, spec: &mut RunSpec) {
-    let target = text(lookup(mount, "Target"));
+    let target = text(&mount["Target"]);
     for key in unknown_keys(mount) {
         spec.add_loss(FIELD, format!("--mount has no key for {key} (of {target})"));
     }
-    if is_true(lookup(lookup(mount, "BindOptions"), "CreateMountpoint")) {
+    if is_true(&mount["BindOptions"]["CreateMountpoint"]) {
         // Compose sets this for a bind with a propagation in its short syntax, such as `/a:/b:rslave`.
         // `--mount` can create a missing source only from client 29.3 on, but `--volume` always does.
         if let Some(bind) = as_volume(mount) {
@@ -51,17 +51,12 @@ pub(super) fn emit(mount: &Value, has_bind_recursive: bool, spec: &mut RunSpec) 
             spec.add_option("--volume", bind, FIELD);
             return;
         }
-        spec.add_harmless_loss(
-            FIELD,
-            format!("bind-create-src (of {target}) needs Docker client 29.3 or later"),
-        );
+        let why = format!("bind-create-src (of {target}) needs Docker client 29.3 or later");
+        spec.add_harmless_loss(FIELD, why);
     }
     let fields = fields(mount, has_bind_recursive);
     for field in &fields {
-        let value = field
-            .split_once('=')
-            .map(|(_, value)| value)
-            .unwrap_or_default();
+        let (_, value) = field.split_once('=').unwrap_or_default();
         if value.trim() != value || (value.is_empty() && field.ends_with('=')) {
             let why =
                 format!("--mount does not accept empty values or surrounding spaces (in {target})");
@@ -77,24 +72,20 @@ pub(super) fn emit(mount: &Value, has_bind_recursive: bool, spec: &mut RunSpec) 
 
 /// A bind mount as `SOURCE:TARGET:OPTIONS`, if that form can express all of it.
 fn as_volume(mount: &Value) -> Option<String> {
-    let bind = lookup(mount, "BindOptions");
-    let (source, target) = (text(lookup(mount, "Source")), text(lookup(mount, "Target")));
+    let bind = &mount["BindOptions"];
+    let (source, target) = (text(&mount["Source"]), text(&mount["Target"]));
     let has_other_options = pairs(bind)
         .into_iter()
         .any(|(key, value)| !matches!(key, "Propagation" | "CreateMountpoint") && !is_empty(value));
-    if has_other_options || !source.starts_with('/') || source.contains(':') || target.contains(':')
-    {
+    let has_colon = source.contains(':') || target.contains(':');
+    if has_other_options || !source.starts_with('/') || has_colon {
         return None;
     }
-    let access = if is_true(lookup(mount, "ReadOnly")) {
-        "ro"
-    } else {
-        "rw"
-    };
+    let is_read_only = is_true(&mount["ReadOnly"]);
     let mut options = vec![
-        access,
-        text(lookup(bind, "Propagation")),
-        text(lookup(mount, "Consistency")),
+        if is_read_only { "ro" } else { "rw" },
+        text(&bind["Propagation"]),
+        text(&mount["Consistency"]),
     ];
     options.retain(|option| !matches!(*option, "" | "default"));
     Some(format!("{source}:{target}:{}", options.join(",")))
@@ -121,59 +112,56 @@ pub(in crate::inspect) fn unknown_keys(mount: &Value) -> Vec<String> {
 
 /// Returns the `key=value` fields of the mount's `--mount` value.
 fn fields(mount: &Value, has_bind_recursive: bool) -> Vec<String> {
-    let mut fields = vec![format!("type={}", text(lookup(mount, "Type")))];
+    let mut fields = vec![format!("type={}", text(&mount["Type"]))];
     let mut add = |key: &str, value: &str| {
         if !value.is_empty() {
             fields.push(format!("{key}={value}"));
         }
     };
-    add("source", text(lookup(mount, "Source")));
-    add("target", text(lookup(mount, "Target")));
-    if is_true(lookup(mount, "ReadOnly")) {
+    add("source", text(&mount["Source"]));
+    add("target", text(&mount["Target"]));
+    if is_true(&mount["ReadOnly"]) {
         add("readonly", "true");
     }
-    add("consistency", text(lookup(mount, "Consistency")));
-    let bind = lookup(mount, "BindOptions");
-    add("bind-propagation", text(lookup(bind, "Propagation")));
-    if is_true(lookup(bind, "CreateMountpoint")) {
+    add("consistency", text(&mount["Consistency"]));
+    let bind = &mount["BindOptions"];
+    add("bind-propagation", text(&bind["Propagation"]));
+    if is_true(&bind["CreateMountpoint"]) {
         add("bind-create-src", "true");
     }
-    if is_true(lookup(bind, "NonRecursive")) {
+    if is_true(&bind["NonRecursive"]) {
         // Client 29 removed `bind-nonrecursive`.
         match has_bind_recursive {
             true => add("bind-recursive", "disabled"),
             false => add("bind-nonrecursive", "true"),
         }
     }
-    if is_true(lookup(bind, "ReadOnlyNonRecursive")) {
+    if is_true(&bind["ReadOnlyNonRecursive"]) {
         add("bind-recursive", "writable");
     }
-    if is_true(lookup(bind, "ReadOnlyForceRecursive")) {
+    if is_true(&bind["ReadOnlyForceRecursive"]) {
         add("bind-recursive", "readonly");
     }
-    let volume = lookup(mount, "VolumeOptions");
-    add("volume-subpath", text(lookup(volume, "Subpath")));
-    if is_true(lookup(volume, "NoCopy")) {
+    let volume = &mount["VolumeOptions"];
+    add("volume-subpath", text(&volume["Subpath"]));
+    if is_true(&volume["NoCopy"]) {
         add("volume-nocopy", "true");
     }
-    for (key, value) in pairs(lookup(volume, "Labels")) {
+    for (key, value) in pairs(&volume["Labels"]) {
         add("volume-label", &format!("{key}={}", text(value)));
     }
-    let driver = lookup(volume, "DriverConfig");
-    add("volume-driver", text(lookup(driver, "Name")));
-    for (key, value) in pairs(lookup(driver, "Options")) {
+    let driver = &volume["DriverConfig"];
+    add("volume-driver", text(&driver["Name"]));
+    for (key, value) in pairs(&driver["Options"]) {
         add("volume-opt", &format!("{key}={}", text(value)));
     }
-    add(
-        "image-subpath",
-        text(lookup(lookup(mount, "ImageOptions"), "Subpath")),
-    );
-    let tmpfs = lookup(mount, "TmpfsOptions");
-    let size = int(lookup(tmpfs, "SizeBytes"));
+    add("image-subpath", text(&mount["ImageOptions"]["Subpath"]));
+    let tmpfs = &mount["TmpfsOptions"];
+    let size = int(&tmpfs["SizeBytes"]);
     if size != 0 {
         add("tmpfs-size", &size.to_string());
     }
-    let mode = int(lookup(tmpfs, "Mode"));
+    let mode = int(&tmpfs["Mode"]);
     if mode != 0 {
         add("tmpfs-mode", &format!("{mode:o}"));
     }

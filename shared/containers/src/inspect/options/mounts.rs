@@ -30,21 +30,13 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     }
     for (path, _) in pairs(view.config("Volumes")) {
         if path.contains(':') {
-            spec.add_loss(
-                "Config.Volumes",
-                format!("the path {path:?} has a colon, which docker treats as a separator"),
-            );
+            let why = format!("the path {path:?} has a colon, which docker treats as a separator");
+            spec.add_loss("Config.Volumes", why);
         } else {
             spec.add_option("--volume", path, "Config.Volumes");
         }
     }
-    if view.is_set("HostConfig.VolumeDriver") {
-        spec.add_option(
-            "--volume-driver",
-            text(view.host_config("VolumeDriver")),
-            "HostConfig.VolumeDriver",
-        );
-    }
+    view.add_if_set("--volume-driver", "HostConfig.VolumeDriver", spec);
     // Saved output has no API version, so a current Docker is assumed.
     let has_bind_recursive = view.facts.api.is_none() || view.facts.supports_api(1, 44);
     for mount in list(view.host_config("Mounts")) {
@@ -52,10 +44,8 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     }
     for (path, options) in pairs(view.host_config("Tmpfs")) {
         if path.contains(':') {
-            spec.add_loss(
-                "HostConfig.Tmpfs",
-                format!("the path {path:?} has a colon, which docker treats as a separator"),
-            );
+            let why = format!("the path {path:?} has a colon, which docker treats as a separator");
+            spec.add_loss("HostConfig.Tmpfs", why);
             continue;
         }
         let value = match text(options) {

@@ -8,7 +8,7 @@ use super::client;
 use super::network_csv;
 use super::view::{OptionFamily, RequestView};
 use crate::inspect::endpoints::is_user_defined;
-use crate::inspect::json::{is_true, list, lookup, pairs, text, texts};
+use crate::inspect::json::{is_true, list, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
 
 pub(super) const FAMILY: OptionFamily = OptionFamily {
@@ -84,17 +84,12 @@ fn add_published_ports(view: &RequestView<'_>, spec: &mut RunSpec) {
     for (port, bindings) in pairs(view.host_config("PortBindings")) {
         let bindings: &[Value] = list(bindings);
         if bindings.is_empty() {
-            spec.add_harmless_loss(
-                field,
-                format!("{port} has no binding, so it is not published"),
-            );
+            let why = format!("{port} has no binding, so it is not published");
+            spec.add_harmless_loss(field, why);
             spec.add_option("--expose", port_value(port), field);
         }
         for binding in bindings {
-            let (ip, host_port) = (
-                text(lookup(binding, "HostIp")),
-                text(lookup(binding, "HostPort")),
-            );
+            let (ip, host_port) = (text(&binding["HostIp"]), text(&binding["HostPort"]));
             let ip = if ip.contains(':') {
                 format!("[{ip}]")
             } else {

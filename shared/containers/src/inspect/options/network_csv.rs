@@ -3,11 +3,11 @@
 //! The options for user-defined networks. The first network uses plain options. The others use the
 //! long form of `--network` if it is supported, or else `docker network connect`.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::view::RequestView;
 use crate::inspect::endpoints::{Endpoint, is_user_defined};
-use crate::inspect::json::{int, lookup, map_get, pairs, text, texts};
+use crate::inspect::json::{int, map_get, pairs, text, texts};
 use crate::inspect::spec::{NetworkConnect, RunSpec};
 
 const FIELD: &str = "NetworkSettings.Networks";
@@ -65,15 +65,8 @@ fn add_first_endpoint(
         }
         add_links(settings, spec);
     }
-    let ipam = map_get(settings, "IPAMConfig");
-    for (option, key) in [("--ip", "IPv4Address"), ("--ip6", "IPv6Address")] {
-        let address = text(lookup(ipam, key));
-        if !address.is_empty() {
-            spec.add_option(option, address, FIELD);
-        }
-    }
-    for address in texts(lookup(ipam, "LinkLocalIPs")) {
-        spec.add_option("--link-local-ip", address, FIELD);
+    for (option, address) in address_options(settings) {
+        spec.add_option(option, address, FIELD);
     }
     let mac = if mac.is_empty() {
         text(map_get(settings, "MacAddress"))
@@ -85,7 +78,21 @@ fn add_first_endpoint(
     }
 }
 
-fn add_links(settings: &serde_json::Map<String, Value>, spec: &mut RunSpec) {
+/// Returns each fixed IP address of an endpoint, after the option that sets it.
+fn address_options(settings: &Map<String, Value>) -> Vec<(&'static str, &str)> {
+    let ipam = map_get(settings, "IPAMConfig");
+    let mut options = vec![
+        ("--ip", text(&ipam["IPv4Address"])),
+        ("--ip6", text(&ipam["IPv6Address"])),
+    ];
+    options.retain(|(_, address)| !address.is_empty());
+    for address in texts(&ipam["LinkLocalIPs"]) {
+        options.push(("--link-local-ip", address));
+    }
+    options
+}
+
+fn add_links(settings: &Map<String, Value>, spec: &mut RunSpec) {
     for link in texts(map_get(settings, "Links")) {
         spec.add_option("--link", link, FIELD);
     }
@@ -100,20 +107,11 @@ fn long_form(endpoint: &Endpoint) -> Option<String> {
         return None;
     }
     let mut fields = vec![format!("name={}", endpoint.network)];
-    fields.extend(
-        texts(map_get(settings, "Aliases"))
-            .iter()
-            .map(|alias| format!("alias={alias}")),
-    );
-    let ipam = map_get(settings, "IPAMConfig");
-    for (key, field) in [("ip", "IPv4Address"), ("ip6", "IPv6Address")] {
-        let address = text(lookup(ipam, field));
-        if !address.is_empty() {
-            fields.push(format!("{key}={address}"));
-        }
+    for alias in texts(map_get(settings, "Aliases")) {
+        fields.push(format!("alias={alias}"));
     }
-    for address in texts(lookup(ipam, "LinkLocalIPs")) {
-        fields.push(format!("link-local-ip={address}"));
+    for (option, address) in address_options(settings) {
+        fields.push(format!("{}={address}", option.trim_start_matches('-')));
     }
     let mac = text(map_get(settings, "MacAddress"));
     if !mac.is_empty() {
@@ -127,10 +125,7 @@ fn long_form(endpoint: &Endpoint) -> Option<String> {
         fields.push(format!("gw-priority={priority}"));
     }
     let survives_parsing = |field: &String| {
-        let value = field
-            .split_once('=')
-            .map(|(_, value)| value)
-            .unwrap_or_default();
+        let (_, value) = field.split_once('=').unwrap_or_default();
         field.to_lowercase() == *field
             && value.trim() == value
             && !value.is_empty()
@@ -154,15 +149,8 @@ fn add_connect_command(endpoint: &Endpoint, reconnect: bool, spec: &mut RunSpec)
     for alias in texts(map_get(settings, "Aliases")) {
         options.push(("--alias", alias.to_owned()));
     }
-    let ipam = map_get(settings, "IPAMConfig");
-    for (option, key) in [("--ip", "IPv4Address"), ("--ip6", "IPv6Address")] {
-        let address = text(lookup(ipam, key));
-        if !address.is_empty() {
-            options.push((option, address.to_owned()));
-        }
-    }
-    for address in texts(lookup(ipam, "LinkLocalIPs")) {
-        options.push(("--link-local-ip", address.to_owned()));
+    for (option, address) in address_options(settings) {
+        options.push((option, address.to_owned()));
     }
     for link in texts(map_get(settings, "Links")) {
         options.push(("--link", link.to_owned()));

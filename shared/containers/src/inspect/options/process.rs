@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 use super::view::{OptionFamily, RequestView};
-use crate::inspect::json::{is_empty, text, texts};
+use crate::inspect::json::{is_empty, texts};
 use crate::inspect::merge::strings;
 use crate::inspect::spec::RunSpec;
 
@@ -24,25 +24,13 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
 };
 
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
-    for (option, field) in [
-        ("--user", "Config.User"),
-        ("--workdir", "Config.WorkingDir"),
-    ] {
-        if view.is_set(field) {
-            spec.add_option(option, text(view.field(field)), field);
-        }
-    }
+    view.add_if_set("--user", "Config.User", spec);
+    view.add_if_set("--workdir", "Config.WorkingDir", spec);
     for entry in texts(view.config("Env")) {
         add_env_option(entry, spec);
     }
     add_entrypoint_and_command(view, spec);
-    if view.is_set("Config.StopSignal") {
-        spec.add_option(
-            "--stop-signal",
-            text(view.config("StopSignal")),
-            "Config.StopSignal",
-        );
-    }
+    view.add_if_set("--stop-signal", "Config.StopSignal", spec);
     // Zero is not the default. It kills the container immediately.
     if let Some(seconds) = view.config("StopTimeout").as_i64() {
         spec.add_option("--stop-timeout", seconds.to_string(), "Config.StopTimeout");
@@ -57,10 +45,8 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
 fn add_env_option(entry: &str, spec: &mut RunSpec) {
     match entry.split_once('=') {
         _ if entry.is_empty() || entry.starts_with('=') => {
-            spec.add_loss(
-                "Config.Env",
-                format!("no option can set {entry:?}, which has no name"),
-            );
+            let why = format!("no option can set {entry:?}, which has no name");
+            spec.add_loss("Config.Env", why);
         }
         Some(_) => spec.add_option("--env", entry, "Config.Env"),
         None => {
@@ -86,14 +72,11 @@ fn add_entrypoint_and_command(view: &RequestView<'_>, spec: &mut RunSpec) {
         }
     }
     if matches!(entrypoint.as_deref(), Some([])) && is_empty(view.config("Cmd")) {
-        spec.add_loss(
-            "Config.Cmd",
-            "docker rejects a container that has neither an entrypoint nor a command",
-        );
+        let why = "docker rejects a container that has neither an entrypoint nor a command";
+        spec.add_loss("Config.Cmd", why);
     }
-    let words = command
+    spec.command = command
         .into_iter()
         .map(|word| spec.strip_nul(word, "Config.Cmd"))
         .collect();
-    spec.command = words;
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::client;
 use super::view::{OptionFamily, RequestView};
-use crate::inspect::json::{int, is_true, list, lookup, pairs, text};
+use crate::inspect::json::{int, is_true, list, pairs, text};
 use crate::inspect::spec::RunSpec;
 
 pub(super) const FAMILY: OptionFamily = OptionFamily {
@@ -46,7 +46,7 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
 };
 
 /// Docker's default `--shm-size`. Podman's default differs, so there this size must be printed.
-const DEFAULT_SHM_BYTES: i64 = 64 * 1024 * 1024;
+pub(in crate::inspect) const DEFAULT_SHM_BYTES: i64 = 64 * 1024 * 1024;
 
 /// Options whose number is printed as it is, omitted at 0.
 const NUMERIC_OPTIONS: &[(&str, &str)] = &[
@@ -62,29 +62,13 @@ const NUMERIC_OPTIONS: &[(&str, &str)] = &[
     ("--io-maxiops", "HostConfig.IOMaximumIOps"),
 ];
 
-/// The limits per block device: the option, its field, and the key of the number in each entry.
+/// The limits per block device: the option, its `HostConfig` key, and each entry's key for the number.
 const DEVICE_LISTS: &[(&str, &str, &str)] = &[
-    (
-        "--blkio-weight-device",
-        "HostConfig.BlkioWeightDevice",
-        "Weight",
-    ),
-    ("--device-read-bps", "HostConfig.BlkioDeviceReadBps", "Rate"),
-    (
-        "--device-write-bps",
-        "HostConfig.BlkioDeviceWriteBps",
-        "Rate",
-    ),
-    (
-        "--device-read-iops",
-        "HostConfig.BlkioDeviceReadIOps",
-        "Rate",
-    ),
-    (
-        "--device-write-iops",
-        "HostConfig.BlkioDeviceWriteIOps",
-        "Rate",
-    ),
+    ("--blkio-weight-device", "BlkioWeightDevice", "Weight"),
+    ("--device-read-bps", "BlkioDeviceReadBps", "Rate"),
+    ("--device-write-bps", "BlkioDeviceWriteBps", "Rate"),
+    ("--device-read-iops", "BlkioDeviceReadIOps", "Rate"),
+    ("--device-write-iops", "BlkioDeviceWriteIOps", "Rate"),
 ];
 
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
@@ -104,18 +88,13 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
             spec.add_option(option, number.to_string(), field);
         }
     }
-    for (option, field) in [
-        ("--cpuset-cpus", "HostConfig.CpusetCpus"),
-        ("--cpuset-mems", "HostConfig.CpusetMems"),
-        ("--cgroup-parent", "HostConfig.CgroupParent"),
-    ] {
-        if view.is_set(field) {
-            spec.add_option(option, text(view.field(field)), field);
-        }
-    }
-    for (option, field, key) in DEVICE_LISTS {
+    view.add_if_set("--cpuset-cpus", "HostConfig.CpusetCpus", spec);
+    view.add_if_set("--cpuset-mems", "HostConfig.CpusetMems", spec);
+    view.add_if_set("--cgroup-parent", "HostConfig.CgroupParent", spec);
+    for (option, list_key, number_key) in DEVICE_LISTS {
+        let field = &format!("HostConfig.{list_key}");
         for device in list(view.field(field)) {
-            let path = text(lookup(device, "Path"));
+            let path = text(&device["Path"]);
             if path.contains(':') {
                 spec.add_loss(
                     field,
@@ -123,16 +102,13 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
                 );
                 continue;
             }
-            spec.add_option(
-                option,
-                format!("{path}:{}", number(lookup(device, key))),
-                field,
-            );
+            let limit = number(&device[number_key]);
+            spec.add_option(option, format!("{path}:{limit}"), field);
         }
     }
     for ulimit in list(view.host_config("Ulimits")) {
-        let (soft, hard) = (int(lookup(ulimit, "Soft")), int(lookup(ulimit, "Hard")));
-        let name = text(lookup(ulimit, "Name"));
+        let (soft, hard) = (int(&ulimit["Soft"]), int(&ulimit["Hard"]));
+        let name = text(&ulimit["Name"]);
         let value = format!("{name}={soft}:{hard}");
         if client::accepts_ulimit(name, soft, hard) {
             spec.add_option("--ulimit", value, "HostConfig.Ulimits");
@@ -166,11 +142,8 @@ fn add_memory_options(view: &RequestView<'_>, spec: &mut RunSpec) {
     }
     if view.is_set("HostConfig.MemoryReservation") {
         let reserved = int(view.host_config("MemoryReservation"));
-        spec.add_option(
-            "--memory-reservation",
-            format_size(reserved),
-            "HostConfig.MemoryReservation",
-        );
+        let field = "HostConfig.MemoryReservation";
+        spec.add_option("--memory-reservation", format_size(reserved), field);
     }
     // Zero is a real setting, and -1 means unset.
     match view.host_config("MemorySwappiness").as_i64() {
@@ -182,11 +155,8 @@ fn add_memory_options(view: &RequestView<'_>, spec: &mut RunSpec) {
     }
     let kernel = int(view.host_config("KernelMemory"));
     if kernel != 0 {
-        spec.add_option(
-            "--kernel-memory",
-            format_size(kernel),
-            "HostConfig.KernelMemory",
-        );
+        let field = "HostConfig.KernelMemory";
+        spec.add_option("--kernel-memory", format_size(kernel), field);
     }
     if is_true(view.host_config("OomKillDisable")) {
         spec.add_switch("--oom-kill-disable", "HostConfig.OomKillDisable");
@@ -213,7 +183,7 @@ fn format_size(bytes: i64) -> String {
 }
 
 /// Formats billionths of a processor as an exact decimal number.
-fn format_cpus(nano: i64) -> String {
+pub(in crate::inspect) fn format_cpus(nano: i64) -> String {
     let text = format!("{}.{:09}", nano / 1_000_000_000, nano % 1_000_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }

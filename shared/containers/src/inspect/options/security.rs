@@ -50,21 +50,18 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         add_security_option(value, spec);
     }
     add_system_paths(view, spec);
-    for (option, field) in [
-        ("--userns", "HostConfig.UsernsMode"),
-        ("--uts", "HostConfig.UTSMode"),
-        ("--pid", "HostConfig.PidMode"),
-        ("--isolation", "HostConfig.Isolation"),
-    ] {
-        if view.is_set(field) {
-            spec.add_option(option, text(view.field(field)), field);
-        }
-    }
+    view.add_if_set("--userns", "HostConfig.UsernsMode", spec);
+    view.add_if_set("--uts", "HostConfig.UTSMode", spec);
+    view.add_if_set("--pid", "HostConfig.PidMode", spec);
+    view.add_if_set("--isolation", "HostConfig.Isolation", spec);
     let ipc = text(view.host_config("IpcMode"));
     if !matches!(ipc, "" | "private") {
         spec.add_option("--ipc", ipc, "HostConfig.IpcMode");
     }
-    add_cgroup_namespace(view, spec);
+    let cgroup_mode = text(view.host_config("CgroupnsMode"));
+    if !cgroup_mode.is_empty() && cgroup_mode != view.facts.cgroup_namespace(privileged) {
+        spec.add_option("--cgroupns", cgroup_mode, "HostConfig.CgroupnsMode");
+    }
     if is_true(view.host_config("ReadonlyRootfs")) {
         spec.add_switch("--read-only", "HostConfig.ReadonlyRootfs");
     }
@@ -94,10 +91,8 @@ fn add_security_option(value: &str, spec: &mut RunSpec) {
     match profile {
         Some(profile) if profile.trim_start().starts_with('{') => {
             if serde_json::from_str::<Value>(profile).is_err() {
-                spec.add_loss(
-                    field,
-                    "the seccomp profile is not valid JSON, which docker rejects",
-                );
+                let why = "the seccomp profile is not valid JSON, which docker rejects";
+                spec.add_loss(field, why);
                 return;
             }
             // The CLI accepts only a file name, but the engine stores the file's content.
@@ -112,26 +107,13 @@ fn add_security_option(value: &str, spec: &mut RunSpec) {
 fn add_system_paths(view: &RequestView<'_>, spec: &mut RunSpec) {
     let paths = system_paths_of(&view.request.host_config);
     if paths.unconfined {
-        spec.add_option(
-            "--security-opt",
-            "systempaths=unconfined",
-            "HostConfig.MaskedPaths",
-        );
+        let field = "HostConfig.MaskedPaths";
+        spec.add_option("--security-opt", "systempaths=unconfined", field);
     }
     for field in paths.custom_fields {
         spec.add_loss(field, "no option sets individual paths");
     }
     for field in paths.extended_fields {
         spec.add_harmless_loss(field, EXTRA_PATHS_NOTE);
-    }
-}
-
-fn add_cgroup_namespace(view: &RequestView<'_>, spec: &mut RunSpec) {
-    let mode = text(view.host_config("CgroupnsMode"));
-    let default = view
-        .facts
-        .cgroup_namespace(is_true(view.host_config("Privileged")));
-    if !mode.is_empty() && mode != default {
-        spec.add_option("--cgroupns", mode, "HostConfig.CgroupnsMode");
     }
 }

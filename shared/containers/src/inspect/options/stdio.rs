@@ -110,9 +110,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         }
     }
     if wanted.stdin_once != actual.stdin_once {
-        spec.add_loss(
-            "Config.StdinOnce",
-            format!("no combination of options sets it to {}", wanted.stdin_once),
-        );
+        let why = format!("no combination of options sets it to {}", wanted.stdin_once);
+        spec.add_loss("Config.StdinOnce", why);
     }
 }

@@ -3,10 +3,11 @@
 
 use serde_json::Value;
 
-use crate::inspect::json::{is_empty, map_get};
+use crate::inspect::json::{is_empty, map_get, text};
 use crate::inspect::spec::RunSpec;
 use crate::inspect::{CreateRequest, EngineFacts};
 
+/// The options of `docker run` for one topic, such as networks.
 pub(super) struct OptionFamily {
     /// The fields that the family handles. A field that no family handles is reported as not reproducible.
     pub(super) fields: &'static [&'static str],
@@ -35,6 +36,13 @@ impl<'a> RequestView<'a> {
             Some(("Config", key)) => self.config(key),
             Some((_, key)) => self.host_config(key),
             None => &Value::Null,
+        }
+    }
+
+    /// Adds `option` with the field's text, unless the field is empty.
+    pub(super) fn add_if_set(&self, option: &'static str, field: &str, spec: &mut RunSpec) {
+        if self.is_set(field) {
+            spec.add_option(option, text(self.field(field)), field);
         }
     }
 

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::value::{mask_field, mask_words};
 use crate::inspect::CreateRequest;
-use crate::inspect::json::{list, lookup, map_get, texts};
+use crate::inspect::json::{list, map_get, texts};
 
 /// Masks likely secrets in every field, including unknown fields, and returns their number.
 pub fn redact(request: &mut CreateRequest) -> usize {
@@ -50,7 +50,7 @@ fn count_changes(old: &Value, new: &Value) -> usize {
     match (old, new) {
         (Value::Object(map), Value::Object(_)) => map
             .iter()
-            .map(|(key, value)| count_changes(value, lookup(new, key)))
+            .map(|(key, value)| count_changes(value, &new[key]))
             .sum(),
         (Value::Array(_), Value::Array(_)) => list(old)
             .iter()

@@ -102,10 +102,7 @@ fn split_words(text: &str) -> Vec<(&str, &str)> {
             }
             None if is_separator(c) => {
                 let end = index + c.len_utf8();
-                words.push((
-                    text.get(begin..index).unwrap_or_default(),
-                    text.get(index..end).unwrap_or_default(),
-                ));
+                words.push((&text[begin..index], &text[index..end]));
                 begin = end;
             }
             None => {}
@@ -186,17 +183,15 @@ pub(super) fn mask_user(user: &str) -> String {
 
 /// Masks `user:password@tcp`, which Go's database drivers use, but not `image:tag@sha256:…`.
 fn mask_address(word: &str) -> String {
-    match word.rsplit_once('@') {
-        Some((login, host)) if !word.contains("://") && !host.starts_with("sha256:") => {
-            match login.split_once(':') {
-                Some((name, _)) if !name.is_empty() && !name.contains('/') => {
-                    format!("{}@{host}", mask_login(login))
-                }
-                _ => word.to_owned(),
-            }
+    if let Some((login, host)) = word.rsplit_once('@')
+        && let Some((name, _)) = login.split_once(':')
+    {
+        let is_url_or_image = word.contains("://") || host.starts_with("sha256:");
+        if !is_url_or_image && !name.is_empty() && !name.contains('/') {
+            return format!("{}@{host}", mask_login(login));
         }
-        _ => word.to_owned(),
     }
+    word.to_owned()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::inspect::spec::{RunSpec, Value as OptValue};
+use crate::inspect::spec::{Loss, RunSpec, Value as OptValue};
 
 /// Renders `docker run`, or `docker create` if `create` is set, as a JSON array. Anything that needs a shell
 /// or a second command is recorded in `spec.losses`.
@@ -13,7 +13,6 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
     if spec.detach && !create {
         words.push("--detach".to_owned());
     }
-    let mut losses = Vec::new();
     for option in &spec.options {
         match &option.value {
             None => words.push(option.flag.to_owned()),
@@ -25,10 +24,8 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
                 words.extend([option.flag.to_owned(), word.clone()]);
             }
             Some(OptValue::File { .. }) => {
-                losses.push((
-                    option.field.clone(),
-                    "the option requires a file, which `-o argv` cannot provide",
-                ));
+                let why = "the option requires a file, which `-o argv` cannot provide";
+                spec.losses.push(Loss::new(&option.field, why));
             }
         }
     }
@@ -36,15 +33,12 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
     words.extend(spec.command.iter().cloned());
     if !spec.connects.is_empty() {
         let why = "additional networks need `docker network connect`: use `-o shell`";
-        losses.push(("NetworkSettings.Networks".to_owned(), why));
+        spec.losses.push(Loss::new("NetworkSettings.Networks", why));
     }
     if !spec.unset_variables.is_empty() {
         let why =
             "a variable without a value must be unset in the environment that runs the command";
-        losses.push(("Config.Env".to_owned(), why));
-    }
-    for (field, why) in losses {
-        spec.add_loss(&field, why);
+        spec.losses.push(Loss::new("Config.Env", why));
     }
     json!(words)
 }

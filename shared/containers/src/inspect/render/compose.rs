@@ -6,7 +6,9 @@ use serde_json::{Map, Value, json};
 use super::compose_file::ComposeFile;
 use super::{compose_resources, compose_volumes, yaml};
 use crate::inspect::endpoints::is_user_defined;
-use crate::inspect::json::{int, is_empty, is_true, list, lookup, map_get, pairs, text, texts};
+use crate::inspect::json::{
+    int, is_empty, is_true, list, map_get, non_empty_entries, pairs, text, texts,
+};
 use crate::inspect::options::{go_duration, unknown_fields};
 use crate::inspect::spec::Loss;
 use crate::inspect::{CreateRequest, EngineFacts};
@@ -38,10 +40,8 @@ pub fn compose(
     } else {
         ""
     };
-    (
-        format!("{header}{}", yaml::write(&Value::Object(root))),
-        file.losses,
-    )
+    let document = yaml::write(&Value::Object(root));
+    (format!("{header}{document}"), file.losses)
 }
 
 /// Derives a unique service name. Compose allows fewer characters than a container's name can have.
@@ -78,15 +78,11 @@ fn add_service(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeF
         file.set("platform", json!(platform));
     }
     file.set("container_name", json!(request.name));
-    for (key, field) in [
-        ("hostname", "Hostname"),
-        ("domainname", "Domainname"),
-        ("user", "User"),
-        ("working_dir", "WorkingDir"),
-        ("stop_signal", "StopSignal"),
-    ] {
-        file.set(key, config(field).clone());
-    }
+    file.set("hostname", config("Hostname").clone());
+    file.set("domainname", config("Domainname").clone());
+    file.set("user", config("User").clone());
+    file.set("working_dir", config("WorkingDir").clone());
+    file.set("stop_signal", config("StopSignal").clone());
     for (key, field) in [("stdin_open", "OpenStdin"), ("tty", "Tty")] {
         if is_true(config(field)) {
             file.set(key, json!(true));
@@ -101,10 +97,8 @@ fn add_service(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeF
         file.add_loss(&field, format!("compose has no key to set it to {value}"));
     }
     if !is_empty(host("ContainerIDFile")) {
-        file.add_harmless_loss(
-            "HostConfig.ContainerIDFile",
-            "it is a setting of the docker client",
-        );
+        let why = "it is a setting of the docker client";
+        file.add_harmless_loss("HostConfig.ContainerIDFile", why);
     }
     if let Some(seconds) = config("StopTimeout").as_i64() {
         file.set("stop_grace_period", json!(format!("{seconds}s")));
@@ -116,14 +110,16 @@ fn add_service(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeF
     }
     compose_resources::add(request, facts, file);
     compose_volumes::add(request, file);
-    add_networking(request, file);
+    add_networks(request, file);
+    add_ports(request, file);
+    add_name_resolution(request, file);
     let log = host("LogConfig");
     let default = facts.logging_driver.as_deref().unwrap_or("json-file");
-    if text(lookup(log, "Type")) != default || !is_empty(lookup(log, "Config")) {
+    if text(&log["Type"]) != default || !is_empty(&log["Config"]) {
         let mut logging = Map::new();
-        logging.insert("driver".to_owned(), lookup(log, "Type").clone());
-        if !is_empty(lookup(log, "Config")) {
-            logging.insert("options".to_owned(), lookup(log, "Config").clone());
+        logging.insert("driver".to_owned(), log["Type"].clone());
+        if !is_empty(&log["Config"]) {
+            logging.insert("options".to_owned(), log["Config"].clone());
         }
         file.set("logging", Value::Object(logging));
     }
@@ -132,19 +128,13 @@ fn add_service(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeF
 fn report_stream_losses(request: &CreateRequest, file: &mut ComposeFile) {
     let config = |key: &str| map_get(&request.config, key);
     if is_true(config("StdinOnce")) {
-        file.add_loss(
-            "Config.StdinOnce",
-            "compose leaves stdin open after the first client",
-        );
+        let why = "compose leaves stdin open after the first client";
+        file.add_loss("Config.StdinOnce", why);
     }
-    if ["AttachStdin", "AttachStdout", "AttachStderr"]
-        .iter()
-        .any(|key| is_true(config(key)))
-    {
-        file.add_harmless_loss(
-            "Config.AttachStdout",
-            "compose runs it detached; this only affects how a client attaches",
-        );
+    let streams = ["AttachStdin", "AttachStdout", "AttachStderr"];
+    if streams.iter().any(|key| is_true(config(key))) {
+        let why = "compose runs it detached; this only affects how a client attaches";
+        file.add_harmless_loss("Config.AttachStdout", why);
     }
 }
 
@@ -164,20 +154,18 @@ fn add_entrypoint_and_command(request: &CreateRequest, file: &mut ComposeFile) {
 fn add_environment(env: &Value, file: &mut ComposeFile) {
     let env = texts(env);
     if env.iter().any(|entry| !entry.contains('=')) {
-        file.add_loss(
-            "Config.Env",
-            "compose reads a variable without a value from the caller's environment",
-        );
+        let why = "compose reads a variable without a value from the caller's environment";
+        file.add_loss("Config.Env", why);
     }
     file.set("environment", json!(env));
 }
 
 fn add_health_check(health: &Value, file: &mut ComposeFile) {
     let mut check = Map::new();
-    match texts(lookup(health, "Test")).as_slice() {
+    match texts(&health["Test"]).as_slice() {
         [] => {}
         ["NONE", ..] => drop(check.insert("disable".to_owned(), json!(true))),
-        _ => drop(check.insert("test".to_owned(), lookup(health, "Test").clone())),
+        _ => drop(check.insert("test".to_owned(), health["Test"].clone())),
     }
     for (key, field) in [
         ("interval", "Interval"),
@@ -185,30 +173,29 @@ fn add_health_check(health: &Value, file: &mut ComposeFile) {
         ("start_period", "StartPeriod"),
         ("start_interval", "StartInterval"),
     ] {
-        let nanoseconds = int(lookup(health, field));
+        let nanoseconds = int(&health[field]);
         if nanoseconds != 0 {
             check.insert(key.to_owned(), json!(go_duration(nanoseconds)));
         }
     }
-    if int(lookup(health, "Retries")) != 0 {
-        check.insert("retries".to_owned(), lookup(health, "Retries").clone());
+    if int(&health["Retries"]) != 0 {
+        check.insert("retries".to_owned(), health["Retries"].clone());
     }
     file.set("healthcheck", Value::Object(check));
 }
 
 fn add_restart_policy(policy: &Value, file: &mut ComposeFile) {
-    let count = int(lookup(policy, "MaximumRetryCount"));
-    match text(lookup(policy, "Name")) {
+    let count = int(&policy["MaximumRetryCount"]);
+    match text(&policy["Name"]) {
         "" | "no" => {}
         "on-failure" if count > 0 => file.set("restart", json!(format!("on-failure:{count}"))),
         name => file.set("restart", json!(name)),
     }
 }
 
-fn add_networking(request: &CreateRequest, file: &mut ComposeFile) {
+fn add_networks(request: &CreateRequest, file: &mut ComposeFile) {
     let config = |key: &str| map_get(&request.config, key);
-    let host = |key: &str| map_get(&request.host_config, key);
-    let mode = text(host("NetworkMode"));
+    let mode = text(map_get(&request.host_config, "NetworkMode"));
     if is_user_defined(mode) {
         let mut networks = Map::new();
         for endpoint in &request.endpoints {
@@ -219,29 +206,25 @@ fn add_networking(request: &CreateRequest, file: &mut ComposeFile) {
         }
         file.set("networks", Value::Object(networks));
     } else {
-        let mode = if mode.is_empty() || mode == "default" {
-            "bridge"
-        } else {
-            mode
-        };
+        let is_default = matches!(mode, "" | "default");
+        let mode = if is_default { "bridge" } else { mode };
         file.set("network_mode", json!(mode));
         if request.endpoints.len() > 1 {
-            let field = "NetworkSettings.Networks";
-            file.add_loss(
-                field,
-                "compose cannot combine additional networks with a network mode",
-            );
+            let why = "compose cannot combine additional networks with a network mode";
+            file.add_loss("NetworkSettings.Networks", why);
         }
     }
     file.set("mac_address", config("MacAddress").clone());
+}
+
+fn add_ports(request: &CreateRequest, file: &mut ComposeFile) {
+    let host = |key: &str| map_get(&request.host_config, key);
     let mut ports = Vec::new();
     for (port, bindings) in pairs(host("PortBindings")) {
         let (target, protocol) = port.split_once('/').unwrap_or((port, "tcp"));
         if list(bindings).is_empty() {
-            file.add_harmless_loss(
-                "HostConfig.PortBindings",
-                format!("{port} has no binding, so it is not published"),
-            );
+            let why = format!("{port} has no binding, so it is not published");
+            file.add_harmless_loss("HostConfig.PortBindings", why);
         }
         let Ok(target) = target.parse::<u16>() else {
             file.add_loss("HostConfig.PortBindings", format!("{port:?} is not a port"));
@@ -252,23 +235,18 @@ fn add_networking(request: &CreateRequest, file: &mut ComposeFile) {
             entry.insert("target".to_owned(), json!(target));
             entry.insert("protocol".to_owned(), json!(protocol));
             for (key, field) in [("published", "HostPort"), ("host_ip", "HostIp")] {
-                if !is_empty(lookup(binding, field)) {
-                    entry.insert(key.to_owned(), lookup(binding, field).clone());
+                if !is_empty(&binding[field]) {
+                    entry.insert(key.to_owned(), binding[field].clone());
                 }
             }
             ports.push(Value::Object(entry));
         }
     }
     file.set("ports", Value::Array(ports));
-    let is_bound = |port: &str| {
-        host("PortBindings")
-            .get(port)
-            .is_some_and(|bound| !is_empty(bound))
-    };
-    let port_bindings = pairs(host("PortBindings"));
-    let mut expose: Vec<&str> = pairs(config("ExposedPorts"))
+    let is_bound = |port: &str| !is_empty(&host("PortBindings")[port]);
+    let mut expose: Vec<&str> = pairs(map_get(&request.config, "ExposedPorts"))
         .into_iter()
-        .chain(port_bindings)
+        .chain(pairs(host("PortBindings")))
         .map(|(port, _)| port)
         .filter(|port| !is_bound(port))
         .collect();
@@ -278,14 +256,15 @@ fn add_networking(request: &CreateRequest, file: &mut ComposeFile) {
     if is_true(host("PublishAllPorts")) {
         file.add_loss("HostConfig.PublishAllPorts", "compose has no --publish-all");
     }
-    for (key, field) in [
-        ("dns", "Dns"),
-        ("dns_search", "DnsSearch"),
-        ("dns_opt", "DnsOptions"),
-        ("extra_hosts", "ExtraHosts"),
-    ] {
-        file.set(key, host(field).clone());
-    }
+}
+
+/// Must follow [`add_networks`], which collects the links of each network.
+fn add_name_resolution(request: &CreateRequest, file: &mut ComposeFile) {
+    let host = |key: &str| map_get(&request.host_config, key);
+    file.set("dns", host("Dns").clone());
+    file.set("dns_search", host("DnsSearch").clone());
+    file.set("dns_opt", host("DnsOptions").clone());
+    file.set("extra_hosts", host("ExtraHosts").clone());
     let mut links = std::mem::take(&mut file.links);
     // Convert the stored `/source:/container/alias` to `source:alias`.
     links.extend(texts(host("Links")).into_iter().map(|link| {
@@ -299,21 +278,16 @@ fn add_networking(request: &CreateRequest, file: &mut ComposeFile) {
 
 /// Returns a service's entry for one network, and collects its links in `file.links`.
 fn network_attachment(settings: &Map<String, Value>, file: &mut ComposeFile) -> Value {
-    let mut entry = Map::new();
     let ipam = map_get(settings, "IPAMConfig");
-    for (key, value) in [
+    let entry = non_empty_entries(&[
         ("aliases", map_get(settings, "Aliases")),
-        ("ipv4_address", lookup(ipam, "IPv4Address")),
-        ("ipv6_address", lookup(ipam, "IPv6Address")),
-        ("link_local_ips", lookup(ipam, "LinkLocalIPs")),
+        ("ipv4_address", &ipam["IPv4Address"]),
+        ("ipv6_address", &ipam["IPv6Address"]),
+        ("link_local_ips", &ipam["LinkLocalIPs"]),
         ("mac_address", map_get(settings, "MacAddress")),
         ("driver_opts", map_get(settings, "DriverOpts")),
         ("gw_priority", map_get(settings, "GwPriority")),
-    ] {
-        if !is_empty(value) {
-            entry.insert(key.to_owned(), value.clone());
-        }
-    }
+    ]);
     let links = texts(map_get(settings, "Links"));
     file.links.extend(links.into_iter().map(str::to_owned));
     if entry.is_empty() {

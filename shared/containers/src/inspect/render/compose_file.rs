@@ -31,19 +31,11 @@ impl ComposeFile {
     }
 
     pub(super) fn add_loss(&mut self, field: &str, why: impl Into<String>) {
-        self.losses.push(Loss {
-            field: field.to_owned(),
-            why: why.into(),
-            harmless: false,
-        });
+        self.losses.push(Loss::new(field, why));
     }
 
     /// Records an omission that does not affect how the container runs.
     pub(super) fn add_harmless_loss(&mut self, field: &str, why: impl Into<String>) {
-        self.losses.push(Loss {
-            field: field.to_owned(),
-            why: why.into(),
-            harmless: true,
-        });
+        self.losses.push(Loss::harmless(field, why));
     }
 }

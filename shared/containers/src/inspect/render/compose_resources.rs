@@ -5,8 +5,8 @@
 use serde_json::{Map, Value, json};
 
 use super::compose_file::ComposeFile;
-use crate::inspect::json::{int, is_empty, is_true, list, lookup, map_get, pairs, text, texts};
-use crate::inspect::options::device_value;
+use crate::inspect::json::{int, is_empty, is_true, list, map_get, pairs, text, texts};
+use crate::inspect::options::{DEFAULT_SHM_BYTES, device_value, format_cpus};
 use crate::inspect::system_paths::{EXTRA_PATHS_NOTE, system_paths_of};
 use crate::inspect::{CreateRequest, EngineFacts};
 
@@ -53,11 +53,10 @@ pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut Compo
             file.set(key, host(field).clone());
         }
     }
-    for field in UNSUPPORTED_FIELDS
-        .iter()
-        .filter(|field| !is_empty(host(field)))
-    {
-        file.add_loss(&format!("HostConfig.{field}"), "compose has no key for it");
+    for field in UNSUPPORTED_FIELDS {
+        if !is_empty(host(field)) {
+            file.add_loss(&format!("HostConfig.{field}"), "compose has no key for it");
+        }
     }
     for (key, field) in [
         ("privileged", "Privileged"),
@@ -72,10 +71,7 @@ pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut Compo
         file.set("init", json!(init));
     }
     // Zero is a real setting, and -1 means unset.
-    if let Some(swappiness) = host("MemorySwappiness")
-        .as_i64()
-        .filter(|value| *value >= 0)
-    {
+    if let Some(swappiness @ 0..) = host("MemorySwappiness").as_i64() {
         file.set("mem_swappiness", json!(swappiness));
     }
     let pids = int(host("PidsLimit"));
@@ -84,15 +80,10 @@ pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut Compo
     }
     let nano = int(host("NanoCpus"));
     if nano > 0 {
-        let cpus = format!("{}.{:09}", nano / 1_000_000_000, nano % 1_000_000_000);
-        file.set(
-            "cpus",
-            json!(cpus.trim_end_matches('0').trim_end_matches('.')),
-        );
+        file.set("cpus", json!(format_cpus(nano)));
     }
     let shm = int(host("ShmSize"));
-    // Omit Docker's default of 64 MiB.
-    if shm != 0 && shm != 64 * 1024 * 1024 {
+    if shm != 0 && shm != DEFAULT_SHM_BYTES {
         file.set("shm_size", json!(shm));
     }
     let ipc = text(host("IpcMode"));
@@ -125,10 +116,8 @@ fn add_security_options(request: &CreateRequest, file: &mut ComposeFile) {
     };
     if options.iter().any(is_inline_profile) {
         options.retain(|option| !is_inline_profile(option));
-        file.add_loss(
-            "HostConfig.SecurityOpt",
-            "compose reads a seccomp profile only from a file",
-        );
+        let why = "compose reads a seccomp profile only from a file";
+        file.add_loss("HostConfig.SecurityOpt", why);
     }
     let paths = system_paths_of(&request.host_config);
     if paths.unconfined {
@@ -147,8 +136,8 @@ fn add_ulimits(ulimits: &Value, file: &mut ComposeFile) {
     let map: Map<String, Value> = list(ulimits)
         .iter()
         .map(|ulimit| {
-            let limits = json!({ "soft": lookup(ulimit, "Soft"), "hard": lookup(ulimit, "Hard") });
-            (text(lookup(ulimit, "Name")).to_owned(), limits)
+            let limits = json!({ "soft": &ulimit["Soft"], "hard": &ulimit["Hard"] });
+            (text(&ulimit["Name"]).to_owned(), limits)
         })
         .collect();
     file.set("ulimits", Value::Object(map));
@@ -169,7 +158,7 @@ fn add_block_io_limits(request: &CreateRequest, file: &mut ComposeFile) {
     ] {
         let entries: Vec<Value> = list(host(field))
             .iter()
-            .map(|device| json!({ "path": lookup(device, "Path"), compose_key: lookup(device, inspect_key) }))
+            .map(|device| json!({ "path": &device["Path"], compose_key: &device[inspect_key] }))
             .collect();
         if !entries.is_empty() {
             config.insert(key.to_owned(), Value::Array(entries));
@@ -191,28 +180,26 @@ fn add_devices(request: &CreateRequest, file: &mut ComposeFile) {
     let mut requests = Vec::new();
     for wanted in list(host("DeviceRequests")) {
         let mut entry = Map::new();
-        if !is_empty(lookup(wanted, "Driver")) {
-            entry.insert("driver".to_owned(), lookup(wanted, "Driver").clone());
+        if !is_empty(&wanted["Driver"]) {
+            entry.insert("driver".to_owned(), wanted["Driver"].clone());
         }
-        match int(lookup(wanted, "Count")) {
+        match int(&wanted["Count"]) {
             0 => {}
             -1 => drop(entry.insert("count".to_owned(), json!("all"))),
             count => drop(entry.insert("count".to_owned(), json!(count))),
         }
-        if !is_empty(lookup(wanted, "DeviceIDs")) {
-            entry.insert("device_ids".to_owned(), lookup(wanted, "DeviceIDs").clone());
+        if !is_empty(&wanted["DeviceIDs"]) {
+            entry.insert("device_ids".to_owned(), wanted["DeviceIDs"].clone());
         }
-        let capabilities = list(lookup(wanted, "Capabilities"));
+        let capabilities = list(&wanted["Capabilities"]);
         if capabilities.len() > 1 {
-            file.add_loss(
-                "HostConfig.DeviceRequests",
-                "compose accepts only one list of capabilities",
-            );
+            let why = "compose accepts only one list of capabilities";
+            file.add_loss("HostConfig.DeviceRequests", why);
         }
         let first = capabilities.first().map(texts).unwrap_or_default();
         entry.insert("capabilities".to_owned(), json!(first));
-        if !pairs(lookup(wanted, "Options")).is_empty() {
-            entry.insert("options".to_owned(), lookup(wanted, "Options").clone());
+        if !pairs(&wanted["Options"]).is_empty() {
+            entry.insert("options".to_owned(), wanted["Options"].clone());
         }
         requests.push(Value::Object(entry));
     }
@@ -223,9 +210,7 @@ fn add_devices(request: &CreateRequest, file: &mut ComposeFile) {
         if !is_empty(memory) {
             reservations["memory"] = json!(memory.to_string());
         }
-        file.set(
-            "deploy",
-            json!({ "resources": { "reservations": reservations } }),
-        );
+        let deploy = json!({ "resources": { "reservations": reservations } });
+        file.set("deploy", deploy);
     }
 }

@@ -2,11 +2,13 @@
 
 //! Volumes and mounts of a Compose service.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::compose_file::ComposeFile;
 use crate::inspect::CreateRequest;
-use crate::inspect::json::{int, is_empty, is_true, list, lookup, map_get, pairs, text, texts};
+use crate::inspect::json::{
+    int, is_empty, is_true, list, map_get, non_empty_entries, pairs, text, texts,
+};
 use crate::inspect::options::unknown_keys;
 use crate::inspect::paths::same_path;
 
@@ -24,12 +26,9 @@ pub(super) fn add(request: &CreateRequest, file: &mut ComposeFile) {
     }
     for (path, _) in pairs(map_get(&request.config, "Volumes")) {
         // A bind (`SOURCE:TARGET`) at the same path replaces the anonymous volume.
-        let mounted = texts(host("Binds")).iter().any(|bind| {
-            bind.split(':')
-                .nth(1)
-                .is_some_and(|target| same_path(target, path))
-        });
-        if !mounted {
+        let binds = texts(host("Binds"));
+        let mut targets = binds.iter().filter_map(|bind| bind.split(':').nth(1));
+        if !targets.any(|target| same_path(target, path)) {
             volumes.push(json!(path));
         }
     }
@@ -56,10 +55,8 @@ pub(super) fn add(request: &CreateRequest, file: &mut ComposeFile) {
         .collect();
     file.set("volumes_from", json!(from));
     if !is_empty(host("VolumeDriver")) {
-        file.add_loss(
-            "HostConfig.VolumeDriver",
-            "compose sets the driver per volume",
-        );
+        let why = "compose sets the driver per volume";
+        file.add_loss("HostConfig.VolumeDriver", why);
     }
 }
 
@@ -67,73 +64,54 @@ pub(super) fn add(request: &CreateRequest, file: &mut ComposeFile) {
 /// named volume as external.
 fn long_form(mount: &Value, file: &mut ComposeFile) -> Value {
     for key in unknown_keys(mount) {
-        let why = format!(
-            "compose has no key for {key} (of {})",
-            text(lookup(mount, "Target"))
-        );
+        let target = text(&mount["Target"]);
+        let why = format!("compose has no key for {key} (of {target})");
         file.add_loss("HostConfig.Mounts", why);
     }
-    let mut entry = Map::new();
-    let mut add = |key: &str, value: Value| {
-        if !is_empty(&value) {
-            entry.insert(key.to_owned(), value);
-        }
-    };
-    let (kind, source) = (text(lookup(mount, "Type")), text(lookup(mount, "Source")));
-    add("type", json!(kind));
-    add("source", json!(source));
-    add("target", lookup(mount, "Target").clone());
-    add("read_only", lookup(mount, "ReadOnly").clone());
-    add("consistency", lookup(mount, "Consistency").clone());
-    let bind = lookup(mount, "BindOptions");
+    let (kind, source) = (text(&mount["Type"]), text(&mount["Source"]));
+    let bind = &mount["BindOptions"];
     let recursive = match (
-        is_true(lookup(bind, "NonRecursive")),
-        is_true(lookup(bind, "ReadOnlyNonRecursive")),
-        is_true(lookup(bind, "ReadOnlyForceRecursive")),
+        is_true(&bind["NonRecursive"]),
+        is_true(&bind["ReadOnlyNonRecursive"]),
+        is_true(&bind["ReadOnlyForceRecursive"]),
     ) {
         (true, _, _) => "disabled",
         (_, true, _) => "writable",
         (_, _, true) => "readonly",
         _ => "",
     };
-    let mut options = Map::new();
-    for (key, value) in [
-        ("propagation", lookup(bind, "Propagation").clone()),
-        ("create_host_path", lookup(bind, "CreateMountpoint").clone()),
-        ("recursive", json!(recursive)),
-    ] {
-        if !is_empty(&value) {
-            options.insert(key.to_owned(), value);
-        }
-    }
-    add("bind", Value::Object(options));
-    let volume = lookup(mount, "VolumeOptions");
-    let mut options = Map::new();
-    for (key, field) in [("nocopy", "NoCopy"), ("subpath", "Subpath")] {
-        if !is_empty(lookup(volume, field)) {
-            options.insert(key.to_owned(), lookup(volume, field).clone());
-        }
-    }
-    add("volume", Value::Object(options));
-    let subpath = lookup(lookup(mount, "ImageOptions"), "Subpath");
-    if !is_empty(subpath) {
-        add("image", json!({ "subpath": subpath }));
-    }
-    let tmpfs = lookup(mount, "TmpfsOptions");
-    let mut options = Map::new();
-    for (key, field) in [("size", "SizeBytes"), ("mode", "Mode")] {
-        if int(lookup(tmpfs, field)) != 0 {
-            options.insert(key.to_owned(), lookup(tmpfs, field).clone());
-        }
-    }
-    add("tmpfs", Value::Object(options));
+    let bind_options = non_empty_entries(&[
+        ("propagation", &bind["Propagation"]),
+        ("create_host_path", &bind["CreateMountpoint"]),
+        ("recursive", &json!(recursive)),
+    ]);
+    let volume = &mount["VolumeOptions"];
+    let volume_options = non_empty_entries(&[
+        ("nocopy", &volume["NoCopy"]),
+        ("subpath", &volume["Subpath"]),
+    ]);
+    let image_options = non_empty_entries(&[("subpath", &mount["ImageOptions"]["Subpath"])]);
+    let tmpfs_options = non_empty_entries(&[
+        ("size", &json!(int(&mount["TmpfsOptions"]["SizeBytes"]))),
+        ("mode", &json!(int(&mount["TmpfsOptions"]["Mode"]))),
+    ]);
     if kind == "volume" && !source.is_empty() {
         let external = json!({ "name": source, "external": true });
         file.volumes.insert(source.to_owned(), external);
     }
-    if !is_empty(lookup(volume, "DriverConfig")) || !is_empty(lookup(volume, "Labels")) {
+    if !is_empty(&volume["DriverConfig"]) || !is_empty(&volume["Labels"]) {
         let why = "the driver and labels belong to the volume, which is external here";
         file.add_loss("HostConfig.Mounts", why);
     }
-    Value::Object(entry)
+    Value::Object(non_empty_entries(&[
+        ("type", &json!(kind)),
+        ("source", &json!(source)),
+        ("target", &mount["Target"]),
+        ("read_only", &mount["ReadOnly"]),
+        ("consistency", &mount["Consistency"]),
+        ("bind", &Value::Object(bind_options)),
+        ("volume", &Value::Object(volume_options)),
+        ("image", &Value::Object(image_options)),
+        ("tmpfs", &Value::Object(tmpfs_options)),
+    ]))
 }

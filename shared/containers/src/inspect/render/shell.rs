@@ -58,12 +58,8 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
             None => {}
             Some(Value::Word(word)) => {
                 // Joining with "=" prevents the value from being read as an option.
-                let separator = if word.starts_with('-') || word.is_empty() {
-                    '='
-                } else {
-                    ' '
-                };
-                text.push(separator);
+                let needs_equals = word.starts_with('-') || word.is_empty();
+                text.push(if needs_equals { '=' } else { ' ' });
                 text.push_str(&quote(word));
             }
             Some(Value::File { prefix, content }) => {
