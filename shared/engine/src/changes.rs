@@ -3,10 +3,15 @@
 //! Lists what a run had changed when a step was refused, and what was undone.
 
 use crate::journal::{Outcome, Run};
-use crate::{Kind, StepId};
+use crate::{Context, Kind, StepId};
+
+pub(crate) fn print_before_refusal(context: &Context) {
+    let text = describe_before_refusal(&context.run(), context.has_changed.get());
+    context.note(&text);
+}
 
 /// Describes the changes so far. `has_changed` tells whether the refused step may have changed anything.
-pub(crate) fn describe_before_refusal(run: &Run, has_changed: bool) -> String {
+fn describe_before_refusal(run: &Run, has_changed: bool) -> String {
     // The refused step is the last that began. It is left out if it changed nothing.
     let count = run.begun.len().saturating_sub(usize::from(!has_changed));
     let mut lines = Vec::new();
@@ -17,10 +22,8 @@ pub(crate) fn describe_before_refusal(run: &Run, has_changed: bool) -> String {
     }
     let furthest_on_this_machine = run.begun.iter().map(|(id, _)| *id).max();
     if run.furthest > furthest_on_this_machine {
-        lines.insert(
-            0,
-            "the steps that another machine took are only in its journal".to_owned(),
-        );
+        let line = "the steps that another machine took are only in its journal";
+        lines.insert(0, line.to_owned());
     }
     match lines.is_empty() {
         true => "nothing was changed".to_owned(),
@@ -31,6 +34,7 @@ pub(crate) fn describe_before_refusal(run: &Run, has_changed: bool) -> String {
 /// Describes one step that has begun. Returns `None` if it has left nothing to report.
 fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option<String> {
     use StepId::*;
+    let is_done = run.done.contains(step);
     let disposition = match id {
         Observe | Analyze | Save | Choose | Verify | Unlock => return None,
         Snapshot => &format!("kept as {}", run.snapshot.as_ref()?.display()),
@@ -38,16 +42,10 @@ fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option
         // A run ends as `Refused` only after the previous state was restored.
         Stop | Replay | Restore | Swap if run.outcome == Some(Outcome::Refused) => "undone",
         // The refusal itself says whether the leadership was moved back.
-        MoveLeader if run.operation == Kind::MoveLeader && !run.done.contains(step) => {
-            "not completed"
-        }
+        MoveLeader if run.operation == Kind::MoveLeader && !is_done => "not completed",
         _ => "not undone",
     };
-    let state = if run.done.contains(step) {
-        "done"
-    } else {
-        "begun"
-    };
+    let state = if is_done { "done" } else { "begun" };
     let member = member
         .as_ref()
         .map_or_else(String::new, |name| format!(" {name}"));

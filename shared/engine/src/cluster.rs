@@ -110,11 +110,8 @@ impl Cluster {
     /// Returns a certificate verifier for the CA in use, if there is one.
     pub fn ca_verifier(&self) -> Option<Arc<dyn rustls::client::danger::ServerCertVerifier>> {
         let discovery = self.discovery.borrow();
-        let tls = &discovery
-            .as_ref()
-            .filter(|discovery| discovery.tls.ca.is_some())?
-            .tls;
-        net::server_verifier(tls).ok()
+        let tls = &discovery.as_ref()?.tls;
+        tls.ca.as_ref().and_then(|_| net::server_verifier(tls).ok())
     }
 
     pub fn settings(&self) -> &Settings {
@@ -221,10 +218,8 @@ impl Cluster {
             let observation =
                 observe_known_members(self.settings.clone(), discovery.clone(), with_hashes)
                     .await?;
-            let (Some(expected_id), Some(other)) = (
-                discovery.cluster,
-                ClusterView::new(&observation).answering_cluster(),
-            ) else {
+            let answering = ClusterView::new(&observation).answering_cluster();
+            let Some((expected_id, other)) = discovery.cluster.zip(answering) else {
                 return Ok(observation);
             };
             if other == expected_id {
@@ -256,12 +251,8 @@ impl Cluster {
     /// A client of the member at `endpoint`, logged in if a user is given.
     pub async fn client(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
         let mut client = self.connect(endpoint).await?;
-        let login = self
-            .discovery
-            .borrow()
-            .as_ref()
-            .and_then(|discovery| discovery.login.clone());
-        if let Some(login) = login {
+        let login = self.discovery.borrow().as_ref().map(|d| d.login.clone());
+        if let Some(login) = login.flatten() {
             client.authenticate(&login.name, &login.password).await?;
         }
         Ok(client)
@@ -270,16 +261,11 @@ impl Cluster {
     /// A client that is not logged in, which needs no quorum.
     pub async fn connect(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
         let endpoint = Endpoint::parse(endpoint, /* default_tls */ true)?;
-        let dialer = {
-            let discovery = self.discovery.borrow();
-            let Some(discovery) = discovery.as_ref() else {
-                return Err(EtcdError::BadEndpoint {
-                    text: endpoint.to_string(),
-                    why: "the cluster has not been observed yet".to_owned(),
-                });
-            };
-            discovery.dialer.clone()
-        };
+        let dialer = self.discovery.borrow().as_ref().map(|d| d.dialer.clone());
+        let dialer = dialer.ok_or_else(|| EtcdError::BadEndpoint {
+            text: endpoint.to_string(),
+            why: "the cluster has not been observed yet".to_owned(),
+        })?;
         EtcdClient::connect(&dialer, &endpoint, self.settings.command_timeout).await
     }
 }

@@ -91,16 +91,12 @@ pub async fn resume<O: Operation>(operation: &mut O) -> Result<u8, ShownError> {
 
 pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8, ShownError> {
     if let Some(refusal) = operation.rollback_refusal() {
-        return Ok(report_halt(
-            operation,
-            Failure::Refused(vec![refusal]).into(),
-        ));
+        let halt = Failure::Refused(vec![refusal]).into();
+        return Ok(report_halt(operation, halt));
     }
     let context = operation.context();
-    let (action, printer) = (
-        format!("roll back {}", context.run().title()),
-        context.printer,
-    );
+    let action = format!("roll back {}", context.run().title());
+    let printer = context.printer;
     if !(yes || confirm(context, &action, &operation.summary().confirmation).await?) {
         return Ok(exit::PLANNED);
     }
@@ -151,12 +147,8 @@ async fn execute<O: Operation>(operation: &mut O, format: Format) -> Result<u8, 
         Ok(report) => report,
         Err(halt) => return Ok(report_halt(operation, halt)),
     };
-    output::print_report(
-        operation.context().printer,
-        format,
-        &report,
-        began.elapsed(),
-    )?;
+    let printer = operation.context().printer;
+    output::print_report(printer, format, &report, began.elapsed())?;
     Ok(exit::DONE)
 }
 
@@ -187,10 +179,7 @@ fn report_halt(operation: &impl Operation, halt: Halt) -> u8 {
     let is_too_late = rules_out_rollback(&halt.failure);
     let code = halt.print(context);
     if was_step_refused {
-        context.note(&changes::describe_before_refusal(
-            &context.run(),
-            context.has_changed.get(),
-        ));
+        changes::print_before_refusal(context);
     }
     if !is_lock_lost {
         // The error about a lost lock has its own advice.

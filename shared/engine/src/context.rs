@@ -11,8 +11,7 @@ mod peers;
 use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::rc::Rc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::retry::RETRY_PAUSE;
@@ -109,10 +108,8 @@ impl Run {
     /// A run that has no journal yet. `named` is the user's name for its subject.
     pub fn new(operation: Kind, named: &str) -> Self {
         let is_safe_in_path = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
-        let safe_name = named
-            .chars()
-            .map(|c| if is_safe_in_path(c) { c } else { '_' });
-        let safe_name: String = safe_name.take(64).collect();
+        let safe_name = named.replace(|c: char| !is_safe_in_path(c), "_");
+        let safe_name: String = safe_name.chars().take(64).collect();
         let stamp = stamp(Timestamp::now());
         Self {
             run: format!("{stamp}-{safe_name}-{}", std::process::id()),

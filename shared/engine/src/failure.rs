@@ -30,6 +30,10 @@ impl Failure {
         ShownError::failed(message).into()
     }
 
+    pub fn failed_with_hint(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        ShownError::failed(message).with_hint(hint).into()
+    }
+
     /// The failure as one error, for a caller that has no run to roll back.
     pub fn into_error(self) -> ShownError {
         match self {

@@ -64,29 +64,13 @@ pub async fn take(
     if let Some(blocking_holder) = other_holder(stored_value.as_deref(), holder, exited_tokens) {
         return Ok(Attempt::HeldBy(blocking_holder));
     }
-    // The write succeeds only if the key is still as it was read. A missing key has create revision 0.
-    let (target, union) = match stored_value {
-        None => (TARGET_CREATE_REVISION, CompareUnion::CreateRevision(0)),
-        Some(value) => (TARGET_VALUE, CompareUnion::Value(value)),
-    };
     let lease = client.lease_grant(TIME_TO_LIVE).await?;
-    let request = TxnRequest {
-        compare: vec![Compare {
-            result: RESULT_EQUAL,
-            target,
-            key: KEY.as_bytes().to_vec(),
-            union: Some(union),
-        }],
-        success: vec![RequestOp {
-            request: Some(Operation::Put(PutRequest {
-                key: KEY.as_bytes().to_vec(),
-                value: serde_json::to_vec(holder).unwrap_or_default(),
-                lease,
-            })),
-        }],
-        failure: Vec::new(),
-    };
-    if client.txn(request).await?.succeeded {
+    let put = Operation::Put(PutRequest {
+        key: KEY.as_bytes().to_vec(),
+        value: serde_json::to_vec(holder).unwrap_or_default(),
+        lease,
+    });
+    if client.txn(if_unchanged(stored_value, put)).await?.succeeded {
         return Ok(Attempt::Taken { lease });
     }
     client.lease_revoke(lease).await?;
@@ -123,23 +107,33 @@ pub async fn release(
     if !is_ours(&parse_holder(&value)) {
         return Ok(());
     }
-    let key = KEY.as_bytes().to_vec();
-    let request = TxnRequest {
+    let delete = Operation::DeleteRange(DeleteRangeRequest {
+        key: KEY.as_bytes().to_vec(),
+        range_end: Vec::new(),
+    });
+    client.txn(if_unchanged(Some(value), delete)).await?;
+    Ok(())
+}
+
+/// Builds a transaction that applies `operation` only if the key is still as it was read.
+fn if_unchanged(stored_value: Option<Vec<u8>>, operation: Operation) -> TxnRequest {
+    let (target, union) = match stored_value {
+        // A missing key has create revision 0.
+        None => (TARGET_CREATE_REVISION, CompareUnion::CreateRevision(0)),
+        Some(value) => (TARGET_VALUE, CompareUnion::Value(value)),
+    };
+    TxnRequest {
         compare: vec![Compare {
             result: RESULT_EQUAL,
-            target: TARGET_VALUE,
-            key: key.clone(),
-            union: Some(CompareUnion::Value(value)),
+            target,
+            key: KEY.as_bytes().to_vec(),
+            union: Some(union),
         }],
         success: vec![RequestOp {
-            request: Some(Operation::DeleteRange(DeleteRangeRequest {
-                key,
-                range_end: Vec::new(),
-            })),
+            request: Some(operation),
         }],
         failure: Vec::new(),
-    };
-    client.txn(request).await.map(drop)
+    }
 }
 
 /// Whether an error says that an alarm forbids every write.

@@ -136,11 +136,13 @@ impl Options {
     }
 
     pub fn rollback_command(&self, name: &str) -> String {
-        self.command_for_name("rollback", name, [self.helper_flag()])
+        let command = format!("kubectl etcd-replace rollback {}", quote(name));
+        self.append_flags(command, [self.helper_flag()])
     }
 
     pub fn cleanup_command(&self, member: &str) -> String {
-        self.command_for_name("cleanup", member, [self.aside_flag(), self.helper_flag()])
+        let command = format!("kubectl etcd-replace cleanup {}", quote(member));
+        self.append_flags(command, [self.aside_flag(), self.helper_flag()])
     }
 
     fn helper_flag(&self) -> Option<String> {
@@ -149,16 +151,6 @@ impl Options {
 
     fn aside_flag(&self) -> Option<String> {
         path_flag("--aside-dir", self.aside_dir.as_deref().map(Path::new))
-    }
-
-    fn command_for_name(
-        &self,
-        verb: &str,
-        name: &str,
-        flags: impl IntoIterator<Item = Option<String>>,
-    ) -> String {
-        let command = format!("kubectl etcd-replace {verb} {}", quote(name));
-        self.append_flags(command, flags)
     }
 
     /// Appends `flags` and then the access flags to a command line.

@@ -50,11 +50,8 @@ pub fn print_refusals(printer: Printer, refusals: &[Refusal]) {
         if index > 0 {
             printer.note("");
         }
-        match refusal
-            .override_flag
-            .as_ref()
-            .filter(|_| refusal.overridden)
-        {
+        let flag = refusal.override_flag.as_ref();
+        match flag.filter(|_| refusal.overridden) {
             Some(flag) => printer.warning(&format!("overridden by {flag}: {}", refusal.sentence)),
             None => printer.error(&refusal.to_error()),
         }
@@ -91,11 +88,9 @@ pub fn print_plan(printer: Printer, plan: &Plan) {
             // The number (2 columns), the name (11) and two spaces indent the effect by 15.
             let name = Style::Heading.paint(format!("{:<11}", step.step));
             lines.push(format!("{number:>2} {name} {}", wrap(printer, effect, 15)));
-            lines.extend(
-                step.commands
-                    .iter()
-                    .map(|line| format!("{:15}$ {line}", "")),
-            );
+            for line in &step.commands {
+                lines.push(format!("{:15}$ {line}", ""));
+            }
         }
     }
     printer.data(&with_invoked_names(lines.join("\n").trim_end()));
@@ -120,10 +115,9 @@ pub fn print_report(
             elapsed.as_secs_f64(),
             report.result
         )];
-        lines.extend(
-            all.iter()
-                .map(|(label, value)| format!("  {label}: {value}")),
-        );
+        for (label, value) in all {
+            lines.push(format!("  {label}: {value}"));
+        }
         lines.extend(report.next.iter().map(|text| format!("\n{text}")));
         printer.text(&lines.join("\n"));
     } else {
@@ -152,11 +146,7 @@ fn wrap(printer: Printer, text: &str, indent: usize) -> String {
 
 /// Formats a table as aligned columns or, with `--plain`, as one sentence per row.
 pub fn format_table(printer: Printer, table: &Table) -> String {
-    let header: Vec<_> = table
-        .columns
-        .iter()
-        .map(|name| (*name).to_owned())
-        .collect();
+    let header = Vec::from_iter(table.columns.iter().map(|name| (*name).to_owned()));
     let rows = || std::iter::once(&header).chain(&table.rows);
     let sentence = |row: &Vec<String>| {
         let cells = header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
@@ -169,10 +159,8 @@ pub fn format_table(printer: Printer, table: &Table) -> String {
         .map(|column| cell_widths(column).max().unwrap_or(0))
         .collect();
     let padded = |row: &Vec<String>| {
-        let cells = row
-            .iter()
-            .zip(&widths)
-            .map(|(cell, width)| format!("{cell:width$}  "));
+        let cells = row.iter().zip(&widths);
+        let cells = cells.map(|(cell, width)| format!("{cell:width$}  "));
         cells.collect::<String>().trim_end().to_owned()
     };
     let lines: Vec<_> = match printer.is_plain() {

@@ -94,9 +94,7 @@ impl Plan {
 
     /// Whether a refusal applies that the user has not overridden.
     pub fn is_refused(&self) -> bool {
-        self.summary
-            .refusals
-            .iter()
-            .any(|refusal| !refusal.overridden)
+        let refusals = &self.summary.refusals;
+        refusals.iter().any(|refusal| !refusal.overridden)
     }
 }

@@ -108,9 +108,8 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
     // `check_before_change` normally sets this flag. An operation that stops the cluster cannot check the
     // lock in etcd before a change, so each of its steps is assumed to change something.
     let context = operation.context();
-    context
-        .has_changed
-        .set(context.run().operation.stops_cluster());
+    let stops_cluster = context.run().operation.stops_cluster();
+    context.has_changed.set(stops_cluster);
     let result = step.run(operation).await;
     let context = operation.context();
     let line = context.progress.end();
@@ -135,16 +134,11 @@ async fn after_failure<O: Operation>(operation: &mut O, failure: Failure) -> Fai
     if let (Err(_), Failure::Refused(refusals)) = (&undone, &failure) {
         let context = operation.context();
         output::print_refusals(context.printer, refusals);
-        context.note(&changes::describe_before_refusal(
-            &context.run(),
-            context.has_changed.get(),
-        ));
+        changes::print_before_refusal(context);
     }
     let failure = undone.err().unwrap_or(failure);
-    operation
-        .context_mut()
-        .attribute_to_quorum_loss(failure)
-        .await
+    let context = operation.context_mut();
+    context.attribute_to_quorum_loss(failure).await
 }
 
 async fn finish<O: Operation>(operation: &mut O, outcome: Outcome) -> Result<(), Failure> {

@@ -5,9 +5,8 @@
 //! An "entry" is a member's entry in etcd's member list. A removed member may have only a process.
 
 use base::error::ShownError;
-use diagnosis::model::ClusterId;
 use diagnosis::model::{
-    EtcdConfig, ListedMember, MemberObservation, Observation, ProcessObservation,
+    ClusterId, EtcdConfig, ListedMember, MemberObservation, Observation, ProcessObservation,
 };
 use diagnosis::view::{ClusterView, Target};
 use etcd_api::Endpoint;
@@ -53,10 +52,9 @@ pub async fn locate(
             located.map(|located| (name.to_owned(), located))
         });
         let found = first.or_else(|error| second.map_err(|_| error));
-        found.map_err(|error| {
-            hint(observation)
-                .into_iter()
-                .fold(error, ShownError::with_hint)
+        found.map_err(|error| match hint(observation) {
+            Some(hint) => error.with_hint(hint),
+            None => error,
         })
     };
     let mut observation = cluster.observe_fully().await?;
@@ -106,23 +104,18 @@ pub fn find(
     }
     // An entry and an unlisted process are the same member if they share a peer URL.
     matching.dedup_by(|a, b| same_member(a, b));
-    if matching.len() > 1 {
-        let (first, rest) = matching.split_at(1);
-        let all_same = first.iter().all(|a| rest.iter().all(|b| same_member(a, b)));
-        if !all_same {
-            let labels: Vec<_> = matching.iter().map(|m| unique_label(m)).collect();
-            return Err(ShownError::usage(format!(
-                "\"{name}\" names more than one member: {}",
-                labels.join(", ")
-            ))
-            .with_hint("name it by its id or its peer address"));
-        }
+    if let [first, rest @ ..] = matching.as_slice()
+        && !rest.iter().all(|other| same_member(first, other))
+    {
+        let labels: Vec<_> = matching.iter().map(|m| unique_label(m)).collect();
+        return Err(ShownError::usage(format!(
+            "\"{name}\" names more than one member: {}",
+            labels.join(", ")
+        ))
+        .with_hint("name it by its id or its peer address"));
     }
-    let Some(member) = matching
-        .iter()
-        .find(|m| m.listed.is_some())
-        .or(matching.first())
-    else {
+    let listed = matching.iter().find(|m| m.listed.is_some());
+    let Some(member) = listed.or(matching.first()) else {
         let is_known = is_node || is_kubernetes_node(observation, name);
         return is_known
             .then(ResolvedTarget::default)
@@ -145,10 +138,7 @@ fn process_of<'a>(
     let Some(listed) = &member.listed else {
         return own;
     };
-    let all = observation
-        .members
-        .iter()
-        .filter_map(|m| m.process.as_ref());
+    let all = observation.members.iter().flat_map(|m| &m.process);
     let belongs_to_other_member = |process: &&ProcessObservation| {
         let mut others = observation.listed();
         others.any(|(other, _)| other.id != listed.id && shares_url(process, other))
@@ -189,10 +179,7 @@ fn is_kubernetes_node(observation: &Observation, name: &str) -> bool {
 /// Fills the target's missing name and URLs from its settings on the node.
 pub fn fill_from_config(target: &mut Target, config: &EtcdConfig) {
     if target.name.is_empty() {
-        config
-            .get("name")
-            .unwrap_or_default()
-            .clone_into(&mut target.name);
+        target.name = config.get("name").unwrap_or_default().to_owned();
     }
     if target.peer_urls.is_empty() {
         target.peer_urls = config.urls("initial-advertise-peer-urls");
@@ -203,44 +190,29 @@ pub fn fill_from_config(target: &mut Target, config: &EtcdConfig) {
 }
 
 fn matches_name(member: &MemberObservation, observation: &Observation, name: &str) -> bool {
-    if let Some(listed) = &member.listed {
-        if listed.name == name || listed.id.to_string() == name {
-            return true;
-        }
-        let urls = listed.peer_urls.iter().chain(&listed.client_urls);
-        if urls.into_iter().any(|url| is_address(url, name)) {
-            return true;
-        }
-    }
-    if let Some(process) = &member.process {
-        if process.config.get("name") == Some(name) || process.node.as_deref() == Some(name) {
-            return true;
-        }
-        let config = &process.config;
-        let all = [
-            config.urls("initial-advertise-peer-urls"),
-            config.urls("advertise-client-urls"),
-        ];
-        if all.iter().flatten().any(|url| is_address(url, name)) {
-            return true;
-        }
-    }
-    let by_node_name = member.node.as_ref().is_some_and(|node| node.name == name);
-    let by_address = observation.kubernetes.as_ref().is_some_and(|kubernetes| {
-        kubernetes
-            .nodes
-            .iter()
-            .filter(|node| node.name == name)
-            .any(|node| {
-                let urls = member.listed.iter().flat_map(|listed| &listed.peer_urls);
-                urls.into_iter().any(|url| {
-                    node.addresses
-                        .iter()
-                        .any(|address| is_address(url, address))
-                })
-            })
+    let has_address =
+        |urls: &[String], address: &str| urls.iter().any(|url| is_address(url, address));
+    let by_entry = member.listed.as_ref().is_some_and(|listed| {
+        listed.name == name
+            || listed.id.to_string() == name
+            || has_address(&listed.peer_urls, name)
+            || has_address(&listed.client_urls, name)
     });
-    by_node_name || by_address
+    let by_process = member.process.as_ref().is_some_and(|process| {
+        process.config.get("name") == Some(name)
+            || process.node.as_deref() == Some(name)
+            || has_address(&advertised_peer_urls(process), name)
+            || has_address(&process.config.urls("advertise-client-urls"), name)
+    });
+    let by_node_name = member.node.as_ref().is_some_and(|node| node.name == name);
+    let by_node_address = member.listed.as_ref().is_some_and(|listed| {
+        let nodes = observation.kubernetes.iter().flat_map(|k| &k.nodes);
+        nodes
+            .filter(|node| node.name == name)
+            .flat_map(|node| &node.addresses)
+            .any(|address| has_address(&listed.peer_urls, address))
+    });
+    by_entry || by_process || by_node_name || by_node_address
 }
 
 /// Whether `name` is the URL, its host, or its host and port.
@@ -282,11 +254,7 @@ fn unknown_name_error(observation: &Observation, name: &str) -> ShownError {
     if let Some(refusal) = ClusterView::new(observation).unreadable_list_refusal() {
         return refusal.to_error();
     }
-    let mut known: Vec<String> = observation
-        .members
-        .iter()
-        .map(|m| m.label.clone())
-        .collect();
+    let mut known = Vec::from_iter(observation.members.iter().map(|m| m.label.clone()));
     if let Some(kubernetes) = &observation.kubernetes {
         known.extend(kubernetes.nodes.iter().map(|node| node.name.clone()));
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use base::error::ShownError;
 use cli::system::{create_private_dir, sync_dir};
 use diagnosis::model::{ClusterId, RefusalId};
-use diagnosis::view::ClusterView;
+use diagnosis::view::{ClusterView, MemberView};
 use engine::journal::Run;
 use engine::{Context, Environment, Failure, Kind};
 use serde::Serialize;
@@ -57,25 +57,12 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         .with_hint("omit `--via api-exec`"));
     }
     if ClusterView::new(&observation).revisions_disagree() {
-        observation = context
-            .cluster
-            .observe_members(/* with_hashes */ true)
-            .await?;
+        let with_hashes = true;
+        observation = context.cluster.observe_members(with_hashes).await?;
     }
     let view = ClusterView::new(&observation);
     check_login(&view, &context)?;
-    // Prefer a healthy voter, and then the one that has applied the most entries.
-    let source = view
-        .responding_members()
-        .filter(|member| member.is_voter() && !view.has_wrong_data(member.id()))
-        .max_by_key(|member| {
-            let status = member.observed.status.value();
-            (
-                member.health.is_healthy(),
-                status.map(|status| status.raft_applied_index),
-            )
-        });
-    let source = source.ok_or_else(|| {
+    let source = best_source(&view).ok_or_else(|| {
         ShownError::failed("no member responds that could send a snapshot").with_hint(format!(
             "find out why:\n  {}",
             context.options.health_command()
@@ -99,34 +86,11 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         let client = context.cluster.client(source.endpoint()).await?;
         save_snapshot(&context, &client, source.label(), &partial.0, &path).await
     };
-    // Replace the advice in these refusals. It is written for operations that keep a damaged snapshot,
-    // whereas this command deletes it.
-    let saved = saved.await.map_err(|failure| match failure {
-        Failure::Refused(refusals) => {
-            if let Some(denied) = refusals
-                .iter()
-                .find(|refusal| refusal.id == RefusalId::NotPermitted)
-            {
-                return ShownError::failed(&denied.sentence).with_hint(&denied.remedy);
-            }
-            let sentences: Vec<_> = refusals
-                .into_iter()
-                .map(|refusal| refusal.sentence)
-                .collect();
-            ShownError::failed(sentences.join("; ")).with_hint(format!(
-                "no file was left. Check the directory, and the member:\n  {}",
-                context.options.health_command()
-            ))
-        }
-        other => other.into_error(),
-    })?;
+    let saved = saved.await.map_err(|failure| reword(failure, &context))?;
     // The new name must survive a power failure too.
     sync_dir(path.parent().unwrap_or(&path)).map_err(|error| {
-        ShownError::failed(format!(
-            "cannot sync the directory of \"{}\"",
-            path.display()
-        ))
-        .caused_by(error)
+        let message = format!("cannot sync the directory of \"{}\"", path.display());
+        ShownError::failed(message).caused_by(error)
     })?;
     if let Some(warning) = view.divergence_warning(source) {
         context.warn(&warning);
@@ -143,6 +107,32 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         is_current: source.health.is_healthy(),
         also_needed: observation.procedures().extra_backup_items(),
     })
+}
+
+/// Prefers a healthy voter, and then the one that has applied the most entries.
+fn best_source<'v, 'a>(view: &'v ClusterView<'a>) -> Option<&'v MemberView<'a>> {
+    view.responding_members()
+        .filter(|member| member.is_voter() && !view.has_wrong_data(member.id()))
+        .max_by_key(|member| {
+            let applied = member.observed.status.value().map(|s| s.raft_applied_index);
+            (member.health.is_healthy(), applied)
+        })
+}
+
+/// Replaces the advice in refusals. It is written for operations that keep a damaged snapshot,
+/// whereas this command deletes it.
+fn reword(failure: Failure, context: &Context) -> ShownError {
+    let Failure::Refused(refusals) = &failure else {
+        return failure.into_error();
+    };
+    if let Some(denied) = refusals.iter().find(|r| r.id == RefusalId::NotPermitted) {
+        return ShownError::failed(&denied.sentence).with_hint(&denied.remedy);
+    }
+    let sentences = Vec::from_iter(refusals.iter().map(|refusal| refusal.sentence.as_str()));
+    ShownError::failed(sentences.join("; ")).with_hint(format!(
+        "no file was left. Check the directory, and the member:\n  {}",
+        context.options.health_command()
+    ))
 }
 
 fn check_login(view: &ClusterView<'_>, context: &Context) -> Result<(), ShownError> {

@@ -6,17 +6,22 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use base::error::ShownError;
-use diagnosis::model::{Observation, ProcessKind};
+use diagnosis::model::{Observation, ProcessKind, Refusal};
 use diagnosis::view::{MemberView, Target};
 use engine::Context;
 use engine::target::ResolvedTarget;
 use machine::Machine;
+use node::view::Obstacle;
 use node::{MemberManager, NodeRequest, OpenOutcome};
 
 pub struct ReachedNode {
     pub manager: Rc<dyn MemberManager>,
     /// The machine, if it was reached over ssh or is this one.
     pub machine: Option<Arc<dyn Machine>>,
+}
+
+pub fn obstacle_refusal(obstacle: &Obstacle) -> Refusal {
+    Refusal::new(obstacle.refusal, &obstacle.sentence, &obstacle.remedy)
 }
 
 pub fn resolve_member(member: &MemberView<'_>) -> ResolvedTarget {
@@ -57,13 +62,10 @@ pub async fn try_open(
     if machine.is_none() && !is_container && !may_use_pod {
         return Ok(None);
     }
-    Ok(
-        match context.cluster.open_node(request, &context.options).await? {
-            OpenOutcome::Ready(manager) => Some(ReachedNode {
-                manager: manager.into(),
-                machine,
-            }),
-            OpenOutcome::Refused(_) => None,
-        },
-    )
+    let opened = context.cluster.open_node(request, &context.options).await?;
+    let OpenOutcome::Ready(manager) = opened else {
+        return Ok(None);
+    };
+    let manager = manager.into();
+    Ok(Some(ReachedNode { manager, machine }))
 }

@@ -79,9 +79,7 @@ impl Context {
     }
 
     pub fn survivor_endpoint(&self) -> Result<&str, ShownError> {
-        let Peers {
-            healthy, rotation, ..
-        } = &self.peers;
+        let (healthy, rotation) = (&self.peers.healthy, &self.peers.rotation);
         let endpoint = healthy.get(rotation.get() % healthy.len().max(1));
         Ok(endpoint.ok_or_else(|| self.no_survivor_error())?)
     }
@@ -129,11 +127,8 @@ impl Context {
         // Keep the message, causes and hints of the step's error below the new message.
         let cause = cause.caused_by(error.message());
         let cause = error.causes().iter().fold(cause, ShownError::caused_by);
-        error
-            .hints()
-            .iter()
-            .fold(cause, ShownError::with_hint)
-            .into()
+        let hints = error.hints().iter();
+        hints.fold(cause, ShownError::with_hint).into()
     }
 
     /// The member list on which all healthy members agree. A failure is returned only after any

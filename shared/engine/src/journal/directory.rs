@@ -11,10 +11,10 @@ use base::error::{Explain, Kind};
 use cli::system::{Lock, create_private_dir, private_executable, private_file, sync_dir};
 use etcetera::BaseStrategy as _;
 use jiff::Timestamp;
+use node::{MemberDefinition, RESCUE_AFTER, RESCUE_BEFORE};
+use serde::Serialize;
 
 use super::event::{Entry, Event};
-use node::MemberDefinition;
-use node::{RESCUE_AFTER, RESCUE_BEFORE};
 
 pub const JOURNAL_FILE: &str = "journal.jsonl";
 pub(crate) const DEFINITION: &str = "definition.json";
@@ -58,11 +58,18 @@ impl Explain for JournalError {
     }
 }
 
-fn io_error<'a>(path: &'a Path, what: &'static str) -> impl FnOnce(io::Error) -> JournalError + 'a {
+pub(super) fn io_error(path: &Path, what: &'static str) -> impl Fn(io::Error) -> JournalError {
     move |source| JournalError::Io {
         path: path.display().to_string(),
         what,
         source,
+    }
+}
+
+fn content_error(path: &Path) -> impl FnOnce(serde_json::Error) -> JournalError {
+    move |error| JournalError::Content {
+        path: path.display().to_string(),
+        why: error.to_string(),
     }
 }
 
@@ -126,10 +133,7 @@ impl Journal {
             event,
         };
         let path = self.directory.join(JOURNAL_FILE);
-        let mut line = serde_json::to_vec(&entry).map_err(|error| JournalError::Content {
-            path: path.display().to_string(),
-            why: error.to_string(),
-        })?;
+        let mut line = serde_json::to_vec(&entry).map_err(content_error(&path))?;
         line.push(b'\n');
         let mut file = &self.file;
         file.write_all(&line)
@@ -141,16 +145,9 @@ impl Journal {
     /// Saves the member's definition, and the two rescue scripts that re-create its process.
     pub fn save_definition(&self, saved: &MemberDefinition) -> Result<(), JournalError> {
         self.save_json(DEFINITION, saved)?;
-        self.write_atomically(
-            RESCUE_BEFORE,
-            saved.rescue_before.as_bytes(),
-            private_executable(),
-        )?;
-        self.write_atomically(
-            RESCUE_AFTER,
-            saved.rescue_after.as_bytes(),
-            private_executable(),
-        )?;
+        let (before, after) = (&saved.rescue_before, &saved.rescue_after);
+        self.write_atomically(RESCUE_BEFORE, before.as_bytes(), private_executable())?;
+        self.write_atomically(RESCUE_AFTER, after.as_bytes(), private_executable())?;
         sync(&self.directory)
     }
 
@@ -169,15 +166,8 @@ impl Journal {
     }
 
     /// Stores an operation's own record beside the journal, atomically and durably.
-    pub fn save_json(
-        &self,
-        name: &str,
-        record: &impl serde::Serialize,
-    ) -> Result<(), JournalError> {
-        let json = serde_json::to_vec_pretty(record).map_err(|error| JournalError::Content {
-            path: name.to_owned(),
-            why: error.to_string(),
-        })?;
+    pub fn save_json(&self, name: &str, record: &impl Serialize) -> Result<(), JournalError> {
+        let json = serde_json::to_vec_pretty(record).map_err(content_error(Path::new(name)))?;
         self.write_atomically(name, &json, private_file())?;
         sync(&self.directory)
     }
@@ -190,10 +180,8 @@ impl Journal {
     ) -> Result<(), JournalError> {
         let path = self.directory.join(name);
         let temporary = self.directory.join(format!(".{name}.new"));
+        open_options.write(true).create(true).truncate(true);
         let written = open_options
-            .write(true)
-            .create(true)
-            .truncate(true)
             .open(&temporary)
             .and_then(|mut file| {
                 file.write_all(content)?;
@@ -239,10 +227,7 @@ pub fn load_definition(directory: &Path) -> Result<Option<MemberDefinition>, Jou
 
 pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, JournalError> {
     let text = fs::read(path).map_err(io_error(path, "read"))?;
-    serde_json::from_slice(&text).map_err(|error| JournalError::Content {
-        path: path.display().to_string(),
-        why: error.to_string(),
-    })
+    serde_json::from_slice(&text).map_err(content_error(path))
 }
 
 fn sync(directory: &Path) -> Result<(), JournalError> {

@@ -12,7 +12,7 @@ use diagnosis::view::ClusterView;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::directory::{JOURNAL_FILE, JournalError, read_json};
+use super::directory::{JOURNAL_FILE, JournalError, io_error, read_json};
 use super::event::{Entry, Event, Outcome};
 use crate::{Choices, Kind, StepId};
 
@@ -241,11 +241,7 @@ impl Run {
 
 /// All runs, newest first.
 pub fn load_runs(runs: &Path) -> Result<Vec<Run>, JournalError> {
-    let unreadable = |source| JournalError::Io {
-        path: runs.display().to_string(),
-        what: "read",
-        source,
-    };
+    let unreadable = io_error(runs, "read");
     let directories = match fs::read_dir(runs) {
         Ok(directories) => directories,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -253,7 +249,7 @@ pub fn load_runs(runs: &Path) -> Result<Vec<Run>, JournalError> {
     };
     let mut loaded = Vec::new();
     for directory in directories {
-        loaded.extend(Run::load(&directory.map_err(unreadable)?.path()));
+        loaded.extend(Run::load(&directory.map_err(&unreadable)?.path()));
     }
     loaded.sort_by_key(|run| std::cmp::Reverse(run.begun_at));
     Ok(loaded)
@@ -283,6 +279,19 @@ mod tests {
         }
     }
 
+    fn step(step: StepId) -> Event {
+        Event::Step { step, member: None }
+    }
+
+    fn write_and_load(events: &[Event]) -> Run {
+        let runs = tempfile::tempdir().unwrap();
+        let journal = Journal::open(runs.path(), "r").unwrap();
+        for event in events {
+            journal.write(event.clone()).unwrap();
+        }
+        load_runs(runs.path()).unwrap().remove(0)
+    }
+
     fn resumed(furthest: Option<StepId>) -> Event {
         Event::Resumed {
             token: "second".to_owned(),
@@ -297,12 +306,7 @@ mod tests {
         let runs = tempfile::tempdir().unwrap();
         let journal = Journal::open(runs.path(), "r").unwrap();
         journal.write(begun()).unwrap();
-        journal
-            .write(Event::Step {
-                step: StepId::Stop,
-                member: None,
-            })
-            .unwrap();
+        journal.write(step(StepId::Stop)).unwrap();
         let path = journal.directory().join(JOURNAL_FILE);
         drop(journal);
         let text = fs::read(&path).unwrap();
@@ -317,33 +321,20 @@ mod tests {
         assert!(all[0].is_unfinished());
         assert_eq!(all[0].tokens, ["first", "second"]);
         assert_eq!(all[0].aside_dir.as_deref(), Some("/mnt/b"));
-        journal
-            .write(Event::Finished {
-                outcome: Outcome::Replaced,
-            })
-            .unwrap();
+        let outcome = Outcome::Replaced;
+        journal.write(Event::Finished { outcome }).unwrap();
         assert!(!load_runs(runs.path()).unwrap()[0].is_unfinished());
     }
 
     /// Otherwise data that the other machine has set aside would count as untouched.
     #[test]
     fn the_furthest_step_is_kept_after_a_takeover() {
-        let read = |events: &[Event]| {
-            let runs = tempfile::tempdir().unwrap();
-            let journal = Journal::open(runs.path(), "r").unwrap();
-            for event in events {
-                journal.write(event.clone()).unwrap();
-            }
-            load_runs(runs.path()).unwrap().remove(0).furthest
-        };
+        let read = |events: &[Event]| write_and_load(events).furthest;
         let mut taken_over = begun();
         if let Event::Begun { furthest, .. } = &mut taken_over {
             *furthest = Some(StepId::Verify);
         }
-        let lock = Event::Step {
-            step: StepId::Lock,
-            member: None,
-        };
+        let lock = step(StepId::Lock);
         assert_eq!(read(&[taken_over, lock.clone()]), Some(StepId::Verify));
         let again = [begun(), lock, resumed(Some(StepId::Verify)), resumed(None)];
         assert_eq!(read(&again), Some(StepId::Verify));
@@ -352,15 +343,10 @@ mod tests {
     /// The progress of the first replacement must not count for the replacement of its new member.
     #[test]
     fn a_run_that_begins_again_keeps_only_what_was_set_aside() {
-        let runs = tempfile::tempdir().unwrap();
-        let journal = Journal::open(runs.path(), "r").unwrap();
         let set_aside = ("/d/member".to_owned(), "/d/member.before-1".to_owned());
         let events = [
             begun(),
-            Event::Step {
-                step: StepId::Wait,
-                member: None,
-            },
+            step(StepId::Wait),
             Event::Saved {
                 restart_policy: "always".to_owned(),
                 was_running: true,
@@ -378,10 +364,7 @@ mod tests {
                 stamp: "20261122T111530Z".to_owned(),
             },
         ];
-        for event in events {
-            journal.write(event).unwrap();
-        }
-        let run = load_runs(runs.path()).unwrap().remove(0);
+        let run = write_and_load(&events);
         assert_eq!(run.old_id, Some(MemberId(0xa9)));
         assert_eq!(
             (run.furthest, run.added, run.restart_policy.clone()),

@@ -31,13 +31,9 @@ impl Step<Defrag> for Analyze {
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
-        let flags = &defrag.context.options.access_flags;
-        let command = flags
-            .iter()
-            .fold("kubectl etcd-health top".to_owned(), |all, flag| {
-                format!("{all} {flag}")
-            });
-        StepText::new("Report what fills the database.", [command])
+        let mut words = vec!["kubectl etcd-health top".to_owned()];
+        words.extend_from_slice(&defrag.context.options.access_flags);
+        StepText::new("Report what fills the database.", [words.join(" ")])
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
@@ -74,12 +70,9 @@ async fn read_usage(defrag: &Defrag) -> Result<usage::Report, ShownError> {
     };
     // Use the smallest quota. A resumed run may have raised some since the snapshot, so include the old ones.
     let old_quotas = defrag.quota.changes.iter().map(|change| change.old_bytes);
-    let quota = defrag
-        .view()
-        .voters()
-        .filter_map(MemberView::quota_bytes)
-        .chain(old_quotas)
-        .min();
+    let view = defrag.view();
+    let quotas = view.voters().filter_map(MemberView::quota_bytes);
+    let quota = quotas.chain(old_quotas).min();
     let report = tokio::task::spawn_blocking(move || usage::read_file(&path, quota)).await;
     report.map_err(|error| ShownError::failed(format!("the analysis was aborted: {error}")))?
 }

@@ -68,12 +68,9 @@ impl Defrag {
     ) -> Result<Self, ShownError> {
         let (cluster, observation) =
             connect(&environment, name.is_some(), quota_bytes.is_some()).await?;
-        let id = observation
-            .cluster_id
-            .map(|id| id.to_string())
-            .unwrap_or_default();
+        let cluster_id = observation.cluster_id.map(|id| id.to_string());
         let mut run = Run {
-            cluster: id,
+            cluster: cluster_id.unwrap_or_default(),
             ..Run::new(Kind::Defrag, name.unwrap_or("defrag"))
         };
         if let Some(name) = name {
@@ -178,21 +175,17 @@ impl Defrag {
             return Ok(());
         }
         let health = self.context.options.health_command();
-        let error = ShownError::failed(format!(
-            "these members have left the cluster during the run: {names}"
-        ));
-        Err(error
-            .with_hint(format!("Check the cluster before you resume:\n  {health}"))
-            .into())
+        let message = format!("these members have left the cluster during the run: {names}");
+        let hint = format!("Check the cluster before you resume:\n  {health}");
+        Err(Failure::failed_with_hint(message, hint))
     }
 
     /// Whether the member gets a larger quota, and a defragmentation would not be worth its pause.
     pub(super) fn only_needs_quota(&self, id: MemberId) -> bool {
         let view = self.view();
-        let gets_quota = self.quota.members.iter().any(|voter| voter.id == id);
         let has_little_history = self.contents.as_ref().and_then(Contents::live_share) > Some(0.9);
         let is_compact = view.member(id).is_some_and(|member| !member.may_shrink());
-        gets_quota && has_little_history && is_compact
+        self.quota.includes(id) && has_little_history && is_compact
     }
 
     /// Whether requests use the pods' etcdctl, which can neither hold the lock nor send a snapshot.

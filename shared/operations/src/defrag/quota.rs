@@ -10,7 +10,7 @@ use diagnosis::model::{MemberId, RefusalId};
 use engine::journal::Outcome;
 use engine::{Failure, Step, StepId, StepText, refuse};
 use node::quota::Direction;
-use node::view::RuntimeState;
+use node::view::{NodeView, RuntimeState};
 
 use super::Defrag;
 use super::quota_record::{Change, Voter};
@@ -50,22 +50,17 @@ impl Step<Defrag> for RaiseQuota {
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
-        let mut changes = defrag
-            .checked_changes
-            .iter()
-            .map(|checked| &checked.change)
-            .chain(&defrag.quota.changes);
+        let checked = defrag.checked_changes.iter().map(|checked| &checked.change);
+        let mut changes = checked.chain(&defrag.quota.changes);
         let change = changes.find(|change| change.member.id == self.0.id);
         let place = change.map_or_else(String::new, |planned| {
             format!(" in {}", planned.change.location())
         });
         let (name, quota) = (&self.0.target.name, format_size(defrag.quota.bytes));
-        StepText::new(
-            format!(
-                "Set the quota of {name} to {quota}{place}, restart it, and wait until it has caught up."
-            ),
-            [],
-        )
+        let effect = format!(
+            "Set the quota of {name} to {quota}{place}, restart it, and wait until it has caught up."
+        );
+        StepText::new(effect, [])
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
@@ -85,14 +80,10 @@ impl Step<Defrag> for RaiseQuota {
         defrag.transfer_leadership_from(self.0.id).await?;
         defrag.recheck().await?;
         defrag.context.check_before_change().await?;
-        defrag
-            .quota
-            .changes
-            .retain(|change| change.member.id != self.0.id);
-        defrag.quota.changes.push(checked.change.clone());
-        defrag
-            .restart(&node, &checked.change, Direction::Apply)
-            .await?;
+        let (changes, change) = (&mut defrag.quota.changes, checked.change);
+        changes.retain(|earlier| earlier.member.id != self.0.id);
+        changes.push(change.clone());
+        defrag.restart(&node, &change, Direction::Apply).await?;
         defrag.end_restart(Direction::Apply).await
     }
 }
@@ -108,13 +99,6 @@ impl Defrag {
 
     pub(super) fn was_removed(&self, id: MemberId) -> bool {
         self.observation.has_current_list() && self.view().member(id).is_none()
-    }
-
-    fn wanted_quota(&self, change: &Change, direction: Direction) -> u64 {
-        match direction {
-            Direction::Apply => self.quota.bytes,
-            Direction::Undo => change.old_bytes,
-        }
     }
 
     /// Moves the leadership away from the member, if it has it.
@@ -170,8 +154,11 @@ impl Defrag {
         change: &Change,
         direction: Direction,
     ) -> Result<(), Failure> {
-        let (id, bytes) = (change.member.id, self.wanted_quota(change, direction));
-        let seems_done = self.running_quota(id) == Some(bytes);
+        let bytes = match direction {
+            Direction::Apply => self.quota.bytes,
+            Direction::Undo => change.old_bytes,
+        };
+        let seems_done = self.running_quota(change.member.id) == Some(bytes);
         let is_pod = node.manager.pod_image().await?.is_some();
         self.quota.is_restarting = true;
         self.quota.save(&self.context)?;
@@ -224,9 +211,7 @@ impl Defrag {
                 None if node_checked_at.elapsed() > NODE_INTERVAL => {
                     node_checked_at = Instant::now();
                     if let Ok(node_view) = node.manager.observe().await
-                        && (node_view.runtime == RuntimeState::CrashLooping
-                            || (node_view.runtime == RuntimeState::Stopped
-                                && !node_view.restarts_by_itself))
+                        && has_failed_to_start(&node_view)
                     {
                         break node_view.exit_log_line.unwrap_or(node_view.runtime_text);
                     }
@@ -245,11 +230,8 @@ impl Defrag {
 
     fn restart_failure(&self, error: ShownError) -> Failure {
         let health = self.context.options.health_command();
-        error
-            .with_hint(format!(
-                "No further member was restarted. Check this one:\n  {health}"
-            ))
-            .into()
+        let hint = format!("No further member was restarted. Check this one:\n  {health}");
+        error.with_hint(hint).into()
     }
 
     async fn end_restart(&mut self, direction: Direction) -> Result<(), Failure> {
@@ -260,4 +242,9 @@ impl Defrag {
         self.quota.save(&self.context)?;
         self.context.renew_lock().await
     }
+}
+
+fn has_failed_to_start(view: &NodeView) -> bool {
+    view.runtime == RuntimeState::CrashLooping
+        || (view.runtime == RuntimeState::Stopped && !view.restarts_by_itself)
 }

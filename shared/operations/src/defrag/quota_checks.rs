@@ -59,10 +59,11 @@ impl Defrag {
         let sentence = format!("the node of {name} was not reached, or shows no etcd process");
         let remedy =
             "Check the login to that node, or name it with another `--ssh` or `--docker-host`.";
-        refuse(
-            Refusal::new(RefusalId::NodeUnreachable, sentence, remedy)
-                .with_commands([self.context.options.health_command()]),
-        )
+        self.refuse_with_health_command(Refusal::new(RefusalId::NodeUnreachable, sentence, remedy))
+    }
+
+    fn refuse_with_health_command<T>(&self, refusal: Refusal) -> Result<T, Failure> {
+        refuse(refusal.with_commands([self.context.options.health_command()]))
     }
 
     fn refuse_quota_change<T>(&self, why: &str) -> Result<T, Failure> {
@@ -93,32 +94,25 @@ impl Defrag {
         } else if let Some(obstacle) = node_view.obstacles.first() {
             describe_obstacle(obstacle)
         } else {
-            format!(
-                "its write-ahead log was not found in \"{}\"",
-                node_view.data.data_dir
-            )
+            let data_dir = &node_view.data.data_dir;
+            format!("its write-ahead log was not found in \"{data_dir}\"")
         };
         self.refuse_unsafe_restart(voter, &hazard)
     }
 
     fn refuse_unsafe_restart<T>(&self, voter: &Voter, why: &str) -> Result<T, Failure> {
         let sentence = format!("{} cannot be restarted safely: {why}", voter.target.name);
-        let refusal = Refusal::new(
-            RefusalId::CannotRaiseQuota,
-            sentence,
-            "Correct that first, and do not restart it until then.",
-        );
-        refuse(refusal.with_commands([self.context.options.health_command()]))
+        let remedy = "Correct that first, and do not restart it until then.";
+        self.refuse_with_health_command(Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy))
     }
 
-    /// Plans the change of a running member.
-    pub(super) async fn plan_quota_change(
+    /// Refuses if a running member would not come back from a restart as it is now.
+    async fn check_safe_to_restart(
         &self,
         voter: &Voter,
         node: &ReachedNode,
-    ) -> Result<CheckedChange, Failure> {
+    ) -> Result<NodeView, Failure> {
         let (node_view, view) = (self.check_safe_to_start(voter, node).await?, self.view());
-        let member = view.member(voter.id);
         // A member with an expired certificate keeps its connections, but cannot reconnect after a restart.
         let mut certificates = node_view.data.certificates.iter();
         if let Some(fault) = certificates.find_map(|own_certificate| {
@@ -126,21 +120,14 @@ impl Defrag {
         }) {
             return self.refuse_unsafe_restart(voter, &fault);
         }
-        let versions = member
-            .and_then(|member| member.observed.version())
-            .zip(node_view.etcd_version);
-        if let Some((running, installed)) =
-            versions.filter(|(a, b)| a.minor_pair() != b.minor_pair())
+        if let Some(running) = view.member(voter.id).and_then(|m| m.observed.version())
+            && let Some(installed) = node_view.etcd_version
+            && running.minor_pair() != installed.minor_pair()
         {
-            return self.refuse_unsafe_restart(
-                voter,
-                &format!("it runs etcd {running}, but would start with {installed}"),
-            );
+            let why = format!("it runs etcd {running}, but would start with {installed}");
+            return self.refuse_unsafe_restart(voter, &why);
         }
-        let obstacles = node_view
-            .obstacles
-            .iter()
-            .filter(|obstacle| !DATA_MOVE_OBSTACLES.contains(&obstacle.refusal));
+
         // A restored snapshot can have the same ids, so only etcd's lock shows which files it uses.
         // This precedes the obstacles, because some of them advise a manual restart.
         if node.manager.is_database_unused().await? {
@@ -151,8 +138,11 @@ impl Defrag {
             let remedy = "Do not restart it. If its data was deleted or moved while it was running, \
                           save a snapshot, and replace the member with `--even-if-healthy`.";
             let refusal = Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy);
-            return refuse(refusal.with_commands([self.context.options.health_command()]));
+            return self.refuse_with_health_command(refusal);
         }
+        let obstacles = node_view.obstacles.iter();
+        let obstacles =
+            obstacles.filter(|obstacle| !DATA_MOVE_OBSTACLES.contains(&obstacle.refusal));
         // Prefer an obstacle that also rules out a manual restart (`false` is the smaller key).
         if let Some(obstacle) =
             obstacles.min_by_key(|obstacle| MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal))
@@ -163,7 +153,17 @@ impl Defrag {
                 false => self.refuse_unsafe_restart(voter, &why),
             };
         }
-        let running = member.and_then(MemberView::reported_quota);
+        Ok(node_view)
+    }
+
+    /// Plans the change of a running member.
+    pub(super) async fn plan_quota_change(
+        &self,
+        voter: &Voter,
+        node: &ReachedNode,
+    ) -> Result<CheckedChange, Failure> {
+        let (node_view, view) = (self.check_safe_to_restart(voter, node).await?, self.view());
+        let running = view.member(voter.id).and_then(MemberView::reported_quota);
         let Some(old_bytes) = running.filter(|_| running == configured_bytes(&node_view.settings))
         else {
             return self.refuse_quota_change(&format!(
@@ -246,10 +246,6 @@ async fn available_memory(node: &ReachedNode) -> Option<u64> {
     let value = text
         .lines()
         .find_map(|line| line.strip_prefix("MemAvailable:"))?;
-    value
-        .trim_end_matches("kB")
-        .trim()
-        .parse::<u64>()
-        .ok()?
-        .checked_mul(1024)
+    let kibibytes: u64 = value.trim_end_matches("kB").trim().parse().ok()?;
+    kibibytes.checked_mul(1024)
 }

@@ -72,10 +72,8 @@ impl QuotaRecord {
             ))),
             None if bytes == 0 => Ok(Self::default()),
             None => {
-                let mut voters = Vec::from_iter(
-                    view.voters()
-                        .filter(|voter| voter.reported_quota() != Some(bytes)),
-                );
+                let mut voters = Vec::from_iter(view.voters());
+                voters.retain(|voter| voter.reported_quota() != Some(bytes));
                 // The leader restarts last.
                 voters.sort_by_key(|voter| voter.leader() == Some(voter.id()));
                 let members = voters.iter().map(|voter| Voter {
@@ -99,11 +97,13 @@ impl QuotaRecord {
         }
     }
 
+    /// Whether this member is restarted with the new quota.
+    pub(super) fn includes(&self, id: MemberId) -> bool {
+        self.members.iter().any(|voter| voter.id == id)
+    }
+
     /// The member whose restart has not been confirmed.
     pub(super) fn restarting_member(&self) -> Option<&Voter> {
-        self.changes
-            .last()
-            .filter(|_| self.is_restarting)
-            .map(|change| &change.member)
+        self.is_restarting.then_some(&self.changes.last()?.member)
     }
 }

@@ -10,97 +10,25 @@ use node::quota::QuotaChange;
 use serde_json::json;
 
 use super::Defrag;
+use super::operation::Member;
 use crate::steps::ClusterOperation as _;
 
 pub(super) fn format_size(bytes: u64) -> String {
     human_bytes(bytes.cast_signed())
 }
 
+fn reclaimable_bytes(member: &MemberView<'_>) -> u64 {
+    member
+        .database_bytes()
+        .saturating_sub(member.bytes_in_use())
+}
+
 impl Defrag {
     pub(super) fn describe_plan(&self) -> Summary {
         let (view, cluster) = (self.view(), self.context.run().cluster);
-        let selected =
-            |member: &MemberView<'_>| self.members.iter().find(|other| other.id == member.id());
-        let reclaimable_bytes = |member: &MemberView<'_>| {
-            member
-                .database_bytes()
-                .saturating_sub(member.bytes_in_use())
-        };
-        let row = |member: &MemberView<'_>| {
-            if member.observed.status.value().is_none() {
-                return [member.label(), "unknown", "unknown", "unknown", "-"]
-                    .map(str::to_owned)
-                    .into();
-            }
-            // The gain and the pause depend on how much the compaction discards.
-            let (gain_prefix, pause_prefix) = if self.had_alarm {
-                ("at least ", "up to")
-            } else {
-                ("", "about")
-            };
-            let restarts = self
-                .quota
-                .members
-                .iter()
-                .any(|voter| voter.id == member.id());
-            let pause = selected(member).map(|_| {
-                format!(
-                    "{pause_prefix} {} s",
-                    member.expected_defrag_pause().as_secs()
-                )
-            });
-            vec![
-                member.label().to_owned(),
-                format_size(member.database_bytes()),
-                member
-                    .quota_bytes()
-                    .map_or_else(|| "-".to_owned(), format_size),
-                format!("{gain_prefix}{}", format_size(reclaimable_bytes(member))),
-                pause.unwrap_or_else(|| if restarts { "a restart" } else { "skipped" }.to_owned()),
-            ]
-        };
-        let detail = |member: &MemberView<'_>| {
-            let known = |value: u64| member.observed.status.value().map(|_| value);
-            json!({
-                "name": member.label(),
-                "id": member.id(),
-                "is_selected": selected(member).is_some(),
-                "size_bytes": known(member.database_bytes()),
-                "quota_bytes": member.quota_bytes(),
-                "expected_gain_bytes": known(reclaimable_bytes(member)),
-                "expected_pause_seconds": known(member.expected_defrag_pause().as_secs()),
-                "disk_free_bytes": selected(member).and_then(|member| member.space.free_bytes),
-            })
-        };
-        // The names of the selected members that meet a condition, or `None` if there are none.
-        let selected_names = |is_wanted: &dyn Fn(&MemberView<'_>) -> bool| {
-            Some(labels(
-                view.voters()
-                    .filter(|m| selected(m).is_some() && is_wanted(m)),
-            ))
-            .filter(|names| !names.is_empty())
-        };
-        let has_selection = selected_names(&|_| true).is_some();
         let refusals = self.refusals();
-        let notes = [
-            (!self.has_work() && refusals.is_empty()).then(|| "There is nothing worth reclaiming, so nothing is changed. A member is defragmented if its database takes at least 100 MB and over 45% is free. A tenth is enough if you name the member, or if it has reached 80% of its quota.".to_owned()),
-            (has_selection && view.quorum.voters < 3 && self.quota.members.is_empty()).then(|| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
-            (has_selection && self.uses_etcdctl()).then(|| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
-            selected_names(&|member| member.defrag_may_outlast_probe()).map(|names| format!(
-                "On a slow disk, the pause of {names} may outlast a liveness probe, and the kubelet would \
-                 then restart it. In that case, stop the member and use `etcdutl defrag`, or replace it."
-            )),
-            selected_names(&|member| view.defrag_may_stop_k3s(member)).map(|names| format!(
-                "On a slow disk, the pause of {names} may exceed ten seconds. k3s then loses its \
-                 controllers' leases and exits together with its etcd. In that case, stop k3s and use \
-                 `etcdutl defrag`."
-            )),
-            view.remaining_size_warning().filter(|_| !self.has_work() && refusals.is_empty()),
-            selected_names(&|member| selected(member).is_some_and(|member| member.space.free_bytes.is_none())).map(|names| format!(
-                "The free disk space of {names} was not checked, because that needs access to the node, \
-                 as with `--ssh` or `--docker-host`. Each needs space for a second copy of its data."
-            )),
-        ];
+        let members = Vec::from_iter(view.voters().map(|member| self.plan_json(member)));
+        let alarm = ("alarm", "NOSPACE, so etcd rejects writes".to_owned());
         Summary {
             schema: "kubectl-etcd/defrag-plan/v1",
             cluster_id: self.observation.cluster_id,
@@ -113,46 +41,106 @@ impl Defrag {
                 id => format!("defragment cluster {id}"),
             },
             confirmation: cluster,
-            facts: Vec::from_iter(
-                self.had_alarm
-                    .then(|| ("alarm", "NOSPACE, so etcd rejects writes".to_owned())),
-            ),
+            facts: Vec::from_iter(self.had_alarm.then_some(alarm)),
             table: Table {
                 columns: &["MEMBER", "SIZE", "QUOTA", "GAIN", "PAUSE"],
-                rows: view.voters().map(row).collect(),
+                rows: view.voters().map(|member| self.plan_row(member)).collect(),
             },
-            details: json!({ "has_alarm": self.had_alarm, "new_quota_bytes": self.new_quota(), "members": view.voters().map(detail).collect::<Vec<_>>() }),
-            notes: notes
-                .into_iter()
-                .flatten()
-                .chain(self.quota_notes())
-                .collect(),
+            details: json!({ "has_alarm": self.had_alarm, "new_quota_bytes": self.new_quota(), "members": members }),
+            notes: [self.defrag_notes(!refusals.is_empty()), self.quota_notes()].concat(),
             refusals,
         }
     }
 
+    /// Returns the member's measurements if it is to be defragmented.
+    fn selected(&self, member: &MemberView<'_>) -> Option<&Member> {
+        self.members.iter().find(|other| other.id == member.id())
+    }
+
+    fn plan_row(&self, member: &MemberView<'_>) -> Vec<String> {
+        if member.observed.status.value().is_none() {
+            return [member.label(), "unknown", "unknown", "unknown", "-"]
+                .map(str::to_owned)
+                .into();
+        }
+        // The gain and the pause depend on how much the compaction discards.
+        let (gain_prefix, pause_prefix) = if self.had_alarm {
+            ("at least ", "up to")
+        } else {
+            ("", "about")
+        };
+        let seconds = member.expected_defrag_pause().as_secs();
+        let pause = match self.selected(member) {
+            Some(_) => format!("{pause_prefix} {seconds} s"),
+            None if self.quota.includes(member.id()) => "a restart".to_owned(),
+            None => "skipped".to_owned(),
+        };
+        let quota = member.quota_bytes();
+        vec![
+            member.label().to_owned(),
+            format_size(member.database_bytes()),
+            quota.map_or_else(|| "-".to_owned(), format_size),
+            format!("{gain_prefix}{}", format_size(reclaimable_bytes(member))),
+            pause,
+        ]
+    }
+
+    fn plan_json(&self, member: &MemberView<'_>) -> serde_json::Value {
+        let known = |value: u64| member.observed.status.value().map(|_| value);
+        json!({
+            "name": member.label(),
+            "id": member.id(),
+            "is_selected": self.selected(member).is_some(),
+            "size_bytes": known(member.database_bytes()),
+            "quota_bytes": member.quota_bytes(),
+            "expected_gain_bytes": known(reclaimable_bytes(member)),
+            "expected_pause_seconds": known(member.expected_defrag_pause().as_secs()),
+            "disk_free_bytes": self.selected(member).and_then(|member| member.space.free_bytes),
+        })
+    }
+
+    fn defrag_notes(&self, is_refused: bool) -> Vec<String> {
+        let view = self.view();
+        // The names of the selected members that meet a condition, or `None` if there are none.
+        let selected_names = |is_wanted: &dyn Fn(&MemberView<'_>) -> bool| {
+            let members = view.voters().filter(|m| self.selected(m).is_some());
+            Some(labels(members.filter(|m| is_wanted(m)))).filter(|names| !names.is_empty())
+        };
+        let has_selection = selected_names(&|_| true).is_some();
+        let has_nothing_to_do = !self.has_work() && !is_refused;
+        let notes = [
+            has_nothing_to_do.then(|| "There is nothing worth reclaiming, so nothing is changed. A member is defragmented if its database takes at least 100 MB and over 45% is free. A tenth is enough if you name the member, or if it has reached 80% of its quota.".to_owned()),
+            (has_selection && view.quorum.voters < 3 && self.quota.members.is_empty()).then(|| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
+            (has_selection && self.uses_etcdctl()).then(|| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
+            selected_names(&|member| member.defrag_may_outlast_probe()).map(|names| format!(
+                "On a slow disk, the pause of {names} may outlast a liveness probe, and the kubelet would \
+                 then restart it. In that case, stop the member and use `etcdutl defrag`, or replace it."
+            )),
+            selected_names(&|member| view.defrag_may_stop_k3s(member)).map(|names| format!(
+                "On a slow disk, the pause of {names} may exceed ten seconds. k3s then loses its \
+                 controllers' leases and exits together with its etcd. In that case, stop k3s and use \
+                 `etcdutl defrag`."
+            )),
+            view.remaining_size_warning().filter(|_| has_nothing_to_do),
+            selected_names(&|member| self.selected(member).is_some_and(|member| member.space.free_bytes.is_none())).map(|names| format!(
+                "The free disk space of {names} was not checked, because that needs access to the node, \
+                 as with `--ssh` or `--docker-host`. Each needs space for a second copy of its data."
+            )),
+        ];
+        notes.into_iter().flatten().collect()
+    }
+
     pub(super) fn describe_result(&self) -> Report {
         let view = self.view();
-        let mut report = Report::new(
-            &self.context,
-            "kubectl-etcd/defrag-report/v1",
-            Outcome::Defragmented,
-        );
+        let schema = "kubectl-etcd/defrag-report/v1";
+        let mut report = Report::new(&self.context, schema, Outcome::Defragmented);
         let mut members = Vec::new();
         for member in &self.members {
             let after = view.member(member.id).map_or(0, MemberView::database_bytes);
-            report.facts.push((
-                "size",
-                format!(
-                    "{} from {} to {}",
-                    member.name,
-                    format_size(member.database_bytes),
-                    format_size(after)
-                ),
-            ));
-            members.push(
-                json!({ "name": member.name, "bytes_before": member.database_bytes, "bytes_after": after }),
-            );
+            let (name, before) = (&member.name, member.database_bytes);
+            let sizes = format!("from {} to {}", format_size(before), format_size(after));
+            report.facts.push(("size", format!("{name} {sizes}")));
+            members.push(json!({ "name": name, "bytes_before": before, "bytes_after": after }));
         }
         report.subject = pluralize(self.members.len() as u64, "member");
         report.result = "etcd accepts writes".to_owned();
@@ -172,11 +160,9 @@ impl Defrag {
                     .to_owned(),
             );
         }
-        report.facts.extend(
-            self.contents
-                .iter()
-                .map(|contents| ("before", contents.text.clone())),
-        );
+        if let Some(contents) = &self.contents {
+            report.facts.push(("before", contents.text.clone()));
+        }
         if !self.quota.changes.is_empty() {
             self.describe_quota(&mut report);
         }
@@ -197,10 +183,8 @@ impl Defrag {
         let (view, bytes) = (self.view(), self.quota.bytes);
         if self.quota.members.is_empty() {
             let is_known = bytes > 0 && view.quorum.healthy_voters > 0;
-            return Vec::from_iter(
-                is_known
-                    .then(|| format!("Every voter already has a quota of {}.", format_size(bytes))),
-            );
+            let note = format!("Every voter already has a quota of {}.", format_size(bytes));
+            return Vec::from_iter(is_known.then_some(note));
         }
         let unknown_memory = self
             .checked_changes
@@ -208,11 +192,7 @@ impl Defrag {
             .filter(|checked| checked.capacity.memory_available_bytes.is_none());
         let unknown_memory =
             labels(unknown_memory.filter_map(|checked| view.member(checked.change.member.id)));
-        let learners = labels(
-            view.members
-                .iter()
-                .filter(|member| member.observed.is_learner()),
-        );
+        let learners = labels(view.members.iter().filter(|m| m.observed.is_learner()));
         let notes = [
             (view.quorum.voters < 3).then(|| "With fewer than three voting members, the cluster serves nothing during each pause or restart.".to_owned()),
             (bytes > SUGGESTED_MAX_BYTES).then(|| "etcd recommends at most 8 GiB. A larger database takes longer to start, to copy and to defragment.".to_owned()),
@@ -225,17 +205,11 @@ impl Defrag {
     fn describe_quota(&self, report: &mut Report) {
         let (view, bytes) = (self.view(), self.quota.bytes);
         report.outcome = Outcome::Raised;
-        let gone = self
-            .quota
-            .members
-            .iter()
-            .filter(|voter| self.was_removed(voter.id));
-        report.warnings.extend(gone.map(|voter| {
-            format!(
-                "{} has left the cluster since the run began",
-                voter.target.name
-            )
-        }));
+        for voter in self.quota.members.iter().filter(|v| self.was_removed(v.id)) {
+            let name = &voter.target.name;
+            let warning = format!("{name} has left the cluster since the run began");
+            report.warnings.push(warning);
+        }
         let done_steps = self.context.run().done;
         if done_steps.iter().all(|(id, _)| *id != StepId::Defragment) {
             report.facts.retain(|(label, _)| *label != "size");

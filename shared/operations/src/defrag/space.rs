@@ -125,10 +125,8 @@ async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<
     let root = if path.starts_with('/') { "root" } else { "" };
     let path = format!("/proc/{}/{root}{path}", server.pid);
     let output = machine.run_helper(&["space", &path], &[]).await.ok()?;
-    match node_helper::parse(&String::from_utf8_lossy(&output.stdout))
-        .ok()?
-        .first()?
-    {
+    let outcomes = node_helper::parse(&String::from_utf8_lossy(&output.stdout)).ok()?;
+    match outcomes.first()? {
         node_helper::Outcome::Space {
             free_bytes,
             total_bytes,

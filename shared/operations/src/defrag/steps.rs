@@ -38,12 +38,8 @@ impl Step<Defrag> for Compact {
     fn describe(&self, defrag: &Defrag) -> StepText {
         let revision = defrag.view().revision().unwrap_or_default();
         let effect = format!("Discard the revisions before {revision}. Current values are kept.");
-        StepText::new(
-            effect,
-            [defrag
-                .candidate()
-                .etcdctl(&format!("compact --physical {revision}"))],
-        )
+        let arguments = format!("compact --physical {revision}");
+        StepText::new(effect, [defrag.candidate().etcdctl(&arguments)])
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
@@ -125,14 +121,10 @@ impl Step<Defrag> for Defragment {
             true => "",
             false => " if that frees space",
         };
-        let effect = format!(
-            "Defragment {}{condition}, and wait until it has caught up.",
-            self.0.name
-        );
-        let command = defrag
-            .view()
-            .commands()
-            .etcdctl(Some(self.0.id), "--command-timeout=10m defrag");
+        let Member { id, name, .. } = &self.0;
+        let effect = format!("Defragment {name}{condition}, and wait until it has caught up.");
+        let arguments = "--command-timeout=10m defrag";
+        let command = defrag.view().commands().etcdctl(Some(*id), arguments);
         StepText::new(effect, [command])
     }
 
@@ -165,10 +157,8 @@ impl Step<Defrag> for Defragment {
         loop {
             defrag.observe(/* with_hashes */ false).await?;
             let view = defrag.view();
-            if view
-                .member(*id)
-                .is_some_and(|m| m.health.is_healthy() && !view.is_behind(m))
-            {
+            let member = view.member(*id);
+            if member.is_some_and(|m| m.health.is_healthy() && !view.is_behind(m)) {
                 return defrag.context.renew_lock().await;
             }
             if began.elapsed() > defrag.context.options.wait_timeout() {
@@ -203,11 +193,8 @@ impl Step<Defrag> for Disarm {
         defrag.recheck().await?;
         check_quota(defrag)?;
         let (context, view) = (&defrag.context, defrag.view());
-        for alarm in view
-            .alarms()
-            .into_iter()
-            .filter(|alarm| alarm.kind == AlarmKind::NoSpace)
-        {
+        let alarms = view.alarms().into_iter();
+        for alarm in alarms.filter(|alarm| alarm.kind == AlarmKind::NoSpace) {
             let client = MaintenanceClient::connect(context, context.survivor_endpoint()?).await?;
             client.disarm(alarm).await?;
             context.write_event(Event::Disarmed {
@@ -220,10 +207,8 @@ impl Step<Defrag> for Disarm {
 
 fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
     let (selected_member, contents) = (defrag.context.run().old_id, defrag.contents.as_ref());
-    defrag
-        .view()
-        .over_quota_refusal(selected_member, contents)
-        .map_or(Ok(()), refuse)
+    let refusal = defrag.view().over_quota_refusal(selected_member, contents);
+    refusal.map_or(Ok(()), refuse)
 }
 
 /// Checks that several writes succeed. A new database has no free pages, so it grows with each commit
@@ -242,10 +227,9 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
         // Wait until the write shows in the database size. etcd commits every 100 ms.
         defrag.context.pause().await?;
         defrag.observe(/* with_hashes */ false).await?;
-        if defrag.had_alarm
-            || defrag.view().voters().any(MemberView::is_at_quota)
-            || defrag.view().has_nospace_alarm()
-        {
+        let view = defrag.view();
+        let is_full = view.voters().any(MemberView::is_at_quota) || view.has_nospace_alarm();
+        if defrag.had_alarm || is_full {
             check_quota(defrag)?;
         }
         // This comes last, because a full database explains a failed write better.
@@ -268,10 +252,8 @@ impl Step<Defrag> for Verify {
 
     fn describe(&self, defrag: &Defrag) -> StepText {
         let effect = "Test a write, and check that all members hold the same data.";
-        StepText::new(
-            effect,
-            [defrag.candidate().etcdctl("endpoint hashkv --cluster")],
-        )
+        let command = defrag.candidate().etcdctl("endpoint hashkv --cluster");
+        StepText::new(effect, [command])
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
@@ -302,9 +284,8 @@ impl Step<Defrag> for Verify {
                 .then(|| "the NOSPACE alarm has returned".to_owned()),
         };
         if let Some(problem) = problem {
-            return Err(ShownError::failed(problem)
-                .with_hint(format!("Check the cluster:\n  {health}"))
-                .into());
+            let hint = format!("Check the cluster:\n  {health}");
+            return Err(Failure::failed_with_hint(problem, hint));
         }
         let missing = hashes
             .missing

@@ -38,12 +38,9 @@ impl ReplacementState {
         if may_differ || is_of_other_cluster {
             let data =
                 read_file_summary(context, &self.observation, &resolved, Rc::clone(node)).await;
-            let live_revision = self
-                .target_observation()
-                .and_then(|seen| Some(seen.header()?.revision));
             self.file_summary = Some(DivergedFileSummary {
                 // An empty database is at revision 1.
-                has_answered_empty: live_revision == Some(1),
+                has_answered_empty: self.live_revision() == Some(1),
                 ..data.unwrap_or_default()
             });
             return;
@@ -52,7 +49,8 @@ impl ReplacementState {
             return;
         }
         // The files belong to a member that was removed from this cluster.
-        match unreplicated_writes(context, &self.observation, (&resolved, identity.member), Rc::clone(node)).await {
+        let (observation, node) = (&self.observation, Rc::clone(node));
+        match unreplicated_writes(context, observation, &resolved, identity.member, node).await {
             Some(count) => self.unreplicated_writes = count,
             None => self.node.notes.push(
                 "Its log could not be compared with the cluster's. If `--force-new-cluster` removed this \

@@ -173,6 +173,11 @@ impl ReplacementState {
         Some(self.base_candidate().member()?.observed)
     }
 
+    /// The revision that the target reports, if it responds.
+    pub(crate) fn live_revision(&self) -> Option<i64> {
+        Some(self.target_observation()?.header()?.revision)
+    }
+
     /// Classifies the process. The runtime's report takes precedence over the member's response.
     pub fn process_state(&self) -> ProcessState {
         match self.node.runtime {
@@ -249,10 +254,7 @@ impl ReplacementState {
     /// it acknowledged, which can lose committed writes. etcd then panics with "tocommit is out of range".
     fn can_continue(&self, entry: &ListedMember) -> bool {
         let view = self.view();
-        if view
-            .member(entry.id)
-            .is_some_and(|member| member.answers_as_listed)
-        {
+        if view.member(entry.id).is_some_and(|m| m.answers_as_listed) {
             return self.node.data.in_container_layer || !view.has_wrong_data(entry.id);
         }
         if self.node.data.in_container_layer {
@@ -364,9 +366,7 @@ fn initial_cluster(candidate: &Candidate<'_>) -> String {
         .entry()
         .map_or(&target.peer_urls, |e| &e.peer_urls);
     let others = candidate.remaining_members().filter_map(MemberView::listed);
-    let mut members: Vec<_> = others
-        .map(|entry| (&entry.name, &entry.peer_urls))
-        .collect();
+    let mut members = Vec::from_iter(others.map(|entry| (&entry.name, &entry.peer_urls)));
     members.push((&target.name, target_urls));
     members.sort();
     let pairs = members

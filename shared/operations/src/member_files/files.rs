@@ -34,16 +34,12 @@ impl CopyDirectory {
     pub fn create(parent: &Path, token: &str) -> Result<Self, ShownError> {
         let lock = |directory: &Path, is_new| {
             let path = directory.join("lock");
-            Lock::try_acquire(
-                &path,
-                &private_file().write(true).create(is_new).open(&path)?,
-            )
+            let file = private_file().write(true).create(is_new).open(&path)?;
+            Lock::try_acquire(&path, &file)
         };
         for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-            let is_copy_directory = entry
-                .file_name()
-                .to_string_lossy()
-                .starts_with(COPIES_PREFIX);
+            let name = entry.file_name();
+            let is_copy_directory = name.to_string_lossy().starts_with(COPIES_PREFIX);
             // If its lock can be taken, the process that created the directory has ended.
             if is_copy_directory && matches!(lock(&entry.path(), false), Ok(Some(_))) {
                 let _ = fs::remove_dir_all(entry.path());
@@ -86,10 +82,8 @@ pub(crate) struct MemberFiles {
 pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, ShownError> {
     let paths = &workspace.paths;
     let mut listing = Listing::new();
-    for (kind, directory) in [
-        ("snap", format!("{}/snap", paths.member_dir())),
-        ("wal", paths.wal()),
-    ] {
+    let snap = format!("{}/snap", paths.member_dir());
+    for (kind, directory) in [("snap", snap), ("wal", paths.wal())] {
         for (name, metadata) in workspace.list_files(&directory).await? {
             let is_plain = name
                 .chars()
@@ -98,10 +92,8 @@ pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, 
             // An interrupted defragmentation leaves a copy, which a salvage can use.
             let is_database = name == "db" || name.starts_with("db.tmp");
             if is_plain && (is_database || is_snapshot || parse_segment_name(&name).is_some()) {
-                listing.insert(
-                    format!("{kind}/{name}"),
-                    (format!("{directory}/{name}"), metadata),
-                );
+                let path = format!("{directory}/{name}");
+                listing.insert(format!("{kind}/{name}"), (path, metadata));
             }
         }
     }
@@ -119,9 +111,8 @@ impl MemberFiles {
         if listing == self.listing {
             return Ok(None);
         }
-        match (workspace.inspect_member(&listing).await?)
-            .and_then(|summary| check_against_listing(summary, &listing))
-        {
+        let inspected = workspace.inspect_member(&listing).await?;
+        match inspected.and_then(|summary| check_against_listing(summary, &listing)) {
             Ok(summary) => {
                 (self.listing, self.summary) = (listing, Some(summary));
                 self.detect_database_writes(workspace).await.map(|()| None)
@@ -251,10 +242,8 @@ pub(crate) async fn append_checksum(path: &Path) -> Result<(), ShownError> {
     let append = |path: &Path| {
         let mut file = fs::File::options().read(true).append(true).open(path)?;
         let mut hasher = Sha256::new();
-        io::copy(
-            &mut BufReader::with_capacity(256 * 1024, &file),
-            &mut hasher,
-        )?;
+        let mut reader = BufReader::with_capacity(256 * 1024, &file);
+        io::copy(&mut reader, &mut hasher)?;
         file.write_all(&hasher.finalize())?;
         file.sync_all()
     };

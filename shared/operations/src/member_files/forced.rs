@@ -2,13 +2,15 @@
 
 //! Reads the files of a member that has left the cluster, before an operation sets them aside.
 
+use std::rc::Rc;
+
 use diagnosis::model::{ListedMember, MemberId, Observation};
 use diagnosis::recovery::{logged_members, writes_lost_by_force};
 use diagnosis::view::ClusterView;
 use engine::Context;
 use engine::target::ResolvedTarget;
 use etcd_files::{EntryKind, WalHistory};
-use node::DataPaths;
+use node::{DataPaths, MemberManager};
 
 use super::files::{CopyDirectory, MemberFiles, read_history, to_listed_member};
 use super::workspace::Workspace;
@@ -38,46 +40,33 @@ pub async fn read_file_summary(
     context: &Context,
     observation: &Observation,
     resolved: &ResolvedTarget,
-    manager: std::rc::Rc<dyn node::MemberManager>,
+    manager: Rc<dyn MemberManager>,
 ) -> Option<DivergedFileSummary> {
     let machine = nodes::open_request(context, observation, resolved).discovered_node();
     let machine = machine.and_then(|node| node.machine.ok());
     let mut files = MemberFiles::default();
-    files
-        .check_on_node(&open_workspace(&ReachedNode { manager, machine }).await?)
-        .await
-        .ok()?;
-    let identity = files
-        .database()
-        .and_then(|database| database.identity.as_ref());
-    let stored: Vec<_> = identity
-        .iter()
-        .flat_map(|identity| &identity.members)
-        .map(to_listed_member)
-        .collect();
-    let logged = files
-        .log()
-        .map_or_else(Vec::new, |log| logged_members(&log.history, log.ending));
+    let workspace = open_workspace(&ReachedNode { manager, machine }).await?;
+    files.check_on_node(&workspace).await.ok()?;
+    let (database, log) = (files.database(), files.log());
+    let identity = database.and_then(|database| database.identity.as_ref());
+    let stored = identity.iter().flat_map(|identity| &identity.members);
+    let stored = Vec::from_iter(stored.map(to_listed_member));
+    let logged = log.map_or_else(Vec::new, |log| logged_members(&log.history, log.ending));
+    let replay = log.and_then(|log| log.replay.as_ref());
     Some(DivergedFileSummary {
         is_alone_in_log: logged.len() == 1,
         members: if stored.is_empty() { logged } else { stored },
-        revision: files.database().and_then(|database| database.revision),
-        is_database_sound: files.database().is_some_and(|database| database.is_sound),
-        is_restored: files
-            .log()
-            .and_then(|log| log.replay.as_ref())
-            .is_some_and(|replay| !replay.has_full_history),
+        revision: database.and_then(|database| database.revision),
+        is_database_sound: database.is_some_and(|database| database.is_sound),
+        is_restored: replay.is_some_and(|replay| !replay.has_full_history),
         is_contained_in_cluster: ClusterView::new(observation).has_writes_of(&resolved.target),
         has_answered_empty: false,
-        writes: files
-            .log()
-            .filter(|log| log.ending.has_all_entries())
-            .map(|log| {
-                log.history
-                    .entries()
-                    .filter(|(_, entry)| entry.kind == EntryKind::Write)
-                    .count()
-            }),
+        writes: log.filter(|log| log.ending.has_all_entries()).map(|log| {
+            log.history
+                .entries()
+                .filter(|(_, entry)| entry.kind == EntryKind::Write)
+                .count()
+        }),
     })
 }
 
@@ -86,36 +75,23 @@ pub async fn read_file_summary(
 pub async fn unreplicated_writes(
     context: &Context,
     observation: &Observation,
-    (resolved, id): (&ResolvedTarget, MemberId),
-    own_node: std::rc::Rc<dyn node::MemberManager>,
+    resolved: &ResolvedTarget,
+    id: MemberId,
+    manager: Rc<dyn MemberManager>,
 ) -> Option<usize> {
     let copies =
         CopyDirectory::create(&context.options.snapshot_dir(), &context.lock_holder.token).ok()?;
     let machine = nodes::open_request(context, observation, resolved).discovered_node();
     let machine = machine.and_then(|node| node.machine.ok());
-    let target_log = read_log(
-        context,
-        ReachedNode {
-            manager: own_node,
-            machine,
-        },
-        &copies,
-    )
-    .await?;
+    let target_log = read_log(context, ReachedNode { manager, machine }, &copies).await?;
     let mut lost_writes = None;
     let may_use_pod = false;
+    let view = ClusterView::new(observation);
     // Every voter is read, because only the one that was started with that flag must have logged the removal.
-    for member in ClusterView::new(observation)
-        .voters()
-        .filter(|member| member.health.is_healthy())
-    {
+    for member in view.voters().filter(|member| member.health.is_healthy()) {
         let resolved = nodes::resolve_member(member);
-        if let Ok(Some(node)) = nodes::try_open(
-            context,
-            &nodes::open_request(context, observation, &resolved),
-            may_use_pod,
-        )
-        .await
+        let request = nodes::open_request(context, observation, &resolved);
+        if let Ok(Some(node)) = nodes::try_open(context, &request, may_use_pod).await
             && let Some(log) = read_log(context, node, &copies).await
         {
             lost_writes = lost_writes.max(Some(writes_lost_by_force(&target_log, &log, id)));
@@ -144,10 +120,6 @@ async fn open_workspace(node: &ReachedNode) -> Option<Workspace> {
     };
     let container = node.manager.helper_container().await.ok()?;
     let is_container = container.is_some();
-    Some(Workspace::new(
-        container.or(node.machine.clone())?,
-        is_container,
-        paths,
-        "",
-    ))
+    let machine = container.or(node.machine.clone())?;
+    Some(Workspace::new(machine, is_container, paths, ""))
 }

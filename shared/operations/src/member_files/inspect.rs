@@ -21,10 +21,8 @@ impl Workspace {
     }
 
     pub(crate) async fn inspect_member(&self, listing: &Listing) -> InspectorResult<MemberSummary> {
-        let (snap, wal) = (
-            format!("{}/snap", self.paths.member_dir()),
-            self.paths.wal(),
-        );
+        let snap = format!("{}/snap", self.paths.member_dir());
+        let wal = self.paths.wal();
         let mut arguments = vec!["member", &snap, &wal];
         arguments.extend(listing.values().map(|(path, _)| path.as_str()));
         self.inspect(&arguments).await

@@ -83,11 +83,9 @@ impl Workspace {
         let mut files = Vec::new();
         for name in names.unwrap_or_default() {
             let metadata = self.metadata(&format!("{directory}/{name}")).await?;
-            files.extend(
-                metadata
-                    .filter(Metadata::is_file)
-                    .map(|metadata| (name, metadata)),
-            );
+            if let Some(metadata) = metadata.filter(Metadata::is_file) {
+                files.push((name, metadata));
+            }
         }
         Ok(files)
     }
@@ -106,12 +104,11 @@ impl Workspace {
             return Ok(output.stdout);
         }
         let text = [output.stdout, output.stderr].concat();
-        Err(
-            match node_helper::parse(&String::from_utf8_lossy(&text)).as_deref() {
-                Ok([.., Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),
-                _ => io::Error::other("the node helper was killed or is from another release"),
-            },
-        )
+        let outcomes = node_helper::parse(&String::from_utf8_lossy(&text));
+        Err(match outcomes.as_deref() {
+            Ok([.., Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),
+            _ => io::Error::other("the node helper was killed or is from another release"),
+        })
     }
 
     pub async fn run_helper(&self, command: &[&str]) -> Result<(), ShownError> {
@@ -144,10 +141,8 @@ impl Workspace {
             .map_or(size, u64::from_le_bytes);
         progress.inc_length(end);
         for offset in (0..end).step_by(PART_BYTES as usize) {
-            let part = self
-                .machine
-                .read_range(from, offset, PART_BYTES.min(end - offset));
-            let part = match with_io_timeout(part).await {
+            let length = PART_BYTES.min(end - offset);
+            let part = match with_io_timeout(self.machine.read_range(from, offset, length)).await {
                 Ok(part) => part,
                 Err(error)
                     if error.kind() == io::ErrorKind::TimedOut
@@ -190,7 +185,8 @@ impl Workspace {
     /// Like [`upload`](Self::upload), for a file on another node. It is not stored on this machine.
     pub async fn relay(
         &self,
-        (source, from): (&Self, &str),
+        source: &Self,
+        from: &str,
         size: u64,
         to: &str,
         progress: &ProgressBar,
@@ -221,14 +217,9 @@ impl Workspace {
         let every_other_part = async |start: u64| {
             for offset in (start..size).step_by(2 * COPY_BYTES as usize) {
                 let length = COPY_BYTES.min(size - offset);
-                self.run_helper(&[
-                    "copy-part",
-                    from,
-                    to,
-                    &offset.to_string(),
-                    &length.to_string(),
-                ])
-                .await?;
+                let (offset_text, length_text) = (offset.to_string(), length.to_string());
+                let command = ["copy-part", from, to, &offset_text, &length_text];
+                self.run_helper(&command).await?;
                 progress.inc(length);
             }
             Ok::<_, ShownError>(())

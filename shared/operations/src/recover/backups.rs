@@ -24,7 +24,7 @@ use super::distributions::has_own_procedure;
 use crate::member_files::files::{
     append_checksum, check_database, local_error, run_blocking, state_if_sound,
 };
-use crate::member_files::workspace::Workspace;
+use crate::member_files::workspace::{Workspace, with_io_timeout};
 
 /// The directories in which RKE1, RKE2, k3s and OpenShift keep snapshots.
 const SNAPSHOT_DIRECTORIES: [&str; 4] = [
@@ -56,11 +56,8 @@ struct Backup {
 impl Backup {
     fn location(&self) -> String {
         let machine = self.node.as_ref().map(|node| node.machine.name());
-        format!(
-            "{} on {}",
-            quote(&self.path),
-            machine.unwrap_or("this machine")
-        )
+        let machine = machine.unwrap_or("this machine");
+        format!("{} on {machine}", quote(&self.path))
     }
 
     fn age(&self) -> String {
@@ -122,10 +119,8 @@ impl Recovery {
 
     async fn offer_backups(&self, refusal: &mut Refusal) {
         let found = self.find_backups().await;
-        let (copy, best_copy) = (
-            self.copy_directory.path.join("backup.db"),
-            self.copy_directory.path.join("best.db"),
-        );
+        let copy = self.copy_directory.path.join("backup.db");
+        let best_copy = self.copy_directory.path.join("best.db");
         let (mut lines, mut usable) = (Vec::new(), 0);
         let mut best: Option<(&Backup, i64)> = None;
         for backup in found.iter().take(MAX_CHECKS) {
@@ -134,18 +129,13 @@ impl Recovery {
             let state = match &checked {
                 Ok(revision) => format!("revision {revision}, sound"),
                 Err(error) => {
-                    let why = error
-                        .causes()
-                        .first()
-                        .map_or(error.message(), String::as_str);
+                    let cause = error.causes().first();
+                    let why = cause.map_or(error.message(), String::as_str);
                     format!("not usable: {why}")
                 }
             };
-            lines.push(format!(
-                "{}: {} old, {state}",
-                backup.location(),
-                backup.age()
-            ));
+            let (location, age) = (backup.location(), backup.age());
+            lines.push(format!("{location}: {age} old, {state}"));
             let Ok(revision) = checked else { continue };
             // Copying a file can change its time, so the revision decides.
             if best.is_none_or(|(_, highest)| revision > highest)
@@ -203,10 +193,9 @@ impl Recovery {
             let name = format!("backup-{}-{revision}.db", engine::stamp(backup.modified));
             path = self.context.options.snapshot_dir().join(name);
             let keep = || {
-                File::options()
-                    .write(true)
-                    .open(copy)?
-                    .set_modified(backup.modified.into())?;
+                let file = File::options().write(true).open(copy)?;
+                file.set_modified(backup.modified.into())?;
+                drop(file);
                 fs::rename(copy, &path)
             };
             if let Err(error) = keep() {
@@ -216,31 +205,23 @@ impl Recovery {
             }
             refusal.remedy += " Its snapshot was copied to this machine.";
         }
-        let choices = &self.record.choices;
+        let (choices, options) = (&self.record.choices, &self.context.options);
         let files = [
             ("snapshot", Some(&path)),
-            (
-                "snapshot-dir",
-                self.context.options.choices.snapshot_dir.as_ref(),
-            ),
+            ("snapshot-dir", options.choices.snapshot_dir.as_ref()),
             ("etcdutl", choices.etcdutl.as_ref()),
             ("etcd-binary", choices.etcd_binary.as_ref()),
         ];
-        let files = files
-            .into_iter()
-            .filter_map(|(flag, path)| Some((flag, path?.to_string_lossy())));
-        let destroyed = choices
-            .destroyed
-            .iter()
-            .map(|name| ("destroyed", name.into()));
-        let command = files
-            .chain(destroyed)
-            .fold("recover".to_owned(), |command, (flag, value)| {
-                format!("{command} --{flag} {}", quote(&value))
-            });
-        refusal
-            .commands
-            .insert(0, self.context.options.command(&command));
+        let mut command = "recover".to_owned();
+        for (flag, path) in files {
+            if let Some(path) = path {
+                command += &format!(" --{flag} {}", quote(&path.to_string_lossy()));
+            }
+        }
+        for name in &choices.destroyed {
+            command += &format!(" --destroyed {}", quote(name));
+        }
+        refusal.commands.insert(0, options.command(&command));
     }
 
     /// The revision of a backup that can be restored. One from a node is left at `copy`, as a plain snapshot.
@@ -301,10 +282,7 @@ impl Recovery {
             members.any(|member| {
                 // `is_of_this_cluster` accepts every database if no log was read.
                 (member.files.log_owner().is_some() && self.is_of_this_cluster(identity))
-                    || identity
-                        .members
-                        .iter()
-                        .any(|entry| member.has_any_peer_url(&entry.peer_urls))
+                    || member.is_listed_in(&identity.members)
             })
         })
     }
@@ -312,18 +290,11 @@ impl Recovery {
     fn nodes_to_search(&self) -> Vec<Rc<Workspace>> {
         let nodes = self.context.cluster.settings().nodes.all().into_iter();
         let workspaces = nodes.filter_map(|node| {
-            let config = node
-                .installation
-                .map(|installation| installation.config)
-                .unwrap_or_default();
-            let paths = DataPaths::from_config(&config, "/");
-            let is_container = false;
-            Some(Rc::new(Workspace::new(
-                node.machine.ok()?,
-                is_container,
-                paths,
-                &self.record.stamp,
-            )))
+            let config = node.installation.map(|installation| installation.config);
+            let paths = DataPaths::from_config(&config.unwrap_or_default(), "/");
+            let (machine, is_container) = (node.machine.ok()?, false);
+            let workspace = Workspace::new(machine, is_container, paths, &self.record.stamp);
+            Some(Rc::new(workspace))
         });
         workspaces.collect()
     }
@@ -343,21 +314,18 @@ impl Recovery {
             })
         });
         let mut found: Vec<_> = local.collect();
-        let servers = self
-            .members
-            .iter()
-            .filter_map(|member| member.server.as_ref());
+        let servers = self.members.iter().flat_map(|member| &member.server);
         let configured =
             Vec::from_iter(servers.filter_map(|server| server.snapshot_directory.as_deref()));
         for node in self.nodes_to_search() {
-            found.extend(backup_files_on(&node, &configured).await.into_iter().map(
-                |(path, metadata)| Backup {
+            for (path, metadata) in backup_files_on(&node, &configured).await {
+                found.push(Backup {
                     node: Some(Rc::clone(&node)),
                     path,
                     bytes: metadata.size_bytes,
                     modified: metadata.modified(),
-                },
-            ));
+                });
+            }
         }
         let is_not_a_backup = |path: &str| {
             [".part", ".txt", ".rkestate", ".tar.gz"]
@@ -374,39 +342,28 @@ impl Recovery {
 
 async fn backup_files_on(node: &Workspace, configured: &[&str]) -> Vec<(String, Metadata)> {
     let mut directories = BTreeSet::from(SNAPSHOT_DIRECTORIES.map(str::to_owned));
-    directories.extend(
-        configured
-            .iter()
-            .map(|path| path.trim_end_matches('/').to_owned()),
-    );
+    for path in configured {
+        directories.insert(path.trim_end_matches('/').to_owned());
+    }
     // RKE2 and k3s may have another `data-dir`.
     let server = node.paths.data_dir.split_once("/server/db");
     let data_dir_snapshots = server.map(|(root, _)| format!("{root}/server/db/snapshots"));
     directories.extend(data_dir_snapshots);
     let mut found = Vec::new();
     for directory in directories {
-        let files = node
-            .list_files(&directory)
-            .await
-            .unwrap_or_default()
-            .into_iter();
-        found.extend(files.map(|(name, metadata)| (format!("{directory}/{name}"), metadata)));
+        for (name, metadata) in node.list_files(&directory).await.unwrap_or_default() {
+            found.push((format!("{directory}/{name}"), metadata));
+        }
     }
     for (parent, prefix, file) in DATED_DIRECTORIES {
-        let names =
-            crate::member_files::workspace::with_io_timeout(node.machine.list(parent)).await;
-        for name in names
-            .unwrap_or_default()
-            .iter()
-            .filter(|name| name.starts_with(prefix))
-        {
+        let names = with_io_timeout(node.machine.list(parent)).await;
+        let names = names.unwrap_or_default();
+        for name in names.iter().filter(|name| name.starts_with(prefix)) {
             let path = format!("{parent}/{name}/{file}");
             let metadata = node.metadata(&path).await.ok().flatten();
-            found.extend(
-                metadata
-                    .filter(Metadata::is_file)
-                    .map(|metadata| (path, metadata)),
-            );
+            if let Some(metadata) = metadata.filter(Metadata::is_file) {
+                found.push((path, metadata));
+            }
         }
     }
     found

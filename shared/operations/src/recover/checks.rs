@@ -8,14 +8,14 @@ use diagnosis::blockers::would_fail;
 use diagnosis::model::{Refusal, RefusalId, Version};
 use diagnosis::recovery::{Evidence, Source};
 use diagnosis::view::ClusterView;
-use engine::Failure;
+use engine::{Failure, refuse};
 use node::LOCK_FILE;
 
 use super::Recovery;
 use super::member::Member;
 use super::plan::rejoins;
 use crate::member::refusals::certificate::validity_problem;
-use engine::refuse;
+use crate::nodes::obstacle_refusal;
 
 /// A log segment and the next one, which etcd preallocates.
 const NEW_LOG_BYTES: u64 = 128_000_000;
@@ -70,9 +70,7 @@ impl Recovery {
     }
 
     pub(crate) fn check_locks(&self) -> Result<(), Failure> {
-        let others = self
-            .reached_nodes()
-            .filter(|(_, n)| !n.is_locked_by(&self.context.lock_holder.run));
+        let others = self.reached_nodes().filter(|(_, n)| !self.has_locked(n));
         let mut locks = others.filter_map(|(_, node)| Some((node, node.view.lock.as_ref()?)));
         let Some((node, lock)) = locks.next() else {
             return Ok(());
@@ -96,7 +94,7 @@ impl Recovery {
         let cause = |member: &Member| {
             let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
             let on_node = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
-            let on_node = on_node.map(|o| Refusal::new(o.refusal, &o.sentence, &o.remedy));
+            let on_node = on_node.map(obstacle_refusal);
             let observed = view.member_of(&member.record.target);
             let on_node = on_node.map(|refusal| match observed {
                 Some(observed) => view.with_repair_precaution(observed, refusal),
@@ -114,25 +112,15 @@ impl Recovery {
     }
 
     pub(crate) fn check_nodes(&self) -> Result<(), Failure> {
-        let mut refusals: Vec<_> = self
-            .members
-            .iter()
-            .filter_map(|member| member.refusal.clone())
-            .collect();
-        for node in self
-            .members
-            .iter()
-            .filter_map(|member| member.node.as_ref())
-        {
+        let mut refusals = Vec::from_iter(self.members.iter().filter_map(|m| m.refusal.clone()));
+        for (_, node) in self.reached_nodes() {
             let (view, place) = (&node.view, &node.view.place);
             let obstacles = view
                 .obstacles
                 .iter()
                 .filter(|obstacle| obstacle.refusal != RefusalId::WouldFail)
                 .filter(|obstacle| !self.context.options.overrides(obstacle.refusal));
-            refusals.extend(obstacles.map(|obstacle| {
-                Refusal::new(obstacle.refusal, &obstacle.sentence, &obstacle.remedy)
-            }));
+            refusals.extend(obstacles.map(obstacle_refusal));
             let is_unsafe = |version: &Version| {
                 version.minor_pair() < (3, 4) || *version == Version::new(3, 5, 0)
             };
@@ -142,17 +130,12 @@ impl Recovery {
                 "follow the manual procedure in `kubectl etcd-health explain quorum-lost`, or change the members to the latest patch release of 3.4 or 3.5 first",
             )));
         }
-        if let Some(held) = refusals
-            .iter_mut()
-            .find(|refusal| refusal.id == RefusalId::HeldByAService)
-        {
+        let is_held = |refusal: &&mut Refusal| refusal.id == RefusalId::HeldByAService;
+        if let Some(held) = refusals.iter_mut().find(is_held) {
             let consent = self.rerun_command("recover --even-if-held", |_| {});
             held.commands.extend((!self.is_resumed).then_some(consent));
         }
-        match refusals.is_empty() {
-            true => Ok(()),
-            false => Err(Failure::Refused(refusals)),
-        }
+        Failure::check_refusals(refusals)
     }
 
     /// Refuses if a moved member's certificate is invalid for its new address, which the cluster will use.
@@ -168,26 +151,18 @@ impl Recovery {
                 .map(|observed| view.add_configured_addresses(observed));
             let sentence = format!("the certificate of {} is not valid: {why}", member.name());
             let remedy = "issue it again from the same CA, with the member's new address as a subject alternative name";
-            Some(
-                Refusal::new(RefusalId::CertificateAddress, sentence, remedy)
-                    .with_commands(commands.unwrap_or_default()),
-            )
+            let refusal = Refusal::new(RefusalId::CertificateAddress, sentence, remedy);
+            Some(refusal.with_commands(commands.unwrap_or_default()))
         };
         let members = self.members.iter().zip(&evidence.candidates);
         let moved = members.filter(|(member, candidate)| rejoins(member) && candidate.has_moved);
         let refusals: Vec<_> = moved.filter_map(|(member, _)| refusal(member)).collect();
-        match refusals.is_empty() {
-            true => Ok(()),
-            false => Err(Failure::Refused(refusals)),
-        }
+        Failure::check_refusals(refusals)
     }
 
     pub(crate) fn check_space(&self, source: Source) -> Result<(), Failure> {
-        let sizes = self
-            .databases()
-            .chain(&self.snapshot_summary)
-            .map(|report| report.file_bytes);
-        let database_bytes = sizes.max().unwrap_or(0);
+        let databases = self.databases().chain(&self.snapshot_summary);
+        let database_bytes = databases.map(|report| report.file_bytes).max().unwrap_or(0);
         // A salvage replays at most one log, and the members' logs are of a similar size.
         let salvaged = self.salvage.as_ref().map(|_| self.record.first);
         let files = (source.log.or(salvaged).into_iter())
@@ -196,12 +171,8 @@ impl Recovery {
             .filter(|(name, _)| name.starts_with("wal/"))
             .map(|(_, (_, metadata))| metadata.size_bytes)
             .sum();
-        for (position, member) in self
-            .members
-            .iter()
-            .enumerate()
-            .filter(|(_, member)| rejoins(member))
-        {
+        let members = self.members.iter().enumerate();
+        for (position, member) in members.filter(|(_, member)| rejoins(member)) {
             let view = &member.node_and_workspace()?.0.view;
             let replays_here = position == self.record.first;
             let copied_log_bytes = if replays_here { log_bytes } else { 0 };

@@ -53,10 +53,7 @@ pub(crate) async fn read_server(
         fixed_server: server_override.map(|(value, source)| (value.to_owned(), source.to_string())),
         reset_command: reset.words,
         omitted: reset.omitted,
-        has_token: settings
-            .get("token")
-            .or(settings.get("token-file"))
-            .is_some(),
+        has_token: settings.get("token").is_some() || settings.get("token-file").is_some(),
         has_data: machine.exists(&settings.data_path(ETCD_DATA_PATH)).await,
         has_manifest: machine
             .exists(&settings.data_path(ETCD_MANIFEST_PATH))
@@ -75,21 +72,14 @@ pub(crate) fn refusal<'a>(
     servers: impl IntoIterator<Item = &'a Server>,
 ) -> Option<Refusal> {
     let distribution = observation.distribution()?;
-    let Remedy {
-        text: steps,
-        commands,
-        ..
-    } = distribution.procedures().recovery()?;
+    let Remedy { text, commands, .. } = distribution.procedures().recovery()?;
     let sentence = format!(
         "{} manages this cluster and has its own recovery procedure",
         distribution.name()
     );
     let refusal_with = |remedy: String| Refusal::new(RefusalId::NotOursToChange, sentence, remedy);
     let servers: Vec<&Server> = servers.into_iter().collect();
-    if servers
-        .iter()
-        .any(|server| server.is_provisioned_by_rancher)
-    {
+    if servers.iter().any(|s| s.is_provisioned_by_rancher) {
         return Some(refusal_with(reset::RESTORE_IN_RANCHER.to_owned()));
     }
     let best = evidence.best_intact_member();
@@ -105,7 +95,7 @@ pub(crate) fn refusal<'a>(
         None => "find the member with the highest term and then index, by running this command with `--ssh` or `kubectl etcd-health db` on each data directory".to_owned(),
     };
     let remedy = format!(
-        "{source_advice}. Copy every data directory first, because the procedure can lose the latest writes. Next, {steps}"
+        "{source_advice}. Copy every data directory first, because the procedure can lose the latest writes. Next, {text}"
     );
     let mut refusal = refusal_with(remedy).with_commands(commands);
     if distribution.joins_automatically() {

@@ -13,7 +13,7 @@ use diagnosis::recovery::{
 };
 use diagnosis::releases::IGNORES_SNAPSHOT_FILES;
 use diagnosis::view::{ClusterView, Target};
-use engine::Failure;
+use engine::{Failure, refuse};
 use etcd_files::{AlarmKind, DatabaseSummary, Ending, Identity};
 use futures_util::future::try_join_all;
 use node::view::RuntimeState;
@@ -22,7 +22,6 @@ use super::Recovery;
 use super::member::{Member, with_advertised_urls};
 use super::record::MemberRecord;
 use crate::member_files::files::{self, MemberFiles, local_error, to_listed_member};
-use engine::refuse;
 
 impl Recovery {
     /// Reads the files of the members that are known, and then of those that these files name.
@@ -33,12 +32,9 @@ impl Recovery {
         if has_quorum(&self.observation) || view.has_diverged() || view.quorum.voters == 1 {
             unread_members.extend(view.unlisted_related_members());
         }
-        unread_members.retain(|entry| {
-            !self
-                .members
-                .iter()
-                .any(|m| m.has_any_peer_url(&entry.peer_urls))
-        });
+        for known in &self.members {
+            unread_members.retain(|entry| !known.has_any_peer_url(&entry.peer_urls));
+        }
         // Old etcd versions can leave a removed member's entry in the list.
         unread_members.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
         unread_members.dedup_by(|a, b| a.peer_urls == b.peer_urls);
@@ -152,9 +148,7 @@ impl Recovery {
     }
 
     pub(crate) fn databases(&self) -> impl Iterator<Item = &DatabaseSummary> {
-        self.members
-            .iter()
-            .filter_map(|member| member.files.database())
+        self.members.iter().filter_map(|m| m.files.database())
     }
 
     pub(crate) fn evidence(&self) -> Result<Evidence, ShownError> {
@@ -178,12 +172,9 @@ impl Recovery {
     /// Collects the facts about all members, with the member at index `requested` as the chosen
     /// source.
     pub(super) fn survey_for(&self, requested: Option<usize>) -> Survey<'_> {
+        let members = self.members.iter().map(|m| self.member_facts(m, requested));
         Survey {
-            members: self
-                .members
-                .iter()
-                .map(|m| self.member_facts(m, requested))
-                .collect(),
+            members: members.collect(),
             snapshot: self.snapshot_summary.as_ref().and_then(database_facts),
             salvage: self.salvage_facts(),
             live_list: match self.observation.list_source {
@@ -213,15 +204,11 @@ impl Recovery {
         }
         let is_forced = view.is_some_and(|view| view.settings.is_true("force-new-cluster"));
         if is_forced {
-            problems.push(
-                "its next start would remove all other members, because of --force-new-cluster"
-                    .to_owned(),
-            );
+            let problem =
+                "its next start would remove all other members, because of --force-new-cluster";
+            problems.push(problem.to_owned());
         }
-        let is_sound = files
-            .summary
-            .as_ref()
-            .is_some_and(|summary| summary.is_sound);
+        let is_sound = files.summary.as_ref().is_some_and(|s| s.is_sound);
         MemberFacts {
             name: member.name().to_owned(),
             peer_urls,
@@ -254,16 +241,11 @@ impl Recovery {
     /// Whether a database has ever listed a member whose log was read. A database records no cluster id to
     /// compare instead. Also true if no log was read.
     pub(crate) fn is_of_this_cluster(&self, database: &Identity) -> bool {
-        let ids = || {
-            database
-                .members
-                .iter()
-                .map(|member| &member.id)
-                .chain(&database.removed_members)
-        };
+        let current_ids = database.members.iter().map(|member| &member.id);
+        let ids = Vec::from_iter(current_ids.chain(&database.removed_members));
         let owners = self.members.iter().filter_map(|m| m.files.log_owner());
         let mut owners = owners.peekable();
-        owners.peek().is_none() || owners.any(|owner| ids().any(|id| *id == owner.to_string()))
+        owners.peek().is_none() || owners.any(|owner| ids.contains(&&owner.to_string()))
     }
 }
 

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks that no part of the old cluster is running where the recovery cannot stop it.
+//! Fencing: checks that the old cluster cannot keep serving beside the one that a recovery creates.
+//!
+//! A recovery stops each member through its node, over ssh or Docker. A member is "unreached" if
+//! there is no such access. It cannot be stopped, so it must already be down.
 
 use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
 use diagnosis::recovery::{Evidence, has_quorum};
 use diagnosis::view::ClusterView;
-use engine::Failure;
-use engine::refuse;
+use engine::{Failure, refuse};
 use etcd_api::Endpoint;
 use futures_util::future::join_all;
 
@@ -16,14 +18,16 @@ use super::member::Member;
 /// The result of probing a member's ports, ordered from the weakest response to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Response {
-    None,
+    Silent,
     Running,
     HasQuorum,
 }
 
 impl Recovery {
-    /// Refuses if the cluster has a quorum, unless members outside that quorum may hold different data.
-    /// Before the files are read, `evidence` is `None`, and a suspicion or `--source` is enough to pass.
+    /// Refuses if the cluster has a quorum, unless it may be split into groups with different data.
+    ///
+    /// `evidence` is what the members' files show. The first call passes `None`, because they have not
+    /// been read yet. It lets a suspected split pass, so that the files can decide in the second call.
     pub(crate) fn check_quorum_is_lost(&self, evidence: Option<&Evidence>) -> Result<(), Failure> {
         let view = ClusterView::new(&self.observation);
         let may_be_split = match evidence {
@@ -39,64 +43,62 @@ impl Recovery {
         if !has_quorum(&self.observation) || may_be_split || has_moved_alone {
             return Ok(());
         }
-        let refusal = Refusal::new(
-            RefusalId::HasQuorum,
-            match evidence {
-                Some(_) => {
-                    "the cluster has a quorum, and the files that were read show no other history"
-                }
-                None => "the cluster still has a quorum",
-            },
-            "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first",
-        );
-        // If `etcd-health` suspects that a member has data which the majority lost, it would only advise
-        // `recover --dry-run` again. The refusal then gives the command that replaces that member.
-        let minority_member = self.members.iter().find(|member| {
-            let observed = view.member_of(&member.record.target);
-            evidence.is_some()
-                && member.node.is_some()
-                && observed
-                    .is_some_and(|observed| view.majority_data_loss_evidence(observed).is_some())
-        });
-        let Some(name) = minority_member.map(|member| base::shell::quote(member.name())) else {
-            return refuse(refusal.with_commands([self.context.options.health_command()]));
-        };
-        let remedy = format!(
-            "give {name} the data of the running cluster. Its own files are set aside, not deleted"
-        );
-        let command = self
-            .context
-            .options
-            .command(&format!("node {name} --even-if-more-data"));
-        refuse(Refusal { remedy, ..refusal }.with_commands([command]))
+        refuse(self.has_quorum_refusal(&view, evidence.is_some()))
     }
 
-    /// Refuses if a member that cannot be stopped responds, because it would keep serving old data.
-    /// `--destroyed` does not override this: the response shows that the statement is wrong.
+    fn has_quorum_refusal(&self, view: &ClusterView<'_>, were_files_read: bool) -> Refusal {
+        let options = &self.context.options;
+        let sentence = if were_files_read {
+            "the cluster has a quorum, and the files that were read show no other history"
+        } else {
+            "the cluster still has a quorum"
+        };
+        // `etcd-health` advises `recover --dry-run` for a member that may have data which the majority
+        // lost. Pointing back to it would send the user in a circle, so advise replacing that member.
+        let may_have_more_data = |member: &&Member| {
+            let observed = view.member_of(&member.record.target);
+            observed.is_some_and(|observed| view.majority_data_loss_evidence(observed).is_some())
+        };
+        let mut reached = self.members.iter().filter(|member| member.node.is_some());
+        if were_files_read && let Some(member) = reached.find(may_have_more_data) {
+            let name = base::shell::quote(member.name());
+            let remedy = format!(
+                "give {name} the data of the running cluster. Its own files are set aside, not deleted"
+            );
+            let command = options.command(&format!("node {name} --even-if-more-data"));
+            return Refusal::new(RefusalId::HasQuorum, sentence, remedy).with_commands([command]);
+        }
+        let remedy = "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first";
+        Refusal::new(RefusalId::HasQuorum, sentence, remedy)
+            .with_commands([options.health_command()])
+    }
+
+    /// Refuses if an unreached member responds, because it would keep serving old data. This also
+    /// applies to a member named in `--destroyed`, since its response proves that it still exists.
     pub(crate) async fn check_unreached_are_silent(&self) -> Result<(), Failure> {
         let unreached = self.members.iter().filter(|member| member.node.is_none());
         let responses = join_all(unreached.clone().map(|member| self.probe(member))).await;
-        let strongest_response = unreached
+        let strongest = unreached
             .zip(responses)
             .max_by_key(|(_, response)| *response);
+        let Some((member, response)) = strongest else {
+            return Ok(());
+        };
+        let (name, urls) = (member.name(), member.record.target.peer_urls.join(","));
         let access_advice = "make its node reachable with `--ssh USER@HOST` or `--docker-host URL`";
-        match strongest_response {
-            None | Some((_, Response::None)) => Ok(()),
-            Some((member, Response::Running)) => refuse(Refusal::new(
+        match response {
+            Response::Silent => Ok(()),
+            Response::Running => refuse(Refusal::new(
                 RefusalId::NodeUnreachable,
                 format!(
-                    "{} is still running at {}, but its node was not reached, so it can be neither read nor stopped",
-                    member.name(),
-                    member.record.target.peer_urls.join(",")
+                    "{name} is still running at {urls}, but its node was not reached, so it can be neither read nor stopped"
                 ),
                 access_advice,
             )),
-            Some((member, Response::HasQuorum)) => refuse(Refusal::new(
+            Response::HasQuorum => refuse(Refusal::new(
                 RefusalId::HasQuorum,
                 format!(
-                    "{} is running at {} and has a quorum, so a recovery would create a second cluster",
-                    member.name(),
-                    member.record.target.peer_urls.join(",")
+                    "{name} is running at {urls} and has a quorum, so a recovery would create a second cluster"
                 ),
                 format!(
                     "{access_advice}, then run `kubectl etcd-health`. It prints the command that joins this node to that cluster again"
@@ -108,69 +110,64 @@ impl Recovery {
     /// Checks whether a member responds. A member known only from files was not observed, so it is dialed.
     async fn probe(&self, member: &Member) -> Response {
         if let Some(observed) = member.find_in(&self.observation) {
-            return match observed.answered()
+            let is_running = observed.answered()
                 || observed.cannot_serve_login()
-                || observed.peer_tls.value().is_some()
-            {
+                || observed.peer_tls.value().is_some();
+            return match is_running {
                 true => Response::Running,
-                false => Response::None,
+                false => Response::Silent,
             };
         }
-        let peers = member.record.target.peer_urls.iter().map(async |url| {
-            // A member without a quorum may serve nothing but its peer port.
-            match self
-                .context
-                .cluster
-                .connect(url)
-                .await
-                .map_err(|error| error.probe_error_kind())
-            {
-                Ok(_) | Err(ProbeErrorKind::ClientCertificate | ProbeErrorKind::NotEtcd) => {
-                    Response::Running
-                }
-                Err(_) => Response::None,
-            }
-        });
-        let clients = self.client_urls(member).into_iter().map(async |url| {
-            let Ok(client) = self.context.cluster.connect(&url).await else {
-                return Response::None;
-            };
-            let serializable = false;
-            match client.read(serializable).await {
-                Ok(_) => Response::HasQuorum,
-                // etcd checks the login only after a quorum has confirmed the read.
-                Err(error) if error.probe_error_kind() == ProbeErrorKind::Auth => {
-                    Response::HasQuorum
-                }
-                Err(_) => Response::Running,
-            }
-        });
+        let (peer_urls, client_urls) = (&member.record.target.peer_urls, self.client_urls(member));
+        let peers = peer_urls.iter().map(|url| self.probe_peer_port(url));
+        let clients = client_urls.iter().map(|url| self.probe_client_port(url));
         let (peers, clients) = tokio::join!(join_all(peers), join_all(clients));
         let responses = peers.into_iter().chain(clients);
-        responses.max().unwrap_or(Response::None)
+        responses.max().unwrap_or(Response::Silent)
     }
 
-    /// Returns the URLs to probe. Most 3.5 releases store none, so a reached member's port is assumed.
-    fn client_urls(&self, member: &Member) -> Vec<String> {
-        let parse = |urls: &[String]| Endpoint::parse(urls.first()?, true).ok();
-        let reached = self.members.iter().filter(|other| other.node.is_some());
-        let mut known = reached.filter_map(|other| parse(&other.record.target.client_urls));
-        let guess = known.next().zip(parse(&member.record.target.peer_urls));
-        let guess = guess.map(|(known, peer)| Endpoint {
-            host: peer.host,
-            ..known
-        });
-        // Only URLs on the peer host are used. A loopback URL would lead to the node that connects.
-        let stored_urls = member.record.target.client_urls.iter();
-        let stored_urls = stored_urls.filter(|url| {
-            let host = Endpoint::parse(url, true).map(|endpoint| endpoint.host);
-            host.is_ok_and(|host| guess.as_ref().is_some_and(|guess| guess.host == host))
-        });
-        match stored_urls.cloned().collect::<Vec<_>>() {
-            stored_urls if stored_urls.is_empty() => {
-                Vec::from_iter(guess.map(|guess| guess.to_string()))
+    /// Probes the peer port, which may be all that a member without a quorum serves.
+    async fn probe_peer_port(&self, url: &str) -> Response {
+        let connection = self.context.cluster.connect(url).await;
+        match connection.map_err(|error| error.probe_error_kind()) {
+            // A peer port may reject our certificate or the client protocol, but then it is listening.
+            Ok(_) | Err(ProbeErrorKind::ClientCertificate | ProbeErrorKind::NotEtcd) => {
+                Response::Running
             }
-            stored_urls => stored_urls,
+            Err(_) => Response::Silent,
         }
+    }
+
+    /// Tries a linearizable read, which succeeds only with a quorum.
+    async fn probe_client_port(&self, url: &str) -> Response {
+        let Ok(client) = self.context.cluster.connect(url).await else {
+            return Response::Silent;
+        };
+        match client.read(/* serializable */ false).await {
+            Ok(_) => Response::HasQuorum,
+            // etcd checks the login only after a quorum has confirmed the read.
+            Err(error) if error.probe_error_kind() == ProbeErrorKind::Auth => Response::HasQuorum,
+            Err(_) => Response::Running,
+        }
+    }
+
+    /// Returns the client URLs to probe. Most 3.5 releases store none in their files, so the fallback
+    /// is the member's peer host with the client scheme and port of a reached member.
+    fn client_urls(&self, member: &Member) -> Vec<String> {
+        let parse = |url: &String| Endpoint::parse(url, /* default_tls */ true).ok();
+        let mut reached = self.members.iter().filter(|other| other.node.is_some());
+        let reached_client = reached.find_map(|m| parse(m.record.target.client_urls.first()?));
+        let peer = member.record.target.peer_urls.first().and_then(parse);
+        let (Some(mut fallback), Some(peer)) = (reached_client, peer) else {
+            return Vec::new();
+        };
+        // Only URLs on the peer host are used. A loopback URL would lead to the node that connects.
+        let mut urls = member.record.target.client_urls.clone();
+        urls.retain(|url| parse(url).is_some_and(|endpoint| endpoint.host == peer.host));
+        if urls.is_empty() {
+            fallback.host = peer.host;
+            urls.push(fallback.to_string());
+        }
+        urls
     }
 }

@@ -22,10 +22,8 @@ impl Recovery {
     ) -> Option<&'h History<'v>> {
         let observed = member.find_in(&self.observation)?;
         histories.iter().find(|history| {
-            history
-                .members()
-                .iter()
-                .any(|m| std::ptr::eq(m.observed, observed))
+            let mut members = history.members().iter();
+            members.any(|m| std::ptr::eq(m.observed, observed))
         })
     }
 
@@ -91,10 +89,8 @@ impl Recovery {
         let needs_consent = refusal.id == RefusalId::NewerDataExists
             && refusal.commands.is_empty()
             && !self.is_resumed;
-        refusal.with_commands(
-            needs_consent
-                .then(|| self.rerun_command("recover", |flags| flags.accept_data_loss = true)),
-        )
+        let command = || self.rerun_command("recover", |flags| flags.accept_data_loss = true);
+        refusal.with_commands(needs_consent.then(command))
     }
 
     /// Builds the command line for `verb` with the flags of this recovery, after `change` has edited them.
@@ -102,17 +98,12 @@ impl Recovery {
         let mut flags = self.record.choices.clone();
         change(&mut flags);
         let mut words = vec![verb.to_owned()];
-        words.extend(
-            flags
-                .source
-                .map(|name| format!("--source {}", quote(&name))),
-        );
-        words.extend(
-            flags
-                .destroyed
-                .iter()
-                .map(|name| format!("--destroyed {}", quote(name))),
-        );
+        if let Some(name) = &flags.source {
+            words.push(format!("--source {}", quote(name)));
+        }
+        for name in &flags.destroyed {
+            words.push(format!("--destroyed {}", quote(name)));
+        }
         for (flag, path) in [
             ("--snapshot", flags.snapshot),
             ("--etcdutl", flags.etcdutl),
@@ -120,13 +111,13 @@ impl Recovery {
         ] {
             words.extend(path.map(|path| format!("{flag} {}", quote(&path.to_string_lossy()))));
         }
-        words.extend(flags.auth_was_off.then(|| "--auth-was-off".to_owned()));
-        words.extend(flags.salvage.then(|| "--salvage".to_owned()));
-        words.extend(
-            flags
-                .accept_data_loss
-                .then(|| "--accept-data-loss".to_owned()),
-        );
+        for (flag, is_set) in [
+            ("--auth-was-off", flags.auth_was_off),
+            ("--salvage", flags.salvage),
+            ("--accept-data-loss", flags.accept_data_loss),
+        ] {
+            words.extend(is_set.then(|| flag.to_owned()));
+        }
         self.context.options.command_with_flags(&words.join(" "))
     }
 }

@@ -21,7 +21,7 @@ use node::MemberDefinition;
 use node::view::RuntimeState;
 
 use super::Recovery;
-use super::member::Member;
+use super::member::{Member, Node};
 use crate::replace::{Joiner, Replacement};
 
 /// `wait_ready` may restart the kubelet to end the API server's restart back-off. It is only called during
@@ -35,62 +35,16 @@ impl Recovery {
         self.update_snapshot_path().await?;
         let (node, _) = self.first_member().node_and_workspace()?;
         if !self.has_new_data(node) {
-            return Err(Failure::failed(format!(
-                "{} does not have the restored data",
-                node.view.place
-            )));
+            let message = format!("{} does not have the restored data", node.view.place);
+            return Err(Failure::failed(message));
         }
-        node.manager
-            .write_join_settings(&self.new_start(node), &self.record.stamp)
-            .await?;
-        node.manager
-            .start(&self.definition(self.record.first)?)
-            .await?;
-        let activity = format!("waiting for {} to start", self.first_member().name());
-        let (client, header) = self
-            .context
-            .wait_for(&activity, async || {
-                let answer = async {
-                    let client = self
-                        .context
-                        .cluster
-                        .client(&self.endpoint_of(self.first_member())?.to_string())
-                        .await?;
-                    let header = client.read(false).await?.header;
-                    Ok::<_, ShownError>((client, header))
-                };
-                let error = match answer.await {
-                    Ok(answer) => return Ok(answer),
-                    Err(error) => error,
-                };
-                let view = node.manager.observe().await?;
-                Err(match view.runtime {
-                    RuntimeState::Running => error,
-                    _ => ShownError::failed(format!(
-                        "{}: {}",
-                        view.runtime_text,
-                        view.exit_log_line
-                            .as_deref()
-                            .map_or(view.terms.not_started_advice, node::log_message)
-                    )),
-                })
-            })
-            .await?;
-        if Some(header.cluster_id) != self.record.new_cluster
-            || header.revision < REVISION_BUMP.max(self.record.highest_revision)
-        {
-            return Err(Failure::failed(format!(
-                "{} answers as cluster {} at revision {}, which is not the restored data",
-                client.endpoint(),
-                header.cluster_id,
-                header.revision
-            )));
-        }
-        self.enable_writes(
-            &client.with_timeout(self.context.options.wait_timeout()),
-            header.revision,
-        )
-        .await?;
+        let (settings, stamp) = (self.new_start(node), &self.record.stamp);
+        node.manager.write_join_settings(&settings, stamp).await?;
+        let definition = self.definition(self.record.first)?;
+        node.manager.start(&definition).await?;
+        let (client, revision) = self.wait_for_first_member(node).await?;
+        let client = client.with_timeout(self.context.options.wait_timeout());
+        self.enable_writes(&client, revision).await?;
         let name = self.first_member().name();
         self.context.note(&format!("{name} accepts writes again"));
         // Waiting for the node ends its API server's back-off, which a long download must not delay.
@@ -108,6 +62,42 @@ impl Recovery {
         self.observe_new_cluster().await?;
         self.members[self.record.first].record.has_joined = true;
         Ok(())
+    }
+
+    /// Waits until the first member serves the restored data. Returns a client and the revision.
+    async fn wait_for_first_member(&self, node: &Node) -> Result<(EtcdClient, i64), Failure> {
+        let read = async || {
+            let endpoint = self.endpoint_of(self.first_member())?.to_string();
+            let client = self.context.cluster.client(&endpoint).await?;
+            let header = client.read(/* serializable */ false).await?.header;
+            Ok::<_, ShownError>((client, header))
+        };
+        let activity = format!("waiting for {} to start", self.first_member().name());
+        let started = self.context.wait_for(&activity, async || {
+            let error = match read().await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            let view = node.manager.observe().await?;
+            if view.runtime == RuntimeState::Running {
+                return Err(error);
+            }
+            let log_line = view.exit_log_line.as_deref();
+            let why = log_line.map_or(view.terms.not_started_advice, node::log_message);
+            Err(ShownError::failed(format!("{}: {why}", view.runtime_text)))
+        });
+        let (client, header) = started.await?;
+        if Some(header.cluster_id) != self.record.new_cluster
+            || header.revision < REVISION_BUMP.max(self.record.highest_revision)
+        {
+            return Err(Failure::failed(format!(
+                "{} answers as cluster {} at revision {}, which is not the restored data",
+                client.endpoint(),
+                header.cluster_id,
+                header.revision
+            )));
+        }
+        Ok((client, header.revision))
     }
 
     /// Clears the alarms, which are restored with the data and block every write.
@@ -142,7 +132,7 @@ impl Recovery {
     pub(crate) async fn stop_old_members_again(&mut self) -> Result<(), Failure> {
         let mut changed = Vec::new();
         for (position, node) in self.reached_nodes() {
-            if node.is_locked_by(&self.context.lock_holder.run)
+            if self.has_locked(node)
                 && node.view.data.identity.is_some()
                 && !self.has_new_data(node)
             {
@@ -174,7 +164,7 @@ impl Recovery {
         if earlier_run.as_ref().is_none_or(Run::is_unfinished) {
             self.context.run_mut().snapshot = Some(self.recovered_data()?.snapshot.clone());
             let (node, _) = self.members[position].node_and_workspace()?;
-            if !node.is_locked_by(&self.context.lock_holder.run) && !self.has_new_data(node) {
+            if !self.has_locked(node) && !self.has_new_data(node) {
                 let place = &node.view.place;
                 return Err(Failure::failed(format!(
                     "{place} is no longer locked by this recovery"
@@ -247,11 +237,9 @@ impl Recovery {
             .find_in(&self.observation)
             // Ignore the observed endpoint if it may be the old address of a member that has moved.
             .filter(|observed| {
+                let mut entries = observed.listed.iter();
                 observed.answered()
-                    || observed
-                        .listed
-                        .iter()
-                        .any(|entry| member.has_any_peer_url(&entry.peer_urls))
+                    || entries.any(|entry| member.has_any_peer_url(&entry.peer_urls))
             })
             .and_then(|observed| observed.endpoint.as_ref());
         let url = observed_url.or(member.record.target.client_urls.first());

@@ -36,19 +36,18 @@ impl Recovery {
         self.check_unreached_are_silent().await?;
         let timeout = NO_QUORUM_TIMEOUT.min(self.context.options.wait_timeout());
         let began = Instant::now();
-        let (list, has_quorum) = self
+        let activity = "removing the destroyed members";
+        let removal = self
             .context
-            .wait_for("removing the destroyed members", async || {
-                match self.member_list().await {
-                    Some((client, list)) => Ok((
-                        list.clone(),
-                        self.remove_destroyed_entries(&client, &list).await?,
-                    )),
-                    None if began.elapsed() >= timeout => Ok((Vec::new(), false)),
-                    None => Err(ShownError::failed("no member of the new cluster answers")),
+            .wait_for(activity, async || match self.member_list().await {
+                Some((client, list)) => {
+                    let has_quorum = self.remove_destroyed_entries(&client, &list).await?;
+                    Ok((list, has_quorum))
                 }
-            })
-            .await?;
+                None if began.elapsed() >= timeout => Ok((Vec::new(), false)),
+                None => Err(ShownError::failed("no member of the new cluster answers")),
+            });
+        let (list, has_quorum) = removal.await?;
         if !has_quorum {
             return Err(self.close_without_quorum(&list).await?.into());
         }
@@ -77,7 +76,7 @@ impl Recovery {
             if self.has_new_data(node)
                 && let Ok(endpoint) = self.endpoint_of(&self.members[position])
                 && let Ok(client) = self.context.cluster.client(&endpoint.to_string()).await
-                && let Ok((_, list)) = client.member_list(false).await
+                && let Ok((_, list)) = client.member_list(/* linearizable */ false).await
             {
                 return Some((client, list));
             }
@@ -114,18 +113,16 @@ impl Recovery {
                 && !learners.any(|entry| member.has_any_peer_url(&entry.peer_urls))
             {
                 has_voter_with_new_data = true;
-            } else if node.is_locked_by(&self.context.lock_holder.run) {
+            } else if self.has_locked(node) {
                 self.leave_waiting(position).await?;
                 waiting.push(quote(member.name()));
             }
-            if node.is_locked_by(&self.context.lock_holder.run) {
+            if self.has_locked(node) {
                 node.manager.release().await?;
             }
         }
-        let lost = self
-            .members
-            .iter()
-            .filter(|member| self.was_destroyed_during_run(member));
+        let members = self.members.iter();
+        let lost = members.filter(|member| self.was_destroyed_during_run(member));
         let lost: Vec<_> = lost.map(|member| quote(member.name())).collect();
         let mut command = "recover".to_owned();
         if !has_voter_with_new_data {
@@ -144,13 +141,9 @@ impl Recovery {
         ));
         if has_voter_with_new_data && !waiting.is_empty() {
             let joins = waiting.iter().map(|name| format!("node {name}"));
-            let joins: Vec<_> = joins
-                .map(|words| self.context.options.command(&words))
-                .collect();
-            error = error.with_hint(format!(
-                "Then join the other members:\n  {}",
-                joins.join("\n  ")
-            ));
+            let joins = joins.map(|words| self.context.options.command(&words));
+            let commands = Vec::from_iter(joins).join("\n  ");
+            error = error.with_hint(format!("Then join the other members:\n  {commands}"));
         }
         self.context.write_event(Event::Finished {
             outcome: Outcome::Withdrawn,
@@ -170,12 +163,9 @@ impl Recovery {
             false => self.record.stamp.clone(),
         };
         node.manager.set_aside(&stamp).await?;
+        let entries = [self.first_member(), member].map(Member::initial_cluster_entries);
         let start = JoinSettings {
-            initial_cluster: format!(
-                "{},{}",
-                self.first_member().initial_cluster_entries(),
-                member.initial_cluster_entries()
-            ),
+            initial_cluster: entries.join(","),
             ..self.new_start(node)
         };
         node.manager.write_join_settings(&start, &stamp).await?;

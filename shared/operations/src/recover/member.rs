@@ -3,6 +3,7 @@
 //! One member of the old cluster, and the access to its node.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use base::error::ShownError;
 use diagnosis::model::{
@@ -12,6 +13,7 @@ use diagnosis::model::{
 use diagnosis::view::Target;
 use engine::target;
 use etcd_api::Endpoint;
+use machine::Machine;
 use node::view::{NodeView, RuntimeState};
 use node::{DataPaths, MemberManager, NodeRequest, OpenOutcome};
 
@@ -71,10 +73,6 @@ impl Node {
             None => Ok(()),
         }
     }
-
-    pub(crate) fn is_locked_by(&self, run: &str) -> bool {
-        self.view.lock.as_ref().is_some_and(|lock| lock.run == run)
-    }
 }
 
 impl Member {
@@ -128,17 +126,13 @@ impl Member {
         recovery: &Recovery,
         request: &NodeRequest<'_>,
     ) -> Result<(), ShownError> {
-        let stamp = &recovery.record.stamp;
+        let (context, stamp) = (&recovery.context, &recovery.record.stamp);
         let discovered = request.discovered_node();
-        let machine = discovered
-            .as_ref()
-            .map(|node| node.machine.clone())
-            .transpose();
-        self.unreachable_reason = machine
-            .as_ref()
-            .err()
-            .map(|error| error.message().to_owned());
-        let machine = machine.ok().flatten();
+        let machine = discovered.as_ref().map(|node| node.machine.clone());
+        if let Some(Err(error)) = &machine {
+            self.unreachable_reason = Some(error.message().to_owned());
+        }
+        let machine = machine.and_then(Result::ok);
         if distributions::has_own_procedure(request.observation) {
             if let Some(node) = &discovered {
                 self.server = distributions::read_server(node, request.target, stamp).await;
@@ -160,12 +154,7 @@ impl Member {
             (None, Some(container)) => container.seen_on.clone(),
             (None, None) => return Ok(()),
         };
-        let manager = match recovery
-            .context
-            .cluster
-            .open_node(request, &recovery.context.options)
-            .await?
-        {
+        let manager = match context.cluster.open_node(request, &context.options).await? {
             OpenOutcome::Ready(manager) => Rc::<dyn MemberManager>::from(manager),
             OpenOutcome::Refused(refusal) => {
                 self.unreachable_reason = Some(format!(
@@ -184,6 +173,23 @@ impl Member {
             self.unreachable_reason = Some(view.runtime_text);
             return Ok(());
         }
+        let node = Node {
+            manager,
+            view,
+            address,
+        };
+        self.open_workspace(&node, machine, stamp).await?;
+        self.node = Some(node);
+        Ok(())
+    }
+
+    /// Opens the member's files, or records why a recovery cannot work on this node.
+    async fn open_workspace(
+        &mut self,
+        Node { manager, view, .. }: &Node,
+        machine: Option<Arc<dyn Machine>>,
+        stamp: &str,
+    ) -> Result<(), ShownError> {
         let paths = DataPaths {
             data_dir: view.data.data_dir.clone(),
             wal_dir: view.data.wal_dir.clone(),
@@ -202,16 +208,11 @@ impl Member {
                 "copy the data out with `docker cp` and re-create the container with that directory mounted",
             ));
         } else {
-            self.workspace = match manager.helper_container().await? {
-                Some(container) => Some(Workspace::new(container, true, paths, stamp)),
-                None => machine.map(|machine| Workspace::new(machine, false, paths, stamp)),
-            };
+            let container = manager.helper_container().await?;
+            let is_container = container.is_some();
+            let machine = container.or(machine);
+            self.workspace = machine.map(|m| Workspace::new(m, is_container, paths, stamp));
         }
-        self.node = Some(Node {
-            manager,
-            view,
-            address,
-        });
         Ok(())
     }
 
@@ -221,10 +222,7 @@ impl Member {
 
     /// Whether `name` is the member's name, its id or the name of its node.
     pub fn matches_name(&self, name: &str) -> bool {
-        let node = self
-            .process
-            .as_ref()
-            .and_then(|process| process.node.as_deref());
+        let node = self.process.as_ref().and_then(|p| p.node.as_deref());
         let ids = [self.id, self.files.log_owner()];
         self.name() == name
             || node == Some(name)
@@ -240,10 +238,8 @@ impl Member {
 
     /// The hosts that it advertises and the addresses of its machine, if its node was reached.
     pub fn addresses(&self) -> Vec<String> {
-        let urls = self
-            .node
-            .iter()
-            .flat_map(|node| node.view.settings.urls("initial-advertise-peer-urls"));
+        let node = self.node.iter();
+        let urls = node.flat_map(|node| node.view.settings.urls("initial-advertise-peer-urls"));
         let mut addresses: Vec<_> = urls
             .filter_map(|url| Some(Endpoint::parse(&url, true).ok()?.host))
             .collect();
@@ -256,11 +252,12 @@ impl Member {
     }
 
     pub fn has_any_peer_url(&self, peer_urls: &[String]) -> bool {
-        self.record
-            .target
-            .peer_urls
-            .iter()
-            .any(|url| peer_urls.contains(url))
+        self.record.target.has_any_peer_url(peer_urls)
+    }
+
+    /// Whether a database's member list has one of this member's peer URLs.
+    pub fn is_listed_in(&self, list: &[etcd_files::Member]) -> bool {
+        list.iter().any(|m| self.has_any_peer_url(&m.peer_urls))
     }
 
     /// Finds this member in an observation by its peer URLs.
@@ -280,10 +277,8 @@ impl Member {
 
     /// Returns the node and the workspace, or an error if the node is unreachable.
     pub fn node_and_workspace(&self) -> Result<(&Node, &Workspace), ShownError> {
-        self.node
-            .as_ref()
-            .zip(self.workspace.as_ref())
-            .ok_or_else(|| self.unreachable_error())
+        let reached = self.node.as_ref().zip(self.workspace.as_ref());
+        reached.ok_or_else(|| self.unreachable_error())
     }
 
     pub fn unreachable_error(&self) -> ShownError {

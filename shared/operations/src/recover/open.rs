@@ -81,10 +81,8 @@ impl Recovery {
         let opened = join_all(records.into_iter().map(|record| Member::open(self, record))).await;
         for member in opened {
             let mut member = member?;
-            member.files.directory = self
-                .copy_directory
-                .path
-                .join(self.members.len().to_string());
+            let position = self.members.len().to_string();
+            member.files.directory = self.copy_directory.path.join(position);
             // A salvage searches the files of all members together.
             member.files.is_copied = self.record.choices.salvage;
             self.members.push(member);
@@ -117,11 +115,8 @@ impl Recovery {
     }
 
     pub(crate) fn is_destroyed(&self, member: &Member) -> bool {
-        self.record
-            .choices
-            .destroyed
-            .iter()
-            .any(|name| member.matches_name(name))
+        let destroyed = &self.record.choices.destroyed;
+        destroyed.iter().any(|name| member.matches_name(name))
     }
 
     /// The first member of the new cluster.
@@ -133,9 +128,7 @@ impl Recovery {
 /// Replaces the ssh or Docker hosts in `settings` with the recorded ones. In the middle of a recovery,
 /// neither etcd's member list nor the Kubernetes API shows all nodes.
 fn pin_addresses(settings: &mut Settings, members: &[MemberRecord]) {
-    let addresses = members
-        .iter()
-        .filter_map(|member| member.address.as_deref());
+    let addresses = members.iter().filter_map(|m| m.address.as_deref());
     if !settings.ssh.is_empty() {
         settings.ssh = addresses
             .filter_map(|address| address.strip_prefix("ssh://")?.parse().ok())

@@ -68,10 +68,8 @@ impl Operation for Recovery {
             position,
             name: member.name().to_owned(),
         });
-        let stages = self
-            .is_resumed
-            .then_some(Reobserve)
-            .into_iter()
+        let resumption = self.is_resumed.then_some(Reobserve).into_iter();
+        let stages = resumption
             .chain([Lock, Stop, Choose, Replay, Restore, Swap, Start])
             .chain(joins)
             .chain([Unlock]);

@@ -10,8 +10,7 @@ use diagnosis::model::{ClusterId, Refusal, RefusalId, Version};
 use diagnosis::recovery::{
     BaseData, Candidate, Evidence, Loss, Presence, Role, Source, start_command,
 };
-use engine::Failure;
-use engine::refuse;
+use engine::{Failure, refuse};
 use etcd_files::DatabaseSummary;
 
 use super::Recovery;
@@ -72,10 +71,7 @@ impl Recovery {
         }
         let evidence = self.evidence()?;
         plan.candidates.clone_from(&evidence.candidates);
-        plan.cluster_id = evidence
-            .candidates
-            .iter()
-            .find_map(|member| member.cluster_id);
+        plan.cluster_id = evidence.candidates.iter().find_map(|m| m.cluster_id);
         self.check_locks()?;
         self.check_quorum_is_lost(Some(&evidence))?;
         self.check_members_can_start()?;
@@ -93,20 +89,16 @@ impl Recovery {
         plan.source = Some(self.describe_source(source));
         plan.loss = Some(evidence.loss(source, None));
         self.record.first = self.choose_first_member(source)?;
-        let others = self
-            .members
-            .iter()
-            .filter(|member| rejoins(member) && member.name() != self.first_member().name());
-        let members = std::iter::once(self.first_member()).chain(others);
+        let first = self.first_member();
+        let rejoining = self.members.iter().filter(|member| rejoins(member));
+        let others = rejoining.filter(|member| member.name() != first.name());
+        let members = std::iter::once(first).chain(others);
         plan.members = members.map(|member| member.name().to_owned()).collect();
         self.check_snapshot_version()?;
         self.check_space(source)?;
         self.check_login()?;
         let _progress = self.context.progress("looking for etcd's binaries", None);
-        let mut urls = self
-            .members
-            .iter()
-            .flat_map(|member| &member.record.target.peer_urls);
+        let mut urls = self.members.iter().flat_map(|m| &m.record.target.peer_urls);
         let peers_use_tls = urls.all(|url| url.starts_with("https://"));
         let needs = ReplayRequirements {
             replays: source.log.is_some() || source.base != BaseData::Snapshot,
@@ -153,10 +145,8 @@ impl Recovery {
         if let Some(refusal) = self.foreign_database_refusal().or(blocker) {
             return refuse(refusal);
         }
-        self.record.highest_revision = self
-            .record
-            .highest_revision
-            .max(evidence.highest_revision());
+        let highest_now = evidence.highest_revision();
+        self.record.highest_revision = self.record.highest_revision.max(highest_now);
         self.source = evidence.source();
         self.source
             .ok_or_else(|| Failure::failed("there is no data to restore"))
@@ -167,10 +157,8 @@ impl Recovery {
             let identity = database.identity.as_ref();
             identity.is_some_and(|identity| !self.is_of_this_cluster(identity))
         };
-        if let Some(snapshot) = self
-            .snapshot_summary
-            .as_ref()
-            .filter(|report| is_foreign(report))
+        if let Some(snapshot) = &self.snapshot_summary
+            && is_foreign(snapshot)
         {
             // Each restore changes the ids, so an older backup only has the addresses in common.
             let entries = &snapshot.identity.as_ref()?.members;
@@ -178,11 +166,7 @@ impl Recovery {
             let mut known = self.members.iter().filter(|member| {
                 member.node.is_some() || member.find_in(&self.observation).is_some()
             });
-            let shares_address = known.any(|member| {
-                entries
-                    .iter()
-                    .any(|entry| member.has_any_peer_url(&entry.peer_urls))
-            });
+            let shares_address = known.any(|member| member.is_listed_in(entries));
             if !shares_address || self.record.choices.source.is_some() {
                 let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
                 return Some(Refusal::new(
@@ -213,18 +197,14 @@ impl Recovery {
 
     /// Prefers the oldest etcd version, which the others can join, and then the node that has the database.
     fn choose_first_member(&self, source: Source) -> Result<usize, Failure> {
-        let possible = self
-            .members
-            .iter()
-            .enumerate()
-            .filter_map(|(position, member)| {
-                let view = &member.node.as_ref()?.view;
-                // An unknown version ranks last.
-                let version = view.etcd_version.map_or((u32::MAX, 0), Version::minor_pair);
-                let lacks_database = source.base != BaseData::Member(position);
-                let rank = (version, lacks_database, position);
-                (rejoins(member) && view.data.wal_dir.is_none()).then_some(rank)
-            });
+        let possible = self.reached_nodes().filter_map(|(position, node)| {
+            let (member, view) = (&self.members[position], &node.view);
+            // An unknown version ranks last.
+            let version = view.etcd_version.map_or((u32::MAX, 0), Version::minor_pair);
+            let lacks_database = source.base != BaseData::Member(position);
+            let rank = (version, lacks_database, position);
+            (rejoins(member) && view.data.wal_dir.is_none()).then_some(rank)
+        });
         match possible.min() {
             Some((.., position)) => Ok(position),
             None => refuse(Refusal::new(
@@ -254,16 +234,8 @@ impl Recovery {
 
 /// Whether a refusal may be caused by members whose nodes were not reached.
 fn is_about_unreached(failure: &Failure) -> bool {
-    let Failure::Refused(refusals) = failure else {
-        return false;
-    };
-    let mut ids = refusals.iter().map(|refusal| refusal.id);
-    ids.any(|id| {
-        matches!(
-            id,
-            RefusalId::OldMajorityMayLive | RefusalId::NewerDataExists
-        )
-    })
+    let ids = [RefusalId::OldMajorityMayLive, RefusalId::NewerDataExists];
+    matches!(failure, Failure::Refused(all) if all.iter().any(|refusal| ids.contains(&refusal.id)))
 }
 
 /// Whether the member joins the new cluster. Learners do not, because that would make them voters.

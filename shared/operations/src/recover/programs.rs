@@ -8,8 +8,7 @@ use std::path::Path;
 use base::error::ShownError;
 use diagnosis::model::{EtcdConfig, Refusal, RefusalId, Version};
 use diagnosis::releases::FORCE_PANICS_ON_LEARNER;
-use engine::Failure;
-use engine::refuse;
+use engine::{Failure, refuse};
 use machine::{CommandOutput, HELPER_INPUT};
 use node::{fatal_line, log_message};
 use salvage::MinorVersion;
@@ -186,10 +185,8 @@ fn replay_flags(help: &str, settings: &EtcdConfig) -> Vec<String> {
 /// The version in the output of `etcd --version`, `etcdctl version` or `etcdutl version`.
 pub fn parse_version_output(text: &str) -> Option<Version> {
     // etcd prints "Version:", and the other two print "version:".
-    let lines = text.lines().filter(|line| line.starts_with("etcd"));
-    lines
-        .filter_map(|line| line.split_once("ersion:")?.1.parse().ok())
-        .next()
+    let mut lines = text.lines().filter(|line| line.starts_with("etcd"));
+    lines.find_map(|line| line.split_once("ersion:")?.1.parse().ok())
 }
 
 /// Whether the tool is new enough. An older one writes a member list that the server does not read.
@@ -232,16 +229,11 @@ async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Progra
         ),
     };
     // The etcdutl of 3.5 also restores the snapshots of 3.4.
-    let version = node
-        .view
-        .etcd_version
-        .filter(|version| *version >= Version::new(3, 5, 0));
-    refuse(download_refusal(
-        sentence,
-        version.unwrap_or(Version::new(3, 5, 30)),
-        "etcdutl",
-        "--etcdutl",
-    ))
+    let version = match node.view.etcd_version {
+        Some(installed) if installed >= Version::new(3, 5, 0) => installed,
+        _ => Version::new(3, 5, 30),
+    };
+    refuse(download_refusal(sentence, version, "etcdutl", "--etcdutl"))
 }
 
 async fn find_replay_etcd(
@@ -271,15 +263,10 @@ async fn find_replay_etcd(
         }
     }
     let (name, wanted) = (member.name(), required_fix(installed).unwrap_or(installed));
-    let sentence = match wanted == installed {
-        true => {
-            format!(
-                "no etcd {installed} binary could be run on the node of {name} to replay the log"
-            )
-        }
-        false => {
-            format!("the log adds a learner, and etcd {installed} on {name} cannot replay that")
-        }
+    let sentence = if wanted == installed {
+        format!("no etcd {installed} binary could be run on the node of {name} to replay the log")
+    } else {
+        format!("the log adds a learner, and etcd {installed} on {name} cannot replay that")
     };
     refuse(download_refusal(sentence, wanted, "etcd", "--etcd-binary"))
 }
@@ -315,10 +302,8 @@ async fn isolate(
         return Ok(program);
     }
     let probe = with_io_timeout(workspace.machine.run(&["unshare", "--net", "true"])).await;
-    let unshares_network = probe
-        .map_err(|error| workspace.error("run unshare", error))?
-        .code
-        == Some(0);
+    let probe = probe.map_err(|error| workspace.error("run unshare", error))?;
+    let unshares_network = probe.code == Some(0);
     if !unshares_network && !peers_use_tls {
         return refuse(Refusal::new(
             RefusalId::CannotRecoverHere,
@@ -370,11 +355,8 @@ async fn candidate_programs(
     }
     for name in names {
         for path in BINARY_DIRECTORIES.map(|directory| format!("{directory}/{name}")) {
-            if workspace
-                .metadata(&path)
-                .await?
-                .is_some_and(|file| file.is_file())
-            {
+            let metadata = workspace.metadata(&path).await?;
+            if metadata.is_some_and(|file| file.is_file()) {
                 programs.push(Program {
                     path,
                     ..Program::default()
@@ -423,12 +405,8 @@ mod tests {
     fn an_etcd_that_would_empty_a_password_is_refused() {
         let refusal = |minor, oldest| too_old_refusal("cp1", Version::new(3, minor, 23), oldest);
         let hashed = Some(salvage::FIRST_VERSION_WITH_PASSWORD_HASHES);
-        assert!(
-            refusal(4, hashed)
-                .unwrap()
-                .remedy
-                .contains("cp1 to etcd 3.5")
-        );
+        let remedy = refusal(4, hashed).unwrap().remedy;
+        assert!(remedy.contains("cp1 to etcd 3.5"));
         assert!(refusal(5, hashed).is_none() && refusal(4, None).is_none());
     }
 

@@ -9,11 +9,10 @@ use diagnosis::model::ClusterId;
 use diagnosis::recovery::{Loss, Role};
 use diagnosis::view::Target;
 use engine::StepId;
-use engine::journal::Journal;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-const FILE: &str = "recovery.json";
+pub(super) const FILE: &str = "recovery.json";
 
 /// The flags of `recover`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -98,10 +97,6 @@ impl Record {
             ShownError::failed(format!("cannot read \"{}\"", path.display())).caused_by(error)
         })
     }
-
-    pub fn store(&self, journal: &Journal) -> Result<(), ShownError> {
-        Ok(journal.save_json(FILE, self)?)
-    }
 }
 
 #[cfg(test)]
@@ -131,13 +126,7 @@ mod tests {
         assert_eq!(record.step, StepId::Unlock);
         assert_eq!(record.choices.destroyed, ["etcd-n2", "etcd-n3"]);
         assert!(record.members[record.first].has_joined && record.new_cluster.is_some());
-        assert!(
-            record
-                .data
-                .unwrap()
-                .loss
-                .to_string()
-                .ends_with("not read in full: etcd-n2, etcd-n3.")
-        );
+        let loss = record.data.unwrap().loss.to_string();
+        assert!(loss.ends_with("not read in full: etcd-n2, etcd-n3."));
     }
 }

@@ -12,6 +12,7 @@ use diagnosis::model::ProbeErrorKind;
 use diagnosis::recovery::{BaseData, Database, Source};
 use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, Stream, StreamFactory, async_trait};
 use etcd_files::{ChangeKind, DatabaseSummary};
+use indicatif::ProgressBar;
 use machine::{Machine, Socket};
 use salvage::{
     FIRST_VERSION_WITH_PASSWORD_HASHES, MinorVersion, REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE,
@@ -62,9 +63,8 @@ impl Recovery {
             client.snapshot().await?.next().await?;
             Ok(revision)
         };
-        let applied = self
-            .replay(self.stage_for_replay(source).await?, commit)
-            .await?;
+        let end = self.stage_for_replay(source).await?;
+        let applied = self.replay(end, commit).await?;
         self.wait_for_exit(workspace).await?;
         let _progress = self.context.progress("checking the database", None);
         let path = workspace.scratch_path(STAGED_DATABASE);
@@ -106,78 +106,57 @@ impl Recovery {
         for directory in ["", "snap", "wal"] {
             workspace.run_helper(&["mkdir", &staged(directory)]).await?;
         }
-        let segments = segments.iter().map(|segment| {
-            (
-                log_owner,
-                format!("wal/{}", segment.name),
-                segment.used_bytes,
-            )
-        });
-        // Each item is the position of the member that has the file, its name, and the most bytes to copy.
-        let mut files_to_copy: Vec<_> = segments.collect();
-        files_to_copy.extend(
-            start
-                .raft_snapshot
-                .iter()
-                .map(|name| (log_owner, format!("snap/{name}"), u64::MAX)),
-        );
-        let progress = self
-            .context
-            .progress("copying the log and the database", Some(0));
-        match (
-            source.base,
-            self.snapshot_file()
-                .as_ref()
-                .zip(self.snapshot_summary.as_ref()),
-        ) {
-            (BaseData::Member(member), _) => {
-                files_to_copy.insert(0, (member, "snap/db".to_owned(), u64::MAX))
-            }
+        let activity = "copying the log and the database";
+        let progress = self.context.progress(activity, Some(0));
+        let snapshot = self.snapshot_file().zip(self.snapshot_summary.as_ref());
+        match (source.base, snapshot) {
+            (BaseData::Member(owner), _) => self.stage(owner, "snap/db", None, &progress).await?,
             (BaseData::Snapshot, Some((path, report))) => {
-                let size = report.file_bytes - CHECKSUM_BYTES;
+                let (size, to) = (report.file_bytes - CHECKSUM_BYTES, staged("snap/db"));
                 progress.inc_length(size);
-                workspace
-                    .upload(path, size, &staged("snap/db"), &progress)
-                    .await?;
+                workspace.upload(&path, size, &to, &progress).await?;
             }
             _ => {}
         }
-        for (owner, name, limit) in files_to_copy {
-            let files = &self.members[owner].files;
-            let (original, metadata) = files
-                .listing
-                .get(&name)
-                .ok_or_else(|| ShownError::failed(format!("{name} has disappeared")))?;
-            let size = metadata.size_bytes.min(limit);
-            progress.inc_length(size);
-            if owner == self.record.first {
-                workspace
-                    .copy(original, size, &staged(&name), &progress)
-                    .await?;
-            } else if let Some(owner_workspace) = &self.members[owner].workspace
-                && !files.is_copied
-            {
-                workspace
-                    .relay((owner_workspace, original), size, &staged(&name), &progress)
-                    .await?;
-            } else {
-                workspace
-                    .upload(
-                        &files.directory.join(&name),
-                        size,
-                        &staged(&name),
-                        &progress,
-                    )
-                    .await?;
-            }
+        for segment in segments {
+            let (name, max_bytes) = (format!("wal/{}", segment.name), Some(segment.used_bytes));
+            self.stage(log_owner, &name, max_bytes, &progress).await?;
         }
-        workspace
-            .append(
-                &staged(&format!("wal/{}", last_segment.name)),
-                &replay.commit_record,
-            )
-            .await?;
+        if let Some(name) = &start.raft_snapshot {
+            let name = format!("snap/{name}");
+            self.stage(log_owner, &name, None, &progress).await?;
+        }
+        let last_path = staged(&format!("wal/{}", last_segment.name));
+        workspace.append(&last_path, &replay.commit_record).await?;
         Ok(replay.end.index)
+    }
+
+    /// Copies the file `name` of the member at position `owner` to the scratch directory.
+    async fn stage(
+        &self,
+        owner: usize,
+        name: &str,
+        max_bytes: Option<u64>,
+        progress: &ProgressBar,
+    ) -> Result<(), ShownError> {
+        let (_, workspace) = self.first_member().node_and_workspace()?;
+        let files = &self.members[owner].files;
+        let Some((from, metadata)) = files.listing.get(name) else {
+            return Err(ShownError::failed(format!("{name} has disappeared")));
+        };
+        let to = workspace.scratch_path(&format!("member/{name}"));
+        let size = metadata.size_bytes.min(max_bytes.unwrap_or(u64::MAX));
+        progress.inc_length(size);
+        if owner == self.record.first {
+            workspace.copy(from, size, &to, progress).await
+        } else if let Some(source) = &self.members[owner].workspace
+            && !files.is_copied
+        {
+            workspace.relay(source, from, size, &to, progress).await
+        } else {
+            let local_copy = files.directory.join(name);
+            workspace.upload(&local_copy, size, &to, progress).await
+        }
     }
 
     /// Runs etcd alone on the staged copy, and kills it after `use_client` has used it.
@@ -216,20 +195,16 @@ impl Recovery {
         let tls = Arc::new(net::client_config(&unused)?);
         let dialer = Dialer::new(tls, timeout).with_tunnel(Arc::new(socket));
         // The address is a placeholder, because the dialer always opens the socket.
-        let endpoint = Endpoint::parse("http://replay:2379", false)?;
-        let mut client = self
-            .context
-            .wait_for("replaying the log", async || {
-                let client = EtcdClient::connect(&dialer, &endpoint, timeout).await?;
-                // etcd answers nothing, not even with a denial, until it has replayed the log.
-                match client.read(false).await {
-                    Err(error) if error.probe_error_kind() != ProbeErrorKind::Auth => {
-                        Err(error.into())
-                    }
-                    _ => Ok(client),
-                }
-            })
-            .await?;
+        let endpoint = Endpoint::parse("http://replay:2379", /* default_tls */ false)?;
+        let replayed = self.context.wait_for("replaying the log", async || {
+            let client = EtcdClient::connect(&dialer, &endpoint, timeout).await?;
+            // etcd answers nothing, not even with a denial, until it has replayed the log.
+            match client.read(/* serializable */ false).await {
+                Err(error) if error.probe_error_kind() != ProbeErrorKind::Auth => Err(error.into()),
+                _ => Ok(client),
+            }
+        });
+        let mut client = replayed.await?;
         if let Some(login) = &self.context.cluster.settings().login {
             client.authenticate(&login.name, &login.password).await?;
         }

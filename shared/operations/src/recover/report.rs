@@ -28,26 +28,20 @@ impl Recovery {
             None => "stop every member and recover this cluster".to_owned(),
         };
         let source = plan.source.clone().map(|source| ("source", source));
-        let result = plan
-            .loss
-            .as_ref()
-            .map(|expected| ("expected result", styled_loss(expected)));
+        let loss = plan.loss.as_ref().map(styled_loss);
+        let mut facts = Vec::from_iter(source);
+        facts.extend(plan.salvage.iter().flat_map(salvage_facts));
+        facts.extend(loss.map(|loss| ("expected result", loss)));
         let problems = plan.candidates.iter().flat_map(|member| {
-            member
-                .problems
-                .iter()
-                .map(|problem| format!("{}: {problem}", member.name))
+            let problems = member.problems.iter();
+            problems.map(|problem| format!("{}: {problem}", member.name))
         });
         Summary {
             schema: "kubectl-etcd/recover-plan/v1",
             cluster_id: plan.cluster_id,
             title,
             confirmation: cluster.unwrap_or_else(|| "recover".to_owned()),
-            facts: (source
-                .into_iter()
-                .chain(plan.salvage.iter().flat_map(salvage_facts))
-                .chain(result))
-            .collect(),
+            facts,
             table: Table {
                 columns: &[
                     "MEMBER", "ROLE", "STATE", "TERM", "INDEX", "REVISION", "FILES",
@@ -69,16 +63,10 @@ impl Recovery {
     }
 
     pub(super) fn describe_result(&self) -> Result<Report, ShownError> {
-        let (data, cluster_id) = (
-            self.recovered_data()?,
-            self.record.new_cluster.unwrap_or_default(),
-        );
+        let data = self.recovered_data()?;
+        let cluster_id = self.record.new_cluster.unwrap_or_default();
         let names = |is_wanted: fn(&&Member) -> bool| -> Vec<&str> {
-            self.members
-                .iter()
-                .filter(is_wanted)
-                .map(Member::name)
-                .collect()
+            Vec::from_iter(self.members.iter().filter(is_wanted).map(Member::name))
         };
         let members = names(|member| member.record.has_joined);
         // A member that was removed before the recovery is only mentioned if its node was reached.
@@ -86,6 +74,38 @@ impl Recovery {
             !member.record.has_joined
                 && (member.record.role != Role::Removed || member.node.is_some())
         });
+        let count = pluralize(members.len() as u64, "member");
+        let old_data = format!("{} in each member's data directory", self.old_data_name());
+        let schema = "kubectl-etcd/recover-report/v1";
+        Ok(Report {
+            subject: format!("the cluster with {count}"),
+            result: members.join(", "),
+            facts: (data.salvage.iter().flat_map(salvage_facts).chain([
+                ("result", styled_loss(&data.loss)),
+                ("source", data.source.clone()),
+                ("revision", format!("{} before the bump", data.revision)),
+                ("cluster", cluster_id.to_string()),
+                ("old data", old_data),
+            ]))
+            .collect(),
+            details: json!({
+                "cluster_id": cluster_id,
+                "source": data.source,
+                "revision": data.revision,
+                "loss": data.loss,
+                "salvage": data.salvage,
+                "members": members,
+                "left_out": left_out,
+                "old_data": self.old_data_name(),
+            }),
+            snapshot: Some(data.snapshot.clone()),
+            next: self.next_steps(&members, &left_out, &data.loss),
+            ..Report::new(&self.context, schema, Outcome::Recovered)
+        })
+    }
+
+    /// Says what to do after the recovery. `left_out` names the old members that did not join.
+    fn next_steps(&self, members: &[&str], left_out: &[&str], loss: &Loss) -> Vec<String> {
         let mut next = Vec::new();
         if !left_out.is_empty() {
             next.push(format!(
@@ -100,7 +120,7 @@ impl Recovery {
                 "The cluster cannot tolerate a failure until it has three members.".to_owned(),
             );
         }
-        if data.loss != Loss::None {
+        if *loss != Loss::None {
             next.push("On Kubernetes, restart the kubelets so that they stop pods which the restored data does not contain.".to_owned());
         }
         let cleanups = members
@@ -110,41 +130,7 @@ impl Recovery {
             "To delete the old data once you no longer need it:\n  {}",
             cleanups.collect::<Vec<_>>().join("\n  ")
         ));
-        Ok(Report {
-            subject: format!(
-                "the cluster with {}",
-                pluralize(members.len() as u64, "member")
-            ),
-            result: members.join(", "),
-            facts: (data.salvage.iter().flat_map(salvage_facts).chain([
-                ("result", styled_loss(&data.loss)),
-                ("source", data.source.clone()),
-                ("revision", format!("{} before the bump", data.revision)),
-                ("cluster", cluster_id.to_string()),
-                (
-                    "old data",
-                    format!("{} in each member's data directory", self.old_data_name()),
-                ),
-            ]))
-            .collect(),
-            details: json!({
-                "cluster_id": cluster_id,
-                "source": data.source,
-                "revision": data.revision,
-                "loss": data.loss,
-                "salvage": data.salvage,
-                "members": members,
-                "left_out": left_out,
-                "old_data": self.old_data_name(),
-            }),
-            snapshot: Some(data.snapshot.clone()),
-            next,
-            ..Report::new(
-                &self.context,
-                "kubectl-etcd/recover-report/v1",
-                Outcome::Recovered,
-            )
-        })
+        next
     }
 }
 
@@ -153,9 +139,7 @@ fn salvage_facts(salvaged: &Salvaged) -> [(&'static str, String); 2] {
     let mut claims = summary.claims();
     claims.extend(review_file.iter().map(|file| summary.review_advice(file)));
     let resources = summary.resources.iter();
-    let keys: Vec<_> = resources
-        .map(|row| format!("{} {}", row.keys, row.resource))
-        .collect();
+    let keys = Vec::from_iter(resources.map(|row| format!("{} {}", row.keys, row.resource)));
     [("salvage", claims.join(" ")), ("keys", keys.join(", "))]
 }
 
@@ -171,18 +155,14 @@ fn row(member: &Candidate) -> Vec<String> {
         (None, Some(_)) => "database only",
         (None, None) => "unusable",
     };
+    let database = member.database.or(member.live);
     vec![
         member.name.clone(),
         format!("{:?}", member.role).to_lowercase(),
         format!("{:?}", member.presence).to_lowercase(),
         cell(member.log.map(|log| log.end.term.to_string())),
         cell(member.log.map(|log| log.end.index.to_string())),
-        cell(
-            member
-                .database
-                .or(member.live)
-                .map(|database| database.revision.to_string()),
-        ),
+        cell(database.map(|database| database.revision.to_string())),
         files.to_owned(),
     ]
 }

@@ -131,10 +131,8 @@ impl Recovery {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         adopt_ownership(workspace).await?;
         // The new cluster id is at the start of the first log segment, which has sequence number and index 0.
-        let segment = workspace.scratch_path(&format!(
-            "{RESTORED_MEMBER_DIR}/wal/{0:016x}-{0:016x}.wal",
-            0
-        ));
+        let segment = format!("{RESTORED_MEMBER_DIR}/wal/{0:016x}-{0:016x}.wal", 0);
+        let segment = workspace.scratch_path(&segment);
         let head = workspace.machine.read_range(&segment, 0, 4096).await;
         let identity = head
             .and_then(|head| etcd_files::parse_wal_identity(&head).map_err(std::io::Error::other))
@@ -159,12 +157,8 @@ impl Recovery {
             let flags = ["--skip-hash-check", "--mark-compacted", &bump];
             self.run_restore_tool(&staged, &flags).await?;
             let restored = workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}/snap/db"));
-            match workspace
-                .verify_database(&restored)
-                .await?
-                .revision
-                .unwrap_or(0)
-            {
+            let checked = workspace.verify_database(&restored).await?;
+            match checked.revision.unwrap_or(0) {
                 found if found >= revision => Ok(()),
                 found => Err(workspace.error(
                     "restore the database",
@@ -190,13 +184,9 @@ impl Recovery {
                 Some(checked) => checked,
                 None => &workspace.verify_database(&staged).await?,
             };
-            self.save_database(
-                workspace,
-                &staged,
-                checked,
-                &self.recovered_data()?.snapshot,
-            )
-            .await?;
+            let path = &self.recovered_data()?.snapshot;
+            self.save_database(workspace, &staged, checked, path)
+                .await?;
         }
         workspace.remove_scratch().await
     }
@@ -224,12 +214,8 @@ impl Recovery {
         let (from, to) = (path.to_owned(), self.copy_directory.path.join("bumped.db"));
         let progress = self.context.progress("bumping the revision", Some(0));
         let bumped = run_blocking(move || {
-            write_bumped_snapshot(
-                &from,
-                &to,
-                revision,
-                &db_report::progress_callback(&progress),
-            )?;
+            let on_progress = db_report::progress_callback(&progress);
+            write_bumped_snapshot(&from, &to, revision, &on_progress)?;
             Ok(to)
         })
         .await?;
@@ -248,31 +234,23 @@ impl Recovery {
     async fn run_restore_tool(&self, snapshot: &str, flags: &[&str]) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let target = &self.first_member().record.target;
+        let peer_urls = target.peer_urls.join(",");
+        let initial_cluster = self.first_member().initial_cluster_entries();
+        let token = &self.context.lock_holder.token;
         let arguments = [
             "snapshot",
             "restore",
             snapshot,
             &format!("--data-dir={}", workspace.scratch_path("restored")),
             &format!("--name={}", target.name),
-            &format!(
-                "--initial-advertise-peer-urls={}",
-                target.peer_urls.join(",")
-            ),
-            &format!(
-                "--initial-cluster={}",
-                self.first_member().initial_cluster_entries()
-            ),
+            &format!("--initial-advertise-peer-urls={peer_urls}"),
+            &format!("--initial-cluster={initial_cluster}"),
             // With the old token, the old members could take the new cluster for their own.
-            &format!(
-                "--initial-cluster-token=recovered-{}",
-                self.context.lock_holder.token
-            ),
+            &format!("--initial-cluster-token=recovered-{token}"),
         ];
         let arguments = [&arguments, flags].concat();
-        let restore = self
-            .programs
-            .restore
-            .run(workspace, &workspace.scratch_dir, &arguments);
+        let tool = &self.programs.restore;
+        let restore = tool.run(workspace, &workspace.scratch_dir, &arguments);
         let output = tokio::time::timeout(self.context.options.wait_timeout(), restore).await;
         match output.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(output) if output.code == Some(0) => Ok(()),
@@ -306,18 +284,12 @@ async fn adopt_ownership(workspace: &Workspace) -> Result<(), ShownError> {
     for name in ["/snap", "/wal", ""] {
         let directory = workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}{name}"));
         for (file, _) in workspace.list_files(&directory).await? {
-            workspace
-                .run_helper(&[
-                    "like",
-                    &old_file,
-                    &format!("{directory}/{file}"),
-                    "--private",
-                ])
-                .await?;
+            let path = format!("{directory}/{file}");
+            let command = ["like", &old_file, &path, "--private"];
+            workspace.run_helper(&command).await?;
         }
-        workspace
-            .run_helper(&["like", &old_directory, &directory, "--private"])
-            .await?;
+        let command = ["like", &old_directory, &directory, "--private"];
+        workspace.run_helper(&command).await?;
     }
     Ok(())
 }

@@ -6,15 +6,12 @@
 use base::error::ShownError;
 use base::shell::quote;
 use diagnosis::model::{Refusal, RefusalId};
-use engine::Failure;
-use engine::stamp;
+use engine::{Failure, StepId, refuse, stamp};
 use jiff::{SignedDuration, Timestamp};
 
 use super::Recovery;
 use super::plan::rejoins;
 use crate::member_files::files::read_history;
-use engine::StepId;
-use engine::refuse;
 
 impl Recovery {
     /// Whether the new cluster was started, or that was attempted.
@@ -85,10 +82,8 @@ impl Recovery {
 
     /// Fails if members still have to join through a first member that is unreachable.
     pub(crate) fn check_first_is_reachable(&self) -> Result<(), ShownError> {
-        let has_joins = self
-            .members
-            .iter()
-            .any(|member| rejoins(member) && !member.record.has_joined);
+        let mut members = self.members.iter();
+        let has_joins = members.any(|member| rejoins(member) && !member.record.has_joined);
         let was_removed = self.is_destroyed(self.first_member()) && self.joined_member().is_some();
         if !has_joins || was_removed || !self.is_first_unreachable() {
             return Ok(());
@@ -98,10 +93,17 @@ impl Recovery {
             "{name}, the first member of the new cluster, is unreachable"
         ))
         .with_hint("Bring its node back, then resume.");
-        Err(error.with_hint(match self.is_only_member_unreachable() {
-            true => format!("If that machine is permanently lost, roll back and recover again:\n  {} --destroyed {}", self.context.rollback_command(), quote(name)),
-            false => format!("If that machine is permanently lost, run:\n  {} --destroyed {}", self.context.resume_command(), quote(name)),
-        }))
+        let (action, command) = match self.is_only_member_unreachable() {
+            true => (
+                "roll back and recover again",
+                self.context.rollback_command(),
+            ),
+            false => ("run", self.context.resume_command()),
+        };
+        Err(error.with_hint(format!(
+            "If that machine is permanently lost, {action}:\n  {command} --destroyed {}",
+            quote(name)
+        )))
     }
 
     /// Puts every member back as it was found.
@@ -138,10 +140,7 @@ impl Recovery {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
         }
-        for (position, node) in self
-            .reached_nodes()
-            .filter(|(_, node)| node.is_locked_by(&self.context.lock_holder.run))
-        {
+        for (position, node) in self.locked_nodes() {
             if let Some(saved) = self.saved_definition(position)? {
                 node.manager.restore(&saved).await?;
             }

@@ -50,13 +50,12 @@ impl Recovery {
     /// The copies of the source's history, and the backup. Empty if a salvage has nothing to gain.
     fn salvage_inputs(&self, evidence: &Evidence) -> Vec<PathBuf> {
         let members = self.members.iter().zip(&evidence.candidates).enumerate();
+        let requested = evidence.requested_source;
         let members = members.filter(|(position, (member, candidate))| {
             evidence.may_gain_from_salvage()
                 && member.files.summary.is_some()
                 && candidate.history != Lineage::Different
-                && evidence
-                    .requested_source
-                    .is_none_or(|only| only == *position)
+                && requested.is_none_or(|only| only == *position)
         });
         let mut paths = Vec::new();
         for (_, (member, candidate)) in members {
@@ -161,11 +160,8 @@ impl Recovery {
         }
         evidence.salvage = Some(facts_of(&salvage, &summary));
         if let Some(refusal) = evidence.lossy_salvage().filter(|_| !accepts_data_loss) {
-            let sentence = format!(
-                "{}. {}",
-                refusal.sentence,
-                self.with_member_names(summary).claims().join(" ")
-            );
+            let claims = self.with_member_names(summary).claims().join(" ");
+            let sentence = format!("{}. {claims}", refusal.sentence);
             return refuse(Refusal {
                 sentence: sentence.trim_end_matches('.').to_owned(),
                 ..refusal

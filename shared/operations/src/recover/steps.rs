@@ -17,7 +17,7 @@ use node::{JoinSettings, MemberDefinition};
 use super::Recovery;
 use super::member::Node;
 use super::plan::Plan;
-use super::record::RecoveredData;
+use super::record::{self, RecoveredData};
 use super::restore::RESTORED_MEMBER_DIR;
 use crate::member_files::files::state_if_sound;
 use crate::replace::api_server;
@@ -41,10 +41,8 @@ impl Recovery {
     pub(super) async fn lock(&mut self) -> Result<(), Failure> {
         for (position, node) in self.reached_nodes() {
             node.manager.lock(&self.context.lock_holder).await?;
-            let journal = Journal::open(
-                &self.member_runs_dir(position),
-                &self.context.lock_holder.run,
-            )?;
+            let runs_dir = self.member_runs_dir(position);
+            let journal = Journal::open(&runs_dir, &self.context.lock_holder.run)?;
             // A resumed run keeps the saved definition, because stopping the member may have changed it.
             if self.saved_definition(position)?.is_none() {
                 journal.save_definition(&node.manager.definition(&self.new_start(node)).await?)?;
@@ -68,25 +66,20 @@ impl Recovery {
             let member = &self.members[position];
             if candidate.live.is_some()
                 && member.files.database().is_none()
-                && let Some(endpoint) = member
-                    .find_in(&self.observation)
-                    .and_then(|observed| observed.endpoint.as_ref())
+                && let Some(observed) = member.find_in(&self.observation)
+                && let Some(endpoint) = &observed.endpoint
             {
                 let path = self.snapshot_path(&format!("-live-{position}"));
                 let client = self.context.cluster.client(endpoint).await?;
                 self.save_snapshot(&client, &path).await?;
-                self.context.note(&format!(
-                    "saved a snapshot of {} as {}",
-                    member.name(),
-                    path.display()
-                ));
+                let (name, path) = (member.name(), path.display());
+                let note = format!("saved a snapshot of {name} as {path}");
+                self.context.note(&note);
             }
         }
         for member in &mut self.members {
-            if member
-                .node
-                .as_ref()
-                .is_some_and(|node| node.view.runtime != RuntimeState::Stopped)
+            if let Some(node) = &member.node
+                && node.view.runtime != RuntimeState::Stopped
             {
                 member.files.forget_last_segment();
             }
@@ -159,10 +152,7 @@ impl Recovery {
         for (position, node) in self.reached_nodes() {
             let stays_stopped =
                 node.view.runtime == RuntimeState::Stopped && !node.view.restarts_by_itself;
-            if !stays_stopped
-                || !node.is_locked_by(&self.context.lock_holder.run)
-                || self.has_log_changed(position).await?
-            {
+            if !stays_stopped || !self.has_locked(node) || self.has_log_changed(position).await? {
                 return Err(Failure::failed(format!(
                     "{} was started or unlocked during the recovery",
                     node.view.place
@@ -171,13 +161,9 @@ impl Recovery {
         }
         self.set_aside(self.record.first).await?;
         let (_, workspace) = self.first_member().node_and_workspace()?;
-        Ok(workspace
-            .run_helper(&[
-                "rename",
-                &workspace.scratch_path(RESTORED_MEMBER_DIR),
-                &workspace.paths.member_dir(),
-            ])
-            .await?)
+        let from = workspace.scratch_path(RESTORED_MEMBER_DIR);
+        let to = workspace.paths.member_dir();
+        Ok(workspace.run_helper(&["rename", &from, &to]).await?)
     }
 
     pub(crate) async fn has_log_changed(&self, position: usize) -> Result<bool, ShownError> {
@@ -207,10 +193,7 @@ impl Recovery {
         for warning in results.into_iter().filter_map(Result::err) {
             self.context.warn(&warning);
         }
-        for (_, node) in self
-            .reached_nodes()
-            .filter(|(_, node)| node.is_locked_by(&self.context.lock_holder.run))
-        {
+        for (_, node) in self.locked_nodes() {
             node.manager.release().await?;
         }
         Ok(())
@@ -237,17 +220,13 @@ impl Recovery {
     }
 
     pub(crate) fn recovered_data(&self) -> Result<&RecoveredData, ShownError> {
-        self.record
-            .data
-            .as_ref()
-            .ok_or_else(|| ShownError::failed("the journal does not name the recovered data"))
+        let data = self.record.data.as_ref();
+        data.ok_or_else(|| ShownError::failed("the journal does not name the recovered data"))
     }
 
     pub(crate) fn has_new_data(&self, node: &Node) -> bool {
-        node.view
-            .data
-            .identity
-            .is_some_and(|identity| Some(identity.cluster) == self.record.new_cluster)
+        let identity = node.view.data.identity;
+        identity.is_some_and(|identity| Some(identity.cluster) == self.record.new_cluster)
     }
 
     /// The settings with which the first member starts the new cluster.
@@ -259,21 +238,25 @@ impl Recovery {
     }
 
     pub(crate) fn reached_nodes(&self) -> impl Iterator<Item = (usize, &Node)> {
-        self.members
-            .iter()
-            .enumerate()
-            .filter_map(|(position, member)| Some((position, member.node.as_ref()?)))
+        let members = self.members.iter().enumerate();
+        members.filter_map(|(position, member)| Some((position, member.node.as_ref()?)))
+    }
+
+    /// Whether the node's lock file belongs to this run.
+    pub(crate) fn has_locked(&self, node: &Node) -> bool {
+        let lock = node.view.lock.as_ref();
+        lock.is_some_and(|lock| lock.run == self.context.lock_holder.run)
+    }
+
+    pub(crate) fn locked_nodes(&self) -> impl Iterator<Item = (usize, &Node)> {
+        self.reached_nodes()
+            .filter(move |(_, node)| self.has_locked(node))
     }
 
     pub(crate) async fn refresh_nodes(&mut self) -> Result<(), ShownError> {
-        let nodes = self
-            .members
-            .iter_mut()
-            .filter_map(|member| member.node.as_mut());
-        join_all(nodes.map(Node::refresh))
-            .await
-            .into_iter()
-            .collect()
+        let nodes = self.members.iter_mut().filter_map(|m| m.node.as_mut());
+        let results = join_all(nodes.map(Node::refresh)).await;
+        results.into_iter().collect()
     }
 
     /// The directory of a member's own journal, with its definition and the steps of its join.
@@ -285,11 +268,8 @@ impl Recovery {
         &self,
         position: usize,
     ) -> Result<Option<MemberDefinition>, ShownError> {
-        Ok(load_definition(
-            &self
-                .member_runs_dir(position)
-                .join(&self.context.lock_holder.run),
-        )?)
+        let run = &self.context.lock_holder.run;
+        Ok(load_definition(&self.member_runs_dir(position).join(run))?)
     }
 
     pub(crate) fn save_record(&mut self) -> Result<(), ShownError> {
@@ -300,12 +280,9 @@ impl Recovery {
                 }
             }
         }
-        self.record.members = self
-            .members
-            .iter()
-            .map(|member| member.record.clone())
-            .collect();
-        self.record.store(self.context.journal()?)
+        self.record.members = self.members.iter().map(|m| m.record.clone()).collect();
+        let journal = self.context.journal()?;
+        Ok(journal.save_json(record::FILE, &self.record)?)
     }
 
     /// Streams a member's snapshot to `path`, which only ever holds a verified one.

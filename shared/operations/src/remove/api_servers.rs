@@ -37,10 +37,8 @@ impl Removal {
 
     async fn find_api_clients(&self) -> Option<ApiClients> {
         let server = self.state.node.dependent_api_server?;
-        let listed = self
-            .candidate()
-            .member()
-            .and_then(|m| m.observed.node.clone());
+        let candidate = self.candidate();
+        let listed = candidate.member().and_then(|m| m.observed.node.clone());
         let mut node = NodeObservation {
             name: self.record.node.clone(),
             ..listed.unwrap_or_default()
@@ -53,12 +51,9 @@ impl Removal {
         let mut hosts_files = String::new();
         // Only other nodes are read, because some installers point each node's files at that node itself.
         for other in self.context.cluster.settings().nodes.all() {
-            let is_target = node
-                .addresses
-                .iter()
-                .chain([&node.name])
-                .any(|name| other.has_name(name));
-            if let (false, Ok(machine)) = (is_target, other.machine) {
+            let mut names = node.addresses.iter().chain([&node.name]);
+            let is_target = names.any(|name| other.has_name(name));
+            if !is_target && let Ok(machine) = other.machine {
                 hosts_files += &(machine.read_text("/etc/hosts").await.unwrap_or_default() + "\n");
                 let config = machine.read_text(ADMIN_CONFIG).await.unwrap_or_default();
                 let source = format!("{ADMIN_CONFIG} on {}", machine.name());
@@ -73,12 +68,10 @@ impl Removal {
             }
         }
         let kubeconfig_url = self.context.cluster.api_server().unwrap_or_default();
-        Some(
-            match node::leads_to_node(&kubeconfig_url, "", &node, server.port()).await {
-                true => ApiClients::ThisKubeconfig,
-                false => ApiClients::NoneFound,
-            },
-        )
+        match node::leads_to_node(&kubeconfig_url, "", &node, server.port()).await {
+            true => Some(ApiClients::ThisKubeconfig),
+            false => Some(ApiClients::NoneFound),
+        }
     }
 
     /// Refuses to stop the control-plane endpoint, unless it is already down with its member.
@@ -96,10 +89,8 @@ impl Removal {
                       kube-proxy and cluster-info ConfigMaps, in every kubelet.conf and admin.conf, \
                       and in your users' kubeconfigs.";
         let refusal = Refusal::new(RefusalId::ControlPlaneEndpoint, sentence, remedy);
-        self.candidate()
-            .member()?
-            .answers_as_listed
-            .then_some(refusal)
+        let is_running = self.candidate().member()?.answers_as_listed;
+        is_running.then_some(refusal)
     }
 
     /// Says what stops working together with the member.
@@ -155,10 +146,7 @@ impl Removal {
         let urls = target.peer_urls.iter().chain(&target.client_urls);
         let hosts = urls.filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host));
         let hosts = hosts.filter(|host| !is_loopback(host));
-        hosts
-            .collect::<std::collections::BTreeSet<_>>()
-            .into_iter()
-            .collect()
+        Vec::from_iter(std::collections::BTreeSet::from_iter(hosts))
     }
 
     /// The nodes whose API server still names the removed member. `None` if no flags were read.
@@ -167,32 +155,23 @@ impl Removal {
         let is_old = |url: &String| {
             Endpoint::parse(url, true).is_ok_and(|endpoint| hosts.contains(&endpoint.host))
         };
-        let stale = self
-            .api_servers
-            .as_ref()?
-            .iter()
-            .filter(|server| server.etcd_servers.iter().any(is_old));
+        let servers = self.api_servers.as_ref()?.iter();
+        let stale = servers.filter(|server| server.etcd_servers.iter().any(is_old));
         Some(stale.map(|server| server.node.as_str()).collect())
     }
 }
 
 /// The API servers that the Kubernetes API shows, or else those that run on the reachable nodes.
 async fn find_api_servers(context: &Context, observation: &Observation) -> Option<Vec<ApiServer>> {
-    let listed = observation
-        .kubernetes
-        .iter()
-        .flat_map(|kubernetes| &kubernetes.api_servers);
+    let listed = observation.kubernetes.iter().flat_map(|k| &k.api_servers);
     let mut servers: Vec<_> = listed.cloned().collect();
     if !servers.is_empty() {
         return Some(servers);
     }
     let nodes = context.cluster.settings().nodes.all().into_iter();
     for machine in nodes.filter_map(|node| node.machine.ok()) {
-        for pid in machine
-            .process_ids(&["kube-apiserver"])
-            .await
-            .unwrap_or_default()
-        {
+        let pids = machine.process_ids(&["kube-apiserver"]).await;
+        for pid in pids.unwrap_or_default() {
             let command = machine.process_strings(pid, "cmdline").await;
             // The API server's flags have the same syntax as etcd's.
             let flags = EtcdConfig::from_command(command.iter().map(String::as_str), []);
@@ -215,13 +194,8 @@ async fn stored_endpoint(context: &Context) -> Option<String> {
         key: KUBEADM_CONFIG_KEY.into(),
         ..RangeRequest::default()
     };
-    let response = context
-        .survivor_client()
-        .await
-        .ok()?
-        .range(request)
-        .await
-        .ok()?;
+    let client = context.survivor_client().await.ok()?;
+    let response = client.range(request).await.ok()?;
     parse_control_plane_endpoint(&String::from_utf8_lossy(&response.kvs.first()?.value))
 }
 

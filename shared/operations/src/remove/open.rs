@@ -79,12 +79,10 @@ impl Removal {
             None if resolved.target.name.is_empty() => name.to_owned(),
             None => resolved.target.name.clone(),
         };
+        let cluster_id = observation.cluster_id.map(|id| id.to_string());
         let run = Run {
             member,
-            cluster: observation
-                .cluster_id
-                .map(|id| id.to_string())
-                .unwrap_or_default(),
+            cluster: cluster_id.unwrap_or_default(),
             old_id: candidate.entry().map(|entry| entry.id),
             ..Run::new(Kind::Remove, name)
         };
@@ -139,10 +137,8 @@ impl Removal {
         let is_listed = observation
             .listed()
             .any(|(entry, _)| Some(entry.id) == run.old_id);
-        context
-            .run_mut()
-            .snapshot
-            .take_if(|path| is_listed || !path.is_file());
+        let snapshot = &mut context.run_mut().snapshot;
+        snapshot.take_if(|path| is_listed || !path.is_file());
         let mut removal = Self::new(context, observation, record).await;
         removal.state.continue_run(run);
         // The journal has a restart policy only once the step `Save` has finished.
@@ -172,15 +168,10 @@ impl Removal {
                 has_cluster_api |= machine.exists(CLUSTER_API_DIRECTORY).await;
             }
         }
+        let (target, node) = (record.target.clone(), NodeView::default());
         Self {
             has_cluster_api,
-            state: ReplacementState::new(
-                &context.cluster,
-                observation,
-                record.target.clone(),
-                NodeView::default(),
-            )
-            .await,
+            state: ReplacementState::new(&context.cluster, observation, target, node).await,
             snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
             machine: MachineAccess::Unreachable,
             definition: None,
@@ -200,10 +191,7 @@ impl Removal {
         is_optional: bool,
     ) -> Result<(), ShownError> {
         let (observation, run) = (&self.state.observation, self.context.run());
-        let mut nodes = observation
-            .kubernetes
-            .iter()
-            .flat_map(|kubernetes| &kubernetes.nodes);
+        let mut nodes = observation.kubernetes.iter().flat_map(|k| &k.nodes);
         let is_ready = nodes.any(|node| node.name == self.record.node && node.ready == Some(true));
         let request = NodeRequest {
             target_name: &run.named,
@@ -241,7 +229,7 @@ fn check_destroyed(
     let is_same = |other: &String| {
         *other == name
             || *other == resolved.target.name
-            || target::find(observation, other, false)
+            || target::find(observation, other, /* is_node */ false)
                 .is_ok_and(|found| found.target == resolved.target)
     };
     match destroyed.iter().find(|other| !is_same(other)) {

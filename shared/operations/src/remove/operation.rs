@@ -121,7 +121,7 @@ impl Operation for Removal {
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
         self.context.lock_for_rollback().await?;
-        self.observe_uncached(false).await?;
+        self.observe_uncached(/* with_hashes */ false).await?;
         self.rollback_refusal().map_or(Ok(()), engine::refuse)?;
         if let Some((node, definition)) = self.context.node.as_ref().zip(self.definition.as_ref()) {
             self.context.check_lock_not_lost().await?;
@@ -129,10 +129,8 @@ impl Operation for Removal {
         } else if self.record.stops_member && self.machine == MachineAccess::Unreachable {
             return engine::refuse(self.unreachable_node_refusal());
         }
-        let sentence = format!(
-            "rolled back: \"{}\" is as it was before",
-            self.context.run().member
-        );
+        let name = self.context.run().member;
+        let sentence = format!("rolled back: \"{name}\" is as it was before");
         Ok((Outcome::RolledBack, sentence))
     }
 
@@ -181,16 +179,12 @@ impl ClusterOperation for Removal {
             blockers.push(Refusal::new(RefusalId::NotOursToChange, sentence, remedy));
         }
         blockers.extend(self.endpoint_refusal());
-        refusals::check_removal(
-            &self.state,
-            options,
-            blockers,
-            self.machine == MachineAccess::Reached,
-        )
+        let is_reached = self.machine == MachineAccess::Reached;
+        refusals::check_removal(&self.state, options, blockers, is_reached)
     }
 
     async fn observe(&mut self, _with_hashes: bool) -> Result<(), Failure> {
-        self.state.observation = self.context.observe(false).await?;
+        self.state.observation = self.context.observe(/* with_hashes */ false).await?;
         if let Some(node) = &self.context.node {
             self.state.node = node.observe().await?;
         }
@@ -206,13 +200,8 @@ impl MemberOperation for Removal {
 
     /// Only the entry that the user confirmed, even if another has taken its name or address since.
     fn removals(&self) -> Vec<MemberId> {
-        let view = self.state.view();
-        Vec::from_iter(
-            self.context
-                .run()
-                .old_id
-                .filter(|id| view.member(*id).is_some()),
-        )
+        let (view, old_id) = (self.state.view(), self.context.run().old_id);
+        Vec::from_iter(old_id.filter(|id| view.member(*id).is_some()))
     }
 
     fn definition(&self) -> Option<&MemberDefinition> {
@@ -228,12 +217,8 @@ impl MemberOperation for Removal {
     }
 
     fn runs_successor(&self) -> bool {
-        let old_id = self.context.run().old_id;
-        self.removals().is_empty()
-            && self
-                .state
-                .entry()
-                .is_some_and(|entry| Some(entry.id) != old_id)
+        let (entry, old_id) = (self.state.entry(), self.context.run().old_id);
+        self.removals().is_empty() && entry.is_some_and(|entry| Some(entry.id) != old_id)
     }
 
     fn has_successor_data(&self) -> bool {
@@ -268,16 +253,14 @@ impl Step<Removal> for Verify {
 
     fn describe(&self, removal: &Removal) -> StepText {
         let effect = "Check that no healthy member lists it any more, disarm its alarms and release the locks.";
-        StepText::new(
-            effect,
-            ["member list", "alarm list"].map(|words| removal.state.etcdctl(words)),
-        )
+        let commands = ["member list", "alarm list"].map(|words| removal.state.etcdctl(words));
+        StepText::new(effect, commands)
     }
 
     async fn run(&self, removal: &mut Removal) -> Result<(), Failure> {
         let old_id = removal.context.run().old_id;
         engine::poll(removal, VERIFY_SECONDS, async |removal| {
-            removal.observe(false).await?;
+            removal.observe(/* with_hashes */ false).await?;
             let has_disarmed = disarm_stale_alarms(removal).await?;
             let error = match removal.context.agreed_member_list().await {
                 Ok(list) if list.iter().any(|entry| Some(entry.id) == old_id) => {

@@ -16,10 +16,8 @@ impl Removal {
     pub(super) fn describe_plan(&self) -> Summary {
         let (run, candidate, view) = (self.context.run(), self.candidate(), &self.state.node);
         let (name, member) = (&run.member, candidate.member());
-        let (healthy, voters) = (
-            candidate.survivors().count(),
-            candidate.other_voters().count(),
-        );
+        let healthy = candidate.survivors().count();
+        let voters = candidate.other_voters().count();
         let (now, after) = (candidate.view.quorum.tolerance, tolerance(healthy, voters));
         let status = member.map_or("it is not in the member list", |m| {
             m.health.reason().unwrap_or("it is healthy")
@@ -50,14 +48,10 @@ impl Removal {
             );
         }
         notes.extend(self.rejoin_warning());
-        facts.push((
-            "failures tolerated",
-            format!("{} now, {} afterwards", now.max(0), after.max(0)),
-        ));
-        let id = run
-            .old_id
-            .filter(|id| id.to_string() != *name)
-            .map_or_else(String::new, |id| format!(" ({id})"));
+        let tolerated = format!("{} now, {} afterwards", now.max(0), after.max(0));
+        facts.push(("failures tolerated", tolerated));
+        let id = run.old_id.filter(|id| id.to_string() != *name);
+        let id = id.map_or_else(String::new, |id| format!(" ({id})"));
         Summary {
             schema: "kubectl-etcd/remove-plan/v1",
             cluster_id: self.state.observation.cluster_id,
@@ -81,11 +75,8 @@ impl Removal {
         let (run, candidate, options) =
             (self.context.run(), self.candidate(), &self.context.options);
         let quorum = candidate.view.quorum;
-        let mut report = Report::new(
-            &self.context,
-            "kubectl-etcd/remove-report/v1",
-            Outcome::Removed,
-        );
+        let schema = "kubectl-etcd/remove-report/v1";
+        let mut report = Report::new(&self.context, schema, Outcome::Removed);
         report.subject = format!("member \"{}\"", run.member);
         report.result = format!(
             "the cluster has {}, and tolerates {}",
@@ -95,21 +86,14 @@ impl Removal {
                 count => pluralize(count.unsigned_abs(), "failure"),
             }
         );
-        report.facts.push((
-            "members",
-            labels(candidate.view.listed().map(|(_, member)| member)),
-        ));
+        let members = labels(candidate.view.listed().map(|(_, member)| member));
+        report.facts.push(("members", members));
         for (_, path) in &run.set_aside {
             report
                 .facts
                 .push(("old data", format!("{path} in {}", run.place)));
         }
-        let unhealthy = labels(
-            candidate
-                .view
-                .voters()
-                .filter(|member| !member.health.is_healthy()),
-        );
+        let unhealthy = labels(candidate.view.voters().filter(|m| !m.health.is_healthy()));
         if !unhealthy.is_empty() {
             report.next.push(format!(
                 "Still not healthy: {unhealthy}. For the next step, run:\n  {}",
@@ -132,7 +116,26 @@ impl Removal {
                 nodes.join(", ")
             )),
         }
-        let goal = match quorum.voters {
+        if !run.set_aside.is_empty() {
+            let cleanup = options.cleanup_command(&self.state.target.name);
+            report.next.push(format!(
+                "To delete the old data once you no longer need it:\n  {cleanup}"
+            ));
+        }
+        report.next.push(self.follow_up_steps());
+        report.details = json!({
+            "old_id": run.old_id,
+            "voters": quorum.voters,
+            "tolerance": quorum.tolerance,
+            "api_servers_with_old_address": stale,
+        });
+        report
+    }
+
+    /// Lists the steps that retire the node, or that add a member in its place.
+    fn follow_up_steps(&self) -> String {
+        let candidate = self.candidate();
+        let goal = match candidate.view.quorum.voters {
             _ if self.record.is_shrink => "To retire the node",
             ..3 => "To get back to three members",
             _ => "To add a member in its place",
@@ -151,20 +154,7 @@ impl Removal {
                 candidate.join_command()
             );
         }
-        if !run.set_aside.is_empty() {
-            let cleanup = options.cleanup_command(&self.state.target.name);
-            report.next.push(format!(
-                "To delete the old data once you no longer need it:\n  {cleanup}"
-            ));
-        }
-        report.next.push(format!("{goal}:{steps}"));
-        report.details = json!({
-            "old_id": run.old_id,
-            "voters": quorum.voters,
-            "tolerance": quorum.tolerance,
-            "api_servers_with_old_address": stale,
-        });
-        report
+        format!("{goal}:{steps}")
     }
 
     /// Warns that a removed k3s or RKE2 server which was not stopped joins again at its next start.

@@ -49,10 +49,8 @@ fn describe_failed_checks(server: &str, response: &str) -> String {
     if failed.is_empty() {
         return response.lines().next().unwrap_or_default().to_owned();
     }
-    format!(
-        "the API server {server} is not ready: {}",
-        failed.join(", ")
-    )
+    let failed = failed.join(", ");
+    format!("the API server {server} is not ready: {failed}")
 }
 
 #[cfg(test)]

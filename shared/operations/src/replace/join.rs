@@ -10,10 +10,9 @@ use base::retry::Retry;
 use base::shell::quote;
 use diagnosis::view::majority_leader;
 use engine::journal::Event;
-use engine::{Failure, Options, Step, StepId, StepText};
-use indicatif::ProgressBar;
+use engine::{Failure, Step, StepId, StepText};
 use node::NodeStep;
-use node::view::RuntimeState;
+use node::view::{NodeView, RuntimeState};
 
 use super::Replacement;
 use crate::member::state::{ProcessState, ReplacementState};
@@ -49,10 +48,8 @@ impl Step<Replacement> for Add {
             quote(name),
             quote(&urls)
         );
-        StepText::new(
-            format!("Add {name} at {urls} as a {role}, with a new id."),
-            [state.etcdctl(&add)],
-        )
+        let effect = format!("Add {name} at {urls} as a {role}, with a new id.");
+        StepText::new(effect, [state.etcdctl(&add)])
     }
 
     async fn run(&self, replacement: &mut Replacement) -> Result<(), Failure> {
@@ -63,11 +60,8 @@ impl Step<Replacement> for Add {
             context.check_before_change().await?;
             let urls = target.peer_urls.clone();
             let request = async {
-                Ok(context
-                    .survivor_client()
-                    .await?
-                    .member_add(urls, learner)
-                    .await?)
+                let client = context.survivor_client().await?;
+                Ok(client.member_add(urls, learner).await?)
             };
             let response: Result<_, ShownError> = request.await;
             // The response can be lost, so only the member list decides whether the member was added.
@@ -75,11 +69,8 @@ impl Step<Replacement> for Add {
                 Ok(list) => list,
                 Err(error) => return Ok(Some(error)),
             };
-            let Some(id) = list
-                .iter()
-                .find(|entry| target.has_any_peer_url(&entry.peer_urls))
-                .map(|entry| entry.id)
-            else {
+            let added = list.iter().find(|e| target.has_any_peer_url(&e.peer_urls));
+            let Some(id) = added.map(|entry| entry.id) else {
                 let missing = "the new member is not in the member list after it was added";
                 return Ok(response.err().or(Some(ShownError::failed(missing))));
             };
@@ -87,7 +78,7 @@ impl Step<Replacement> for Add {
             Ok(None)
         })
         .await?;
-        replacement.observe(false).await
+        replacement.observe(/* with_hashes */ false).await
     }
 }
 
@@ -112,31 +103,19 @@ impl Step<Replacement> for Recreate {
     }
 
     fn describe(&self, replacement: &Replacement) -> StepText {
-        let (view, new, stamp) = (
-            &replacement.state.node,
-            &replacement.new_start(),
-            &replacement.context.run().stamp,
-        );
-        let commands = replacement
-            .node
-            .manual_commands(NodeStep::Recreate { new, stamp });
+        let (node, view) = (&replacement.node, &replacement.state.node);
+        let (new, stamp) = (&replacement.new_start(), &replacement.context.run().stamp);
+        let commands = node.manual_commands(NodeStep::Recreate { new, stamp });
         if let Some(effect) = &view.terms.recreate {
             return StepText::new(effect, commands);
         }
         if replacement.state.has_join_settings() {
-            return StepText::new(
-                format!(
-                    "Start {}. Its configuration is already correct.",
-                    view.place
-                ),
-                [],
-            );
+            let place = &view.place;
+            let effect = format!("Start {place}. Its configuration is already correct.");
+            return StepText::new(effect, []);
         }
-        let removed: String = new
-            .removed
-            .iter()
-            .map(|flag| format!(", without --{flag}"))
-            .collect();
+        let flags = new.removed.iter();
+        let removed: String = flags.map(|flag| format!(", without --{flag}")).collect();
         let action = match &view.settings.config_file {
             Some(file) => format!("Edit \"{file}\" and start"),
             None => "Re-create and start".to_owned(),
@@ -153,14 +132,13 @@ impl Step<Replacement> for Recreate {
         let definition = replacement.definition().ok_or_else(|| {
             Failure::failed("cannot start the member because its configuration was not saved")
         })?;
-        replacement.context.check_before_change().await?;
-        replacement
-            .node
-            .write_join_settings(&replacement.new_start(), &replacement.context.run().stamp)
-            .await?;
-        replacement.context.check_before_change().await?;
-        replacement.node.start(definition).await?;
-        replacement.observe_uncached(false).await
+        let Replacement { context, node, .. } = &*replacement;
+        context.check_before_change().await?;
+        let (settings, stamp) = (replacement.new_start(), context.run().stamp);
+        node.write_join_settings(&settings, &stamp).await?;
+        context.check_before_change().await?;
+        node.start(definition).await?;
+        replacement.observe_uncached(/* with_hashes */ false).await
     }
 }
 
@@ -183,9 +161,7 @@ impl Step<Replacement> for Wait {
         let entry = state.entry();
         state.id_to_remove().is_none()
             && entry.is_some_and(|entry| entry.is_started() && !entry.is_learner)
-            && state
-                .target_health()
-                .is_some_and(|health| health.is_healthy())
+            && state.target_health().is_some_and(|h| h.is_healthy())
     }
 
     fn describe(&self, replacement: &Replacement) -> StepText {
@@ -205,23 +181,19 @@ impl Step<Replacement> for Wait {
     }
 
     async fn run(&self, replacement: &mut Replacement) -> Result<(), Failure> {
-        let progress = replacement
-            .context
-            .progress("waiting for the new member", None);
-        wait_until_voter(replacement, &progress).await
+        wait_until_voter(replacement).await
     }
 }
 
-async fn wait_until_voter(
-    replacement: &mut Replacement,
-    progress: &ProgressBar,
-) -> Result<(), Failure> {
+async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> {
+    let activity = "waiting for the new member";
+    let progress = replacement.context.progress(activity, None);
     let begun = Instant::now();
     let mut promotion_error = None;
     let mut has_warned = false;
     let mut election = Retry::for_seconds(ELECTION_SECONDS);
     loop {
-        replacement.observe(false).await?;
+        replacement.observe(/* with_hashes */ false).await?;
         if Wait.is_done(replacement) {
             return Ok(());
         }
@@ -258,42 +230,34 @@ async fn wait_until_voter(
             return Err(replacement.context.no_survivor_error().into());
         }
         if begun.elapsed() > replacement.context.options.wait_timeout() {
-            return Err(timeout_failure(
-                &replacement.state,
-                &replacement.context.options,
-                &awaited,
-                promotion_error,
-            ));
+            return Err(timeout_failure(replacement, &awaited, promotion_error));
         }
-        // The member may still start, but the user should know why the wait is long.
         let view = &replacement.state.node;
-        let log_line = view
-            .exit_log_line
-            .as_deref()
-            .map(node::log_message)
-            .unwrap_or_default();
-        // A new pod can inherit the restart count of the old one before it has logged anything.
-        let has_crashed = !log_line.is_empty() || begun.elapsed() > START_WARNING_DELAY;
-        if view.runtime == RuntimeState::CrashLooping && has_crashed && !has_warned {
-            let text = format!(
-                "{awaited}; {} is {}: {log_line}",
-                view.place, view.runtime_text
-            );
-            replacement.context.warn(&text);
-            has_warned = true;
-        }
-        let advice = &view.terms.not_started_advice;
-        if view.runtime == RuntimeState::Stopped
-            && !has_warned
-            && !advice.is_empty()
-            && begun.elapsed() > START_WARNING_DELAY
-        {
-            let text = format!("{} does not start: {advice}", view.place);
-            replacement.context.warn(&text);
+        if !has_warned && let Some(warning) = start_warning(view, &awaited, begun.elapsed()) {
+            replacement.context.warn(&warning);
             has_warned = true;
         }
         progress.set_message(awaited);
         replacement.context.pause().await?;
+    }
+}
+
+/// Explains a long wait if the member crashes or stays stopped. It may still start later.
+fn start_warning(view: &NodeView, awaited: &str, waited: Duration) -> Option<String> {
+    let (place, advice) = (&view.place, &view.terms.not_started_advice);
+    let log_line = view.exit_log_line.as_deref().map(node::log_message);
+    let log_line = log_line.unwrap_or_default();
+    let is_overdue = waited > START_WARNING_DELAY;
+    match view.runtime {
+        // A new pod can inherit the restart count of the old one before it has logged anything.
+        RuntimeState::CrashLooping if is_overdue || !log_line.is_empty() => Some(format!(
+            "{awaited}; {place} is {}: {log_line}",
+            view.runtime_text
+        )),
+        RuntimeState::Stopped if is_overdue && !advice.is_empty() => {
+            Some(format!("{place} does not start: {advice}"))
+        }
+        _ => None,
     }
 }
 
@@ -304,13 +268,10 @@ async fn stop_if_separate(replacement: &Replacement) -> Result<(), Failure> {
     }
     replacement.context.check_before_change().await?;
     replacement.node.stop().await?;
-    let error = ShownError::failed(format!(
-        "{} created a separate cluster and was stopped",
-        replacement.state.node.place
-    ));
-    Err(error
-        .with_hint("Check its `server` setting before you resume.")
-        .into())
+    let place = &replacement.state.node.place;
+    let message = format!("{place} created a separate cluster and was stopped");
+    let hint = "Check its `server` setting before you resume.";
+    Err(Failure::failed_with_hint(message, hint))
 }
 
 /// Whether the cluster has a quorum, or will have one when the new voter starts.
@@ -352,23 +313,20 @@ pub(crate) fn waiting_message(state: &ReplacementState) -> String {
 }
 
 fn timeout_failure(
-    state: &ReplacementState,
-    options: &Options,
+    Replacement { state, context, .. }: &Replacement,
     awaited: &str,
     promotion_error: Option<Box<ShownError>>,
 ) -> Failure {
     let mut error = ShownError::failed(format!(
         "the new member is not in sync after {} s: {awaited}",
-        options.wait_timeout().as_secs()
+        context.options.wait_timeout().as_secs()
     ));
     if let Some(why) = promotion_error {
         error = error.caused_by(why.message());
     }
     if state.node.runtime != RuntimeState::Running {
-        error = error.caused_by(format!(
-            "{} is {}",
-            state.node.place, state.node.runtime_text
-        ));
+        let runtime = format!("{} is {}", state.node.place, state.node.runtime_text);
+        error = error.caused_by(runtime);
     }
     if let Some(log_line) = &state.node.exit_log_line {
         error = error.caused_by(node::log_message(log_line));

@@ -48,10 +48,8 @@ impl Repair {
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
         let takes_over = false;
         let found = LocatedMember::locate(environment.clone(), name, takes_over).await?;
-        let candidate = Candidate::new(
-            ClusterView::new(&found.observation),
-            found.located.target.clone(),
-        );
+        let view = ClusterView::new(&found.observation);
+        let candidate = Candidate::new(view, found.located.target.clone());
         if found.unfinished.is_none()
             && !environment.options.overrides(RefusalId::TargetHealthy)
             && let Some(run) = Promotion::find_or_create_run(&candidate, name, &environment)?
@@ -64,10 +62,8 @@ impl Repair {
         let mut replacement = replacement
             .restart_if_finished_elsewhere(environment, name)
             .await?;
-        replacement
-            .state
-            .compare_files(&replacement.context, &replacement.node)
-            .await;
+        let (context, node) = (&replacement.context, &replacement.node);
+        replacement.state.compare_files(context, node).await;
         Ok(Self::Replace(Box::new(replacement)))
     }
 }
@@ -102,7 +98,7 @@ impl LocatedMember {
             let run = resumed_run.filter(|_| observation.has_current_list());
             let rescue = run
                 .filter(is_of_this_cluster)
-                .and_then(|run| rescue_hint(run, false));
+                .and_then(|run| rescue_hint(run, /* is_listed */ false));
             rescue.or_else(|| missing_member_hint(observation, name))
         };
         let (observation, named, located) =
@@ -129,7 +125,7 @@ impl LocatedMember {
 impl Replacement {
     /// Opens the replacement of the member `name`. If one is unfinished, that one is continued.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
-        let replacement = Self::find(environment.clone(), name, false).await?;
+        let replacement = Self::find(environment.clone(), name, /* takes_over */ false).await?;
         replacement
             .restart_if_finished_elsewhere(environment, name)
             .await
@@ -148,7 +144,7 @@ impl Replacement {
         let outcome = Outcome::Overtaken;
         Journal::open(&environment.options.runs_dir, &run.run)?
             .write(Event::Finished { outcome })?;
-        Self::find(environment, name, false).await
+        Self::find(environment, name, /* takes_over */ false).await
     }
 
     /// Opens the unfinished run called `name`, which may have been started on another machine.
@@ -157,7 +153,7 @@ impl Replacement {
         name: &str,
         continuation: Continuation,
     ) -> Result<Self, ShownError> {
-        let replacement = Self::find(environment, name, true).await?;
+        let replacement = Self::find(environment, name, /* takes_over */ true).await?;
         let Self { context, state, .. } = &replacement;
         if state.unfinished_run.is_none() {
             return Err(
@@ -165,11 +161,8 @@ impl Replacement {
                     .with_hint("start one with `kubectl etcd-replace node NAME`"),
             );
         }
-        let recorded = state
-            .node
-            .record
-            .as_ref()
-            .and_then(|record| record.aside_dir.clone());
+        let record = state.node.record.as_ref();
+        let recorded = record.and_then(|record| record.aside_dir.clone());
         match recorded.or(context.run().aside_dir) {
             Some(path)
                 if continuation == Continuation::Resume && context.options.aside_dir.is_none() =>
@@ -220,21 +213,15 @@ impl Replacement {
         run.place = node.description();
         if run.begun_at.is_none() {
             run.member.clone_from(&state.target.name);
-            run.cluster = state
-                .observation
-                .cluster_id
-                .map(|id| id.to_string())
-                .unwrap_or_default();
+            let cluster_id = state.observation.cluster_id.map(|id| id.to_string());
+            run.cluster = cluster_id.unwrap_or_default();
             run.old_id = state
                 .id_to_remove()
                 .filter(|_| state.unfinished_run.is_none());
         }
         let others = state.others();
         Self {
-            others: others
-                .iter()
-                .map(|m| (m.id(), m.label().to_owned()))
-                .collect(),
+            others: Vec::from_iter(others.iter().map(|m| (m.id(), m.label().to_owned()))),
             snapshot_stamp: stamp(Timestamp::now()),
             is_rejoin: false,
             api_server_status: None,
@@ -359,7 +346,7 @@ async fn retry_incomplete_probes(
     for _ in 1..HASH_ATTEMPTS {
         if state.base_candidate().should_compare_again() {
             tokio::time::sleep(Duration::from_secs(1)).await;
-            state.observation = cluster.observe_members(true).await?;
+            state.observation = cluster.observe_members(/* with_hashes */ true).await?;
         }
     }
     Ok(())
@@ -417,10 +404,8 @@ fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> 
     let view = ClusterView::new(observation);
     let mut missing = view.missing_members().into_iter();
     let missing = missing.find(|member| member.name == name || member.host == name)?;
-    let command = view.command_including_node(
-        &missing,
-        &format!("kubectl etcd-replace node {}", quote(name)),
-    );
+    let command = format!("kubectl etcd-replace node {}", quote(name));
+    let command = view.command_including_node(&missing, &command);
     Some(format!(
         "{} is not in the member list, but the settings of {} name it at {}. If that is still its \
          address, add it again with access to its node{}",
@@ -456,10 +441,8 @@ fn is_finished_elsewhere(run: &Run, state: &ReplacementState) -> bool {
         .entry()
         .is_some_and(|entry| entry.is_started() && !entry.is_learner);
     let (node, unreadable) = (&state.node, [RefusalId::HelperFailed, RefusalId::NoHelper]);
-    let is_read = node
-        .obstacles
-        .iter()
-        .all(|o| !unreadable.contains(&o.refusal));
+    let mut obstacles = node.obstacles.iter();
+    let is_read = obstacles.all(|o| !unreadable.contains(&o.refusal));
     let is_clean = node.lock.is_none() && node.record.is_none() && !node.data.in_container_layer;
     idle > Some(IDLE_SECONDS) && is_voter && state.entry_is_successor() && is_read && is_clean
 }

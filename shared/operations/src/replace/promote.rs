@@ -42,10 +42,8 @@ impl Promotion {
         let healthy_member = candidate
             .member()
             .filter(|member| member.health.is_healthy() && !view.has_wrong_data(member.id()));
-        let Some((entry, cluster)) = healthy_member
-            .and_then(MemberView::listed)
-            .zip(view.observation.cluster_id)
-        else {
+        let entry = healthy_member.and_then(MemberView::listed);
+        let Some((entry, cluster)) = entry.zip(view.observation.cluster_id) else {
             return Ok(None);
         };
         let new = Run {
@@ -102,10 +100,9 @@ impl Promotion {
         let voters = candidate.other_voters().count() + 1;
         let even_voters_note =
             format!("An even number of voting members ({voters}) adds no fault tolerance.");
-        defect_note
-            .into_iter()
-            .chain(voters.is_multiple_of(2).then_some(even_voters_note))
-            .collect()
+        let mut notes = Vec::from_iter(defect_note);
+        notes.extend(voters.is_multiple_of(2).then_some(even_voters_note));
+        notes
     }
 }
 
@@ -165,10 +162,8 @@ impl Operation for Promotion {
                 ));
             }
         };
-        Ok((
-            outcome,
-            format!("nothing to roll back: {reason}; the run is closed"),
-        ))
+        let sentence = format!("nothing to roll back: {reason}; the run is closed");
+        Ok((outcome, sentence))
     }
 
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
@@ -179,14 +174,11 @@ impl Operation for Promotion {
     }
 
     fn report(&self) -> Result<Report, ShownError> {
+        let schema = "kubectl-etcd/promote-report/v1";
         Ok(Report {
             subject: format!("member \"{}\"", self.context.run().member),
             result: "it is a healthy voting member".to_owned(),
-            ..Report::new(
-                &self.context,
-                "kubectl-etcd/promote-report/v1",
-                Outcome::Promoted,
-            )
+            ..Report::new(&self.context, schema, Outcome::Promoted)
         })
     }
 }
@@ -232,16 +224,12 @@ impl Step<Promotion> for Promote {
     fn describe(&self, promotion: &Promotion) -> StepText {
         let candidate = promotion.candidate();
         let arguments = format!("member promote {}", promotion.id);
-        StepText::new(
-            format!(
-                "Make {} a voting member. It keeps running with its data. This cannot be rolled back.",
-                candidate.target.name
-            ),
-            [candidate
-                .view
-                .commands()
-                .etcdctl(candidate.leader(), &arguments)],
-        )
+        let effect = format!(
+            "Make {} a voting member. It keeps running with its data. This cannot be rolled back.",
+            candidate.target.name
+        );
+        let commands = candidate.view.commands();
+        StepText::new(effect, [commands.etcdctl(candidate.leader(), &arguments)])
     }
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
@@ -269,10 +257,8 @@ pub(crate) async fn request_promotion(
 ) -> Result<(), Failure> {
     let (context, candidate) = (operation.context(), operation.candidate());
     context.check_before_change().await?;
-    let client = match candidate
-        .survivors()
-        .find(|voter| Some(voter.id()) == candidate.leader())
-    {
+    let leader = candidate.leader();
+    let client = match candidate.survivors().find(|m| Some(m.id()) == leader) {
         Some(leader) => context.cluster.client(leader.endpoint()).await?,
         None => context.survivor_client().await?,
     };
@@ -301,8 +287,8 @@ impl Step<Promotion> for Verify {
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
         engine::poll(promotion, STEP_TIMEOUT_SECONDS, async |promotion| {
-            let with_hashes = true;
-            promotion.observe(with_hashes).await?;
+            promotion.observe(/* with_hashes */ true).await?;
+            let options = &promotion.context.options;
             // A refusal closes the run, so that its lock does not block the repair.
             let candidate = promotion.candidate();
             if candidate.view.has_wrong_data(promotion.id) {
@@ -310,16 +296,10 @@ impl Step<Promotion> for Verify {
                     "{} was promoted, but its data differs from the other members'",
                     candidate.target.name
                 );
-                let refusal = Refusal::new(
-                    RefusalId::HashUnequal,
-                    sentence,
-                    "Replace it, as the health report advises.",
-                );
-                return engine::refuse(
-                    refusal.with_commands([promotion.context.options.health_command()]),
-                );
+                let remedy = "Replace it, as the health report advises.";
+                let refusal = Refusal::new(RefusalId::HashUnequal, sentence, remedy);
+                return engine::refuse(refusal.with_commands([options.health_command()]));
             }
-            let options = &promotion.context.options;
             let hint = format!("For the next step, run:\n  {}", options.health_command());
             Ok(new_voter_error(&promotion.candidate(), options).map(|fault| fault.with_hint(hint)))
         })

@@ -51,7 +51,7 @@ impl Replacement {
         }
         // Once the removal has begun, a new observation is required, because the last may still list the
         // member.
-        if let Err(failure) = self.observe(false).await
+        if let Err(failure) = self.observe(/* with_hashes */ false).await
             && self.has_begun(StepId::Remove)
         {
             return Err(failure);
@@ -72,7 +72,7 @@ impl Replacement {
     /// Restores the old member if that is still possible, or else withdraws the new one.
     pub(super) async fn undo(&mut self) -> Result<(Outcome, String), Failure> {
         self.context.lock_for_rollback().await?;
-        self.observe_uncached(true).await?;
+        self.observe_uncached(/* with_hashes */ true).await?;
         let name = self.state.target.name.clone();
         if self.can_restore() {
             self.restore().await?;
@@ -103,11 +103,8 @@ impl Replacement {
         if entry.is_none() && !self.has_begun(StepId::Add) {
             let sentence =
                 "the old member was already removed, and etcd never accepts its id again";
-            let refusal = Refusal::new(
-                RefusalId::TooLate,
-                sentence,
-                "Resume the replacement instead.",
-            );
+            let remedy = "Resume the replacement instead.";
+            let refusal = Refusal::new(RefusalId::TooLate, sentence, remedy);
             return refuse(refusal.with_commands([self.context.resume_command()]));
         }
         if let Some(voter) = entry.as_ref().filter(|e| e.is_started() && !e.is_learner) {

@@ -42,6 +42,7 @@ pub fn start(entry: EntryState, process: ProcessState) -> Start {
         Absent, CrashLooping, RunningAsMember, RunningForeign, RunningSilent, Stopped,
     };
     let start_at = |step, why| Start::At { step, why };
+    let stop = |why| start_at(StepId::Stop, why);
     match (entry, process) {
         (_, Absent) => Start::Refused {
             refusal: RefusalId::ProcessAbsent,
@@ -51,49 +52,33 @@ pub fn start(entry: EntryState, process: ProcessState) -> Start {
             refusal: RefusalId::TargetHealthy,
             why: "it is healthy, unless its data differs",
         },
-        (ListedStarted, RunningForeign) => start_at(
-            StepId::Stop,
-            "it formed its own cluster, which clients must not use",
-        ),
-        (ListedStarted, RunningSilent) => start_at(
-            StepId::Stop,
-            "it does not respond, and stopping it can be rolled back",
-        ),
-        (ListedStarted, CrashLooping) => {
-            start_at(StepId::Stop, "it must not restart during the replacement")
+        (ListedStarted, RunningForeign) => {
+            stop("it formed its own cluster, which clients must not use")
         }
-        (ListedStarted, Stopped) => start_at(
-            StepId::Stop,
-            "restarts are disabled and its data is locked before the removal",
-        ),
+        (ListedStarted, RunningSilent) => {
+            stop("it does not respond, and stopping it can be rolled back")
+        }
+        (ListedStarted, CrashLooping) => stop("it must not restart during the replacement"),
+        (ListedStarted, Stopped) => {
+            stop("restarts are disabled and its data is locked before the removal")
+        }
         (ListedUnstarted, RunningAsMember) => start_at(
             StepId::Wait,
             "it was added and is joining with the right identity",
         ),
-        (ListedUnstarted, RunningForeign) => start_at(
-            StepId::Stop,
-            "it was added and then started as a cluster of its own; the entry is kept",
-        ),
-        (ListedUnstarted, RunningSilent | CrashLooping) => start_at(
-            StepId::Stop,
-            "it was added and does not come up; the entry is kept",
-        ),
-        (ListedUnstarted, Stopped) => start_at(
-            StepId::Stop,
-            "it was added and never started; the entry is kept",
-        ),
-        (NotListed, RunningAsMember) => start_at(
-            StepId::Stop,
-            "it was removed and still runs from its old data",
-        ),
-        (NotListed, RunningForeign) => start_at(
-            StepId::Stop,
-            "it was removed and then started as a cluster of its own",
-        ),
-        (NotListed, RunningSilent | CrashLooping) => {
-            start_at(StepId::Stop, "it was removed and does not come up")
+        (ListedUnstarted, RunningForeign) => {
+            stop("it was added and then started as a cluster of its own; the entry is kept")
         }
-        (NotListed, Stopped) => start_at(StepId::Stop, "it was removed and is down"),
+        (ListedUnstarted, RunningSilent | CrashLooping) => {
+            stop("it was added and does not come up; the entry is kept")
+        }
+        (ListedUnstarted, Stopped) => stop("it was added and never started; the entry is kept"),
+        (NotListed, RunningAsMember) => stop("it was removed and still runs from its old data"),
+        (NotListed, RunningForeign) => {
+            stop("it was removed and then started as a cluster of its own")
+        }
+        (NotListed, RunningSilent | CrashLooping) => stop("it was removed and does not come up"),
+        (NotListed, Stopped) => stop("it was removed and is down"),
     }
 }
 

@@ -43,29 +43,22 @@ impl Step<Replacement> for Verify {
 
     async fn run(&self, replacement: &mut Replacement) -> Result<(), Failure> {
         verify(replacement).await?;
+        let context = &replacement.context;
         for member in replacement.state.others() {
             if let Some(reason) = member.health.reason() {
-                replacement.context.warn(&format!(
-                    "member {} is still unhealthy: {reason}",
-                    member.label()
-                ));
+                let name = member.label();
+                context.warn(&format!("member {name} is still unhealthy: {reason}"));
             }
         }
         // The next member of a recovery need not wait for this node. The recovery waits for all of them.
         if replacement.is_rejoin {
             return Ok(());
         }
-        let _progress = replacement
-            .context
-            .progress("waiting for the node and its API server", None);
-        replacement.api_server_status =
-            match replacement.node.wait_ready(&replacement.context.stop).await {
-                None => {
-                    api_server::readiness(&replacement.context.cluster, &replacement.context.stop)
-                        .await
-                }
-                node_status => node_status,
-            };
+        let _progress = context.progress("waiting for the node and its API server", None);
+        replacement.api_server_status = match replacement.node.wait_ready(&context.stop).await {
+            None => api_server::readiness(&context.cluster, &context.stop).await,
+            node_status => node_status,
+        };
         Ok(())
     }
 }
@@ -73,8 +66,7 @@ impl Step<Replacement> for Verify {
 async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
     let progress = replacement.context.progress("checking the members", None);
     engine::poll(replacement, VERIFY_TIMEOUT_SECONDS, async |replacement| {
-        let with_hashes = true;
-        replacement.observe(with_hashes).await?;
+        replacement.observe(/* with_hashes */ true).await?;
         if disarm_stale_alarms(replacement).await? {
             // Poll again to confirm that the alarms are gone. The message is shown only after a timeout.
             let message = "the alarms of removed members could not be disarmed";
@@ -112,10 +104,8 @@ pub(crate) fn new_voter_error(candidate: &Candidate<'_>, options: &Options) -> O
     }
     let hashes = view.compare_hashes(|m| m.health.is_healthy());
     if hashes.differs() {
-        return fail(format!(
-            "the members hold different data: {}",
-            hashes.describe()
-        ));
+        let groups = hashes.describe();
+        return fail(format!("the members hold different data: {groups}"));
     }
     if candidate.survivors().next().is_none() {
         return fail("no other member is available to compare the data with".to_owned());
@@ -123,19 +113,15 @@ pub(crate) fn new_voter_error(candidate: &Candidate<'_>, options: &Options) -> O
     if let Some((member, why)) = hashes.missing.first()
         && !options.overrides(RefusalId::HashUnknown)
     {
-        return fail(format!(
-            "the data of {} could not be compared: {why}",
-            member.label()
-        ));
+        let label = member.label();
+        return fail(format!("the data of {label} could not be compared: {why}"));
     }
     None
 }
 
 fn alarm_error(view: &ClusterView<'_>, options: &Options) -> Option<ShownError> {
-    if view
-        .responding_members()
-        .all(|m| m.observed.alarms.value().is_none())
-    {
+    let mut responding = view.responding_members();
+    if responding.all(|m| m.observed.alarms.value().is_none()) {
         return Some(ShownError::failed("no member reports its alarms"));
     }
     let kind = view.alarms().first()?.kind;

@@ -55,7 +55,7 @@ pub(crate) trait ClusterOperation: Operation {
     /// Observes again and checks every refusal. Those that an election causes are waited out.
     async fn recheck(&mut self) -> Result<(), Failure> {
         engine::poll(self, SETTLE_SECONDS, async |operation| {
-            operation.observe_uncached(true).await?;
+            operation.observe_uncached(/* with_hashes */ true).await?;
             let can_be_waited_out =
                 |refusal: &Refusal| is_temporary(refusal, &operation.candidate());
             match Failure::check_refusals(operation.refusals()) {
@@ -92,14 +92,10 @@ pub(crate) trait MemberOperation: ClusterOperation {
     }
 
     /// Whether the process on the node is already the successor of the old member.
-    fn runs_successor(&self) -> bool {
-        false
-    }
+    fn runs_successor(&self) -> bool;
 
     /// Whether the data on the node already belongs to that successor.
-    fn has_successor_data(&self) -> bool {
-        false
-    }
+    fn has_successor_data(&self) -> bool;
 }
 
 /// Whether a refusal may no longer apply in a moment.

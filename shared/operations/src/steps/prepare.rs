@@ -74,10 +74,8 @@ impl<O: ClusterOperation> Step<O> for Lock {
     fn describe(&self, _: &O) -> StepText {
         let file = self.data_dir.as_ref();
         let file = file.map_or_else(String::new, |path| format!(" and a file in \"{path}\""));
-        StepText::new(
-            format!("Lock out other runs with the etcd key \"{KEY}\"{file}."),
-            [],
-        )
+        let effect = format!("Lock out other runs with the etcd key \"{KEY}\"{file}.");
+        StepText::new(effect, [])
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
@@ -127,10 +125,8 @@ impl<O: ClusterOperation> Step<O> for MoveLeader {
         };
         let view = operation.candidate().view;
         let arguments = format!("move-leader {}", successor.id());
-        StepText::new(
-            format!("Transfer the leadership to {}.", successor.label()),
-            [view.commands().etcdctl(self.from, &arguments)],
-        )
+        let effect = format!("Transfer the leadership to {}.", successor.label());
+        StepText::new(effect, [view.commands().etcdctl(self.from, &arguments)])
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
@@ -143,12 +139,8 @@ impl<O: ClusterOperation> Step<O> for MoveLeader {
         };
         context.check_before_change().await?;
         let transfer = async {
-            context
-                .cluster
-                .client(leader)
-                .await?
-                .move_leader(successor.id())
-                .await
+            let client = context.cluster.client(leader).await?;
+            client.move_leader(successor.id()).await
         };
         // The transfer only avoids an election, so a leader that cannot hand over is no obstacle.
         if let Err(error) = transfer.await {
@@ -156,7 +148,7 @@ impl<O: ClusterOperation> Step<O> for MoveLeader {
                 "the leader could not be moved, so the other members will elect a leader: {error}"
             ));
         }
-        operation.observe(false).await
+        operation.observe(/* with_hashes */ false).await
     }
 }
 

@@ -5,7 +5,6 @@
 use std::rc::Rc;
 
 use async_trait::async_trait;
-use base::error::ShownError;
 use diagnosis::model::{Alarm, AlarmKind, MemberId};
 use diagnosis::view::ClusterView;
 use engine::journal::Event;
@@ -36,7 +35,7 @@ impl Stop {
     async fn stop(&self, operation: &mut impl MemberOperation) -> Result<(), Failure> {
         operation.context().check_before_change().await?;
         self.node.stop().await?;
-        operation.observe_uncached(false).await
+        operation.observe_uncached(/* with_hashes */ false).await
     }
 }
 
@@ -96,9 +95,7 @@ impl<O: MemberOperation> Step<O> for RemoveMembers {
     fn describe(&self, operation: &O) -> StepText {
         let (candidate, ids) = (operation.candidate(), operation.removals());
         let members = ids.iter().filter_map(|id| candidate.view.member(*id));
-        let names: Vec<_> = members
-            .map(|m| format!("{} ({})", m.label(), m.id()))
-            .collect();
+        let names = Vec::from_iter(members.map(|m| format!("{} ({})", m.label(), m.id())));
         let effect = format!(
             "Repeat the checks, then remove {}. This cannot be rolled back.",
             names.join(" and ")
@@ -113,13 +110,12 @@ impl<O: MemberOperation> Step<O> for RemoveMembers {
         if let Some(stop) = self.after.as_ref().filter(|stop| !stop.is_done(operation)) {
             stop.stop(operation).await?;
             if !stays_down(operation.view()) {
-                let error = ShownError::failed(format!(
-                    "{} was stopped twice, but something keeps restarting it",
-                    operation.view().place
-                ));
+                let place = &operation.view().place;
+                let message =
+                    format!("{place} was stopped twice, but something keeps restarting it");
                 let hint = "Find and stop whatever restarts it (a service, a script, Compose or \
                             Swarm), then resume.";
-                return Err(error.with_hint(hint).into());
+                return Err(Failure::failed_with_hint(message, hint));
             }
         }
         for id in operation.removals() {
@@ -145,7 +141,7 @@ pub async fn remove_member(
         Ok(is_listed(operation, id).await?.then_some(problem))
     })
     .await?;
-    operation.observe(false).await
+    operation.observe(/* with_hashes */ false).await
 }
 
 /// Whether the member is listed, once the healthy members agree on their list.
@@ -224,11 +220,8 @@ impl<O: MemberOperation> Step<O> for SetAside {
                 aside.freed_bytes / 1_000_000
             ),
         };
-        StepText::new(
-            effect,
-            self.node
-                .manual_commands(NodeStep::SetAside { view, stamp }),
-        )
+        let step = NodeStep::SetAside { view, stamp };
+        StepText::new(effect, self.node.manual_commands(step))
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
@@ -241,14 +234,12 @@ impl<O: MemberOperation> Step<O> for SetAside {
             self.move_to_aside_dir(context).await?;
             // If the disk was full, it has space for the lock file and the record only now.
             self.node.lock(&context.lock_holder).await?;
-            if let Some(record) = operation
-                .definition()
-                .and_then(|saved| operation.record(saved))
-            {
+            let definition = operation.definition();
+            if let Some(record) = definition.and_then(|saved| operation.record(saved)) {
                 self.node.write_record(&record).await?;
             }
         }
-        operation.observe_uncached(false).await
+        operation.observe_uncached(/* with_hashes */ false).await
     }
 }
 
@@ -261,11 +252,8 @@ impl SetAside {
             progress.set_position(done);
             !context.stop.is_set()
         };
-        for (from, to) in self
-            .node
-            .copy_to_aside_dir(&self.stamp, &on_progress)
-            .await?
-        {
+        let copied = self.node.copy_to_aside_dir(&self.stamp, &on_progress).await;
+        for (from, to) in copied? {
             context.write_event(Event::Copied { from, to })?;
         }
         // The lock may have been lost during a long copy.

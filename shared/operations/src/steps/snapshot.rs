@@ -65,10 +65,8 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
             path.display(),
             (source.database_bytes() / MB).max(1)
         );
-        StepText::new(
-            effect,
-            candidate.view.commands().snapshot(Some(source.id()), &path),
-        )
+        let commands = candidate.view.commands().snapshot(Some(source.id()), &path);
+        StepText::new(effect, commands)
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
@@ -111,15 +109,14 @@ pub async fn save_snapshot(
     partial: &Path,
     path: &Path,
 ) -> Result<SavedSnapshot, Failure> {
-    let sum = download(context, client, partial)
-        .await
-        .map_err(|failure| {
-            let _ = fs::remove_file(partial);
-            match failure {
-                Failure::Failed(error) => transfer_refusal(from, &error),
-                other => other,
-            }
-        })?;
+    let downloaded = download(context, client, partial).await;
+    let sum = downloaded.map_err(|failure| {
+        let _ = fs::remove_file(partial);
+        match failure {
+            Failure::Failed(error) => transfer_refusal(from, &error),
+            other => other,
+        }
+    })?;
     let _progress = context.progress("checking the snapshot", None);
     let began = Instant::now();
     let (copy, trailer) = (partial.to_owned(), sum.trailer.clone());
@@ -252,10 +249,8 @@ fn damaged_refusal(from: &str, partial: &Path, report: &DbReport) -> Refusal {
         true => report.verdict.as_str().to_owned(),
         false => kinds.join(", "),
     };
-    let command = format!(
-        "kubectl etcd-health db {}",
-        quote(&partial.to_string_lossy())
-    );
+    let path = partial.to_string_lossy();
+    let command = format!("kubectl etcd-health db {}", quote(&path));
     Refusal::new(
         RefusalId::SnapshotDamaged,
         format!("the snapshot of \"{from}\" failed its check: {faults}"),

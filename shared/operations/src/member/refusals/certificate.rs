@@ -23,12 +23,10 @@ pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
         validity_problem(certificate, &state.target, now)
             .or_else(|| issuer_problem(certificate, state))
     })?;
+    let name = &state.target.name;
     Some(Refusal::new(
         RefusalId::CertificateAddress,
-        format!(
-            "the certificate of {} is not valid: {why}",
-            state.target.name
-        ),
+        format!("the certificate of {name} is not valid: {why}"),
         &*state.node.terms.certificates,
     ))
 }
@@ -46,12 +44,7 @@ fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Opt
     };
     // Give up unless our CA verified a healthy member on the same port, because it may be the wrong CA.
     tls.value()?.verified.as_ref().ok()?;
-    let chain: Vec<_> = certificate
-        .chain
-        .iter()
-        .cloned()
-        .map(CertificateDer::from)
-        .collect();
+    let chain = Vec::from_iter(certificate.chain.iter().cloned().map(CertificateDer::from));
     let (leaf, intermediates) = chain.split_first()?;
     let ca = state.ca_verifier.as_ref()?;
     // Any name will do, because rustls verifies the issuer first. `validity_problem` checks the names.
@@ -87,32 +80,21 @@ pub(crate) fn validity_problem(
         return None;
     }
     if facts.not_after <= now {
-        return Some(format!(
-            "{path} expired on {}",
-            format_date(facts.not_after)
-        ));
+        let date = format_date(facts.not_after);
+        return Some(format!("{path} expired on {date}"));
     }
     if facts.not_before > now {
-        return Some(format!(
-            "{path} is valid only from {} on",
-            format_date(facts.not_before)
-        ));
+        let date = format_date(facts.not_before);
+        return Some(format!("{path} is valid only from {date} on"));
     }
     // A certificate without alternative names was never checked against an address.
     if facts.dns_names.is_empty() && facts.ip_addresses.is_empty() {
         return None;
     }
     let missing = hosts.iter().find(|host| !facts.is_valid_for_host(host))?;
-    let names: Vec<&str> = facts
-        .ip_addresses
-        .iter()
-        .chain(&facts.dns_names)
-        .map(String::as_str)
-        .collect();
-    Some(format!(
-        "{path} does not name {missing}, but {}",
-        names.join(", ")
-    ))
+    let names = facts.ip_addresses.iter().chain(&facts.dns_names);
+    let names = Vec::from_iter(names.map(String::as_str)).join(", ");
+    Some(format!("{path} does not name {missing}, but {names}"))
 }
 
 fn format_date(time: Timestamp) -> String {

@@ -33,9 +33,10 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
     let WalIdentity { member, cluster } = state.node.data.identity?;
     let cluster_revision = state.view().revision()?;
     let is_same_cluster = Some(cluster) == state.observation.cluster_id;
-    if let Some(member_revision) = data.revision.filter(|member_revision| {
-        *member_revision > cluster_revision && (data.is_database_sound || !is_same_cluster)
-    }) {
+    if let Some(member_revision) = data.revision
+        && member_revision > cluster_revision
+        && (data.is_database_sound || !is_same_cluster)
+    {
         return Some(format!(
             "{name} has other data at revision {member_revision}, and the cluster is only at revision {cluster_revision}"
         ));
@@ -57,9 +58,7 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
         // A member whose list is unknown may have run alone since then.
         return None;
     }
-    let live_revision = state
-        .target_observation()
-        .and_then(|seen| Some(seen.header()?.revision));
+    let live_revision = state.live_revision();
     // An empty database is at revision 1, and an unknown revision also passes this comparison. A restored
     // database never counts as empty, because its log does not show what it holds.
     let is_empty = live_revision.max(data.revision) <= Some(1) && !data.is_restored;

@@ -12,6 +12,7 @@ mod target;
 pub use diagnosis::model::{Refusal, RefusalId};
 
 use crate::member::state::{ProcessState, ReplacementState};
+use crate::nodes::obstacle_refusal;
 use engine::Options;
 
 /// All refusals that apply, with the overridden ones marked.
@@ -43,18 +44,12 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
             _ => false,
         };
         if !no_longer_applies {
-            found.push(Refusal::new(
-                obstacle.refusal,
-                &obstacle.sentence,
-                &obstacle.remedy,
-            ));
+            found.push(obstacle_refusal(obstacle));
         }
     }
     for refusal in &mut found {
         if refusal.id == RefusalId::ProcessPaused && refusal.commands.is_empty() {
-            refusal
-                .commands
-                .push(state.node.terms.unpause_command.clone());
+            refusal.commands = vec![state.node.terms.unpause_command.clone()];
         }
     }
     let found = found
@@ -85,13 +80,8 @@ pub(crate) fn check_removal(
         RefusalId::JoinServer,
         RefusalId::ConfigFile,
     ];
-    let obstacles = state
-        .node
-        .obstacles
-        .iter()
-        .filter(|obstacle| !irrelevant.contains(&obstacle.refusal));
-    let refusals = obstacles
-        .map(|obstacle| Refusal::new(obstacle.refusal, &obstacle.sentence, &obstacle.remedy));
+    let refusals = state.node.obstacles.iter().map(obstacle_refusal);
+    let refusals = refusals.filter(|refusal| !irrelevant.contains(&refusal.id));
     found.extend(refusals.map(|refusal| consent::with_choices(refusal, state, options, "remove")));
     options.mark_overridden(found)
 }

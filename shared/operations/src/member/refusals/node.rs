@@ -16,10 +16,8 @@ const MB: u64 = 1_000_000;
 const WAL_BYTES: u64 = 2 * 64 * MB;
 
 pub(super) fn check_other_run(state: &ReplacementState, options: &Options) -> Option<Refusal> {
-    let (node, own_run) = (
-        &state.node,
-        state.unfinished_run.as_ref().map(|run| &run.run),
-    );
+    let node = &state.node;
+    let own_run = state.unfinished_run.as_ref().map(|run| &run.run);
     let mut holders = state.foreign_lock.iter().chain(&node.lock);
     let mut refusal = holders
         .find(|holder| Some(&holder.run) != own_run)?
@@ -122,10 +120,7 @@ pub(super) fn check_disk_space(state: &ReplacementState) -> Option<Refusal> {
     {
         return None;
     }
-    let status = state
-        .most_advanced()
-        .and_then(|m| m.observed.status.value());
-    let database = status.map_or(0, |status| status.db_size_bytes.unsigned_abs());
+    let database = state.most_advanced().map_or(0, |m| m.database_bytes());
     // The database exists twice while it is received.
     let needed = database.saturating_mul(2).saturating_add(WAL_BYTES);
     let gained = match &data.aside {

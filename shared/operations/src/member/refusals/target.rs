@@ -66,10 +66,7 @@ fn was_checked_by_this_run(state: &ReplacementState) -> bool {
 /// cluster's member list, or its data has this cluster's id.
 fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<String> {
     let (node, cluster) = (&state.node, state.observation.cluster_id?);
-    let listed: Vec<_> = view
-        .listed()
-        .flat_map(|(e, _)| e.peer_urls.clone())
-        .collect();
+    let listed = Vec::from_iter(view.listed().flat_map(|(e, _)| e.peer_urls.clone()));
     if was_checked_by_this_run(state)
         || state.target.has_any_peer_url(&listed)
         || node.data.identity.is_some_and(|id| id.cluster == cluster)
@@ -86,16 +83,10 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
         // A member that formed its own cluster names only itself. Its token and port decide.
         InitialPeers::None => {}
     }
-    let token = node
-        .settings
-        .get("initial-cluster-token")
-        .unwrap_or("etcd-cluster");
-    let processes = view
-        .listed()
-        .filter_map(|(_, m)| m.observed.process.as_ref());
-    let tokens: Vec<_> = processes
-        .filter_map(|p| Some(bootstrap_ids(&p.config)?.token))
-        .collect();
+    let token = node.settings.get("initial-cluster-token");
+    let token = token.unwrap_or("etcd-cluster");
+    let processes = view.listed().flat_map(|(_, m)| &m.observed.process);
+    let tokens = Vec::from_iter(processes.filter_map(|p| Some(bootstrap_ids(&p.config)?.token)));
     if !tokens.is_empty() && tokens.iter().all(|other| other != token) {
         return Some("its `--initial-cluster-token` differs from the other members'".to_owned());
     }
