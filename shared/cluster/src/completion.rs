@@ -41,31 +41,20 @@ pub fn ids() -> Vec<CompletionCandidate> {
 
 /// Lists the client URLs of all cached clusters, without using the network.
 pub fn endpoints() -> Vec<CompletionCandidate> {
-    let members = cached_topologies()
-        .into_iter()
-        .flat_map(|topology| topology.members);
-    let urls: BTreeMap<String, String> = members
-        .flat_map(|member| {
-            let name = member.name;
-            member
-                .client_urls
-                .into_iter()
-                .map(move |url| (url, name.clone()))
-        })
-        .collect();
+    let mut urls = BTreeMap::new();
+    for member in cached_topologies().into_iter().flat_map(|t| t.members) {
+        for url in member.client_urls {
+            urls.insert(url, member.name.clone());
+        }
+    }
     with_descriptions(urls)
 }
 
 /// Lists `NODE=` for each cached node, with its address.
 pub fn docker_hosts() -> Vec<CompletionCandidate> {
-    let nodes = cached_topologies()
-        .into_iter()
-        .flat_map(|topology| topology.nodes);
-    with_descriptions(
-        nodes
-            .map(|(name, address)| (format!("{name}="), address))
-            .collect(),
-    )
+    let nodes = cached_topologies().into_iter().flat_map(|t| t.nodes);
+    let prefixes = nodes.map(|(name, address)| (format!("{name}="), address));
+    with_descriptions(prefixes.collect())
 }
 
 pub(crate) fn docker_contexts() -> Vec<CompletionCandidate> {
@@ -113,9 +102,7 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
 }
 
 fn cached_topologies() -> Vec<Topology> {
-    TopologyCache::in_home()
-        .map(|cache| cache.all())
-        .unwrap_or_default()
+    TopologyCache::in_home().map_or_else(Vec::new, |cache| cache.all())
 }
 
 fn with_descriptions(values: BTreeMap<String, String>) -> Vec<CompletionCandidate> {

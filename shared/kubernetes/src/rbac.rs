@@ -11,11 +11,11 @@ struct Rule {
     verbs: &'static [&'static str],
 }
 
-/// The permissions of one access method, cluster-wide and in the namespace of the etcd pods.
+/// The permissions of one access method in the namespace of the etcd pods. Each also needs [`NODES`].
 struct Role {
+    via: Via,
     name: &'static str,
     description: &'static str,
-    cluster: &'static [Rule],
     namespace: &'static [Rule],
 }
 
@@ -52,52 +52,40 @@ const HELPER: &[Rule] = &[
     rule(&["pods/exec", "pods/portforward"], &["get", "create"]),
 ];
 
-const ROLES: &[(Via, Role)] = &[
-    (
-        Via::Api,
-        Role {
-            name: "kubectl-etcd-api",
-            description: "--via api: finds etcd through the API and connects directly with your certificates.",
-            cluster: NODES,
-            namespace: VIEW,
-        },
-    ),
-    (
-        Via::ApiPortforward,
-        Role {
-            name: "kubectl-etcd-api-portforward",
-            description: "--via api-portforward: connects through the API server with your certificates.",
-            cluster: NODES,
-            namespace: FORWARD,
-        },
-    ),
-    (
-        Via::ApiExec,
-        Role {
-            name: "kubectl-etcd-api-exec",
-            description: "--via api-exec: runs etcdctl in the etcd pods, and forwards their metrics port. Anyone who can exec \
+const ROLES: &[Role] = &[
+    Role {
+        via: Via::Api,
+        name: "kubectl-etcd-api",
+        description: "--via api: finds etcd through the API and connects directly with your certificates.",
+        namespace: VIEW,
+    },
+    Role {
+        via: Via::ApiPortforward,
+        name: "kubectl-etcd-api-portforward",
+        description: "--via api-portforward: connects through the API server with your certificates.",
+        namespace: FORWARD,
+    },
+    Role {
+        via: Via::ApiExec,
+        name: "kubectl-etcd-api-exec",
+        description: "--via api-exec: runs etcdctl in the etcd pods, and forwards their metrics port. Anyone who can exec \
                    into those pods can read every Secret in the cluster.",
-            cluster: NODES,
-            namespace: EXEC,
-        },
-    ),
-    (
-        Via::ApiHelper,
-        Role {
-            name: "kubectl-etcd-api-helper",
-            description: "--via api-helper and kubectl etcd-replace: creates a privileged pod. Anyone who \
+        namespace: EXEC,
+    },
+    Role {
+        via: Via::ApiHelper,
+        name: "kubectl-etcd-api-helper",
+        description: "--via api-helper and kubectl etcd-replace: creates a privileged pod. Anyone who \
                    can create one has root access to every node.",
-            cluster: NODES,
-            namespace: HELPER,
-        },
-    ),
+        namespace: HELPER,
+    },
 ];
 
 /// Returns the ClusterRoles of one access method, or of all, as YAML documents.
 pub fn cluster_roles(only: Option<Via>) -> String {
     let mut text = String::new();
-    for (via, role) in ROLES {
-        if only.is_some_and(|only| only != *via) {
+    for role in ROLES {
+        if only.is_some_and(|only| only != role.via) {
             continue;
         }
         let _ = write!(
@@ -107,7 +95,7 @@ pub fn cluster_roles(only: Option<Via>) -> String {
             role.description,
             name = role.name
         );
-        write_cluster_role(&mut text, role.name, role.cluster);
+        write_cluster_role(&mut text, role.name, NODES);
         let name = format!("{}-pods", role.name);
         let _ = write!(
             text,

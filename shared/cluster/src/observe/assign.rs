@@ -29,31 +29,18 @@ pub(crate) fn assign(
 ) -> Vec<MemberObservation> {
     let endpoints = endpoints_by_member(&list.members);
     let answers = take_member_answers(list, &endpoints, &mut probes);
-    let nodes: Vec<Option<NodeObservation>> = list
-        .members
-        .iter()
-        .map(|member| find_node(member, &list.members, kubernetes))
-        .collect();
-    let candidates: Vec<MemberToMatch<'_>> = list
-        .members
-        .iter()
-        .zip(&endpoints)
-        .zip(&nodes)
-        .map(|((member, endpoints), node)| MemberToMatch {
+    let mut candidates = Vec::new();
+    for (member, endpoints) in list.members.iter().zip(&endpoints) {
+        candidates.push(MemberToMatch {
             member,
             endpoints,
-            node: node.as_ref(),
-        })
-        .collect();
+            node: find_node(member, &list.members, kubernetes),
+        });
+    }
     let member_processes = take_member_processes(&candidates, &mut processes);
     let mut members = Vec::new();
-    for (((member, answer), process), node) in list
-        .members
-        .iter()
-        .zip(answers)
-        .zip(member_processes)
-        .zip(nodes)
-    {
+    for ((candidate, answer), process) in candidates.iter().zip(answers).zip(member_processes) {
+        let member = candidate.member;
         let peer = peer_tls
             .iter()
             .find(|(endpoint, _)| peer_endpoints(member).contains(endpoint));
@@ -61,17 +48,14 @@ pub(crate) fn assign(
             label: label(member, &list.members),
             process,
             peer_tls: peer.map_or(Probe::NotTried, |(_, probe)| probe.clone()),
-            node,
+            node: candidate.node.cloned(),
             ..member_observation(answer, Some(member.clone()))
         });
     }
     // Add the processes and responses that match no listed member.
     for process in processes {
-        let label = process
-            .config
-            .get("name")
-            .unwrap_or(&process.name)
-            .to_owned();
+        let name = process.config.get("name");
+        let label = name.unwrap_or(&process.name).to_owned();
         let client_urls = client_endpoints(&process);
         let answer = remove_first(&mut probes, |result| {
             has_address(&client_urls, &result.endpoint)
@@ -298,28 +282,22 @@ fn same_host(member: &ListedMember, client_urls: &[Endpoint], endpoint: &Endpoin
 }
 
 /// Finds a member's node by address, or else by name if no other member has that name.
-fn find_node(
+fn find_node<'a>(
     member: &ListedMember,
     list: &[ListedMember],
-    kubernetes: Option<&KubernetesObservation>,
-) -> Option<NodeObservation> {
+    kubernetes: Option<&'a KubernetesObservation>,
+) -> Option<&'a NodeObservation> {
     let hosts: Vec<String> = peer_endpoints(member)
         .into_iter()
         .chain(member_endpoints(member, DEFAULT_CLIENT_PORT))
         .map(|e| e.host)
         .collect();
     let nodes = &kubernetes?.nodes;
-    nodes
-        .iter()
-        .find(|node| node.addresses.iter().any(|address| hosts.contains(address)))
-        .or_else(|| {
-            let same_name = list.iter().filter(|other| other.name == member.name);
-            let has_unique_name = same_name.count() == 1;
-            nodes
-                .iter()
-                .find(|node| has_unique_name && node.name == member.name)
-        })
-        .cloned()
+    let has_host = |node: &&NodeObservation| hosts.iter().any(|host| node.addresses.contains(host));
+    let same_name = list.iter().filter(|other| other.name == member.name);
+    let by_name = nodes.iter().find(|node| node.name == member.name);
+    let by_unique_name = by_name.filter(|_| same_name.count() == 1);
+    nodes.iter().find(has_host).or(by_unique_name)
 }
 
 #[cfg(test)]

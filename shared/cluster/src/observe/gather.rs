@@ -27,6 +27,7 @@ use super::{
     EndpointProbes, FirstResponse, Prober, SampleCache, named, neighbours, peer_traffic,
     reference_list,
 };
+use crate::access::nodes::message_with_place;
 use crate::access::{Access, SourceResult};
 
 /// After the first member has answered, how long the others may take at most before the revision
@@ -59,40 +60,19 @@ enum TaskResult {
 /// new endpoint is probed as soon as it is found, so a failed member delays no other.
 pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observation, ShownError> {
     let settings = Arc::clone(&access.settings);
-    let prober = Prober::new(&access)?;
-    let (response_sender, response_receiver) = mpsc::unbounded_channel();
-    let mut collector = Collector {
-        prober,
-        wants_hashes: !options.without_hash,
-        tasks: JoinSet::new(),
-        started: HashSet::new(),
-        pending: 0,
-        responses: Vec::new(),
-        response_sender,
-        response_receiver,
-        probes: Vec::new(),
-        hashes: Vec::new(),
-        hash_revisions: None,
-        probes_process_endpoints: matches!(access.report.via, Via::Docker | Via::Ssh)
-            && !options.only_known,
-        peers: Vec::new(),
-        processes: Vec::new(),
-        kubernetes: None,
-        notes: access.report.notes.clone(),
-        without_process: Vec::new(),
-    };
+    let mut collector = Collector::new(&access, options)?;
     let expected = access.expected.clone();
     let mut report = access.report.clone();
-    let seeds = access.seeds.clone();
     // The endpoints that the user named select the target cluster.
     let target = match report.via {
-        Via::Endpoints => seeds.clone(),
+        Via::Endpoints => access.seeds.clone(),
         _ => expected.named.endpoints.clone(),
     };
     let manifest_folders = access.manifest_folders.clone();
-    collector.run(seeds, access).await;
+    collector.run(access).await;
     settings.nodes.check_connections()?;
 
+    // Decide which cluster and member list the report is about.
     let (processes, probes) = (&mut collector.processes, &mut collector.probes);
     if !settings.include_other_clusters {
         let exclusion_note =
@@ -105,17 +85,10 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         collector.recheck(reason).await;
         list = reference_list::choose(&collector.probes, &collector.processes, &expected.members);
     }
-    collector
-        .notes
-        .extend(reference_list::replaced_cluster_note(
-            &list,
-            &collector.probes,
-            &expected,
-        ));
-    let hash_revisions = collector.hash_revisions.take().unwrap_or_default();
-    let hash_revision = list.cluster_id.and_then(|id| hash_revisions.get(&id));
-    let hash_revision = hash_revision.copied();
-    let hashes = std::mem::take(&mut collector.hashes);
+    let note = reference_list::replaced_cluster_note(&list, &collector.probes, &expected);
+    collector.notes.extend(note);
+
+    // Match the results to the members.
     let unresponsive: Vec<Endpoint> = collector
         .probes
         .iter()
@@ -142,6 +115,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
             report.distribution,
         ));
     }
+    // Complete each member's metrics and hash.
     let from_api = || collector.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
     let listeners = HttpListeners {
         prober: &collector.prober,
@@ -157,10 +131,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     .await;
     peer_traffic::measure(&listeners, &mut members).await;
     for member in &mut members {
-        let hash = hashes
-            .iter()
-            .find(|(e, _)| Some(e.to_string()) == member.endpoint);
-        if let Some((_, hash)) = hash {
+        let mut hashes = collector.hashes.iter();
+        if let Some((_, hash)) = hashes.find(|(url, _)| Some(url.to_string()) == member.endpoint) {
             member.hash_kv = hash.clone();
         }
         if let (Some(cache), Some(id)) = (&options.samples, member.id())
@@ -173,6 +145,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     report.notes = collector.notes;
     let failures = collector.without_process.into_iter();
     report.without_process = failures.map(|(_, note)| note).collect();
+    let revisions = collector.hash_revisions.unwrap_or_default();
     let mut observation = Observation {
         schema: OBSERVATION_SCHEMA.to_owned(),
         taken_at: Timestamp::now(),
@@ -180,7 +153,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         cluster_id: list.cluster_id,
         list_source: list.source,
         members,
-        hash_revision,
+        hash_revision: list.cluster_id.and_then(|id| revisions.get(&id).copied()),
         contents: None,
         kubernetes: collector.kubernetes,
         manifest_folders,
@@ -207,6 +180,8 @@ struct Collector {
     response_receiver: mpsc::UnboundedReceiver<FirstResponse>,
     probes: Vec<EndpointProbes>,
     hashes: Vec<(Endpoint, Probe<HashKv>)>,
+    /// When the revisions are fixed at the latest. The first answer sets it.
+    hash_deadline: Option<Instant>,
     /// The revision for HashKV of each cluster that answers, once they are fixed.
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
     /// Whether the endpoints come from processes, so that a late process can add more.
@@ -220,31 +195,51 @@ struct Collector {
 }
 
 impl Collector {
-    /// Probes the seeds and the members that they list, until all probes and sources have finished.
-    async fn run(&mut self, seeds: Vec<Endpoint>, mut access: Access) {
-        for seed in seeds {
+    fn new(access: &Access, options: &ObserveOptions) -> Result<Self, ShownError> {
+        let (response_sender, response_receiver) = mpsc::unbounded_channel();
+        Ok(Self {
+            prober: Prober::new(access)?,
+            wants_hashes: !options.without_hash,
+            tasks: JoinSet::new(),
+            started: HashSet::new(),
+            pending: 0,
+            responses: Vec::new(),
+            response_sender,
+            response_receiver,
+            probes: Vec::new(),
+            hashes: Vec::new(),
+            hash_deadline: None,
+            hash_revisions: None,
+            probes_process_endpoints: matches!(access.report.via, Via::Docker | Via::Ssh)
+                && !options.only_known,
+            peers: Vec::new(),
+            processes: Vec::new(),
+            kubernetes: None,
+            notes: access.report.notes.clone(),
+            without_process: Vec::new(),
+        })
+    }
+
+    /// Probes the initial endpoints and the members that they list, until all probes and sources have finished.
+    async fn run(&mut self, mut access: Access) {
+        for seed in access.seeds {
             self.probe(seed);
         }
         self.probe_members(&access.expected.members);
         let mut kubernetes = access.kubernetes.take();
         let mut processes_open = true;
-        let mut hash_deadline: Option<Instant> = None;
         loop {
             while let Ok(response) = self.response_receiver.try_recv() {
-                if self.record_response(response) && hash_deadline.is_none() {
-                    hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
-                }
+                self.record_response(response);
             }
+            let hash_deadline = self.hash_deadline;
             let needs_hash_revision =
                 self.wants_hashes && self.hash_revisions.is_none() && hash_deadline.is_some();
-            if self.tasks.is_empty()
-                && !processes_open
-                && kubernetes.is_none()
-                && !needs_hash_revision
-            {
+            let is_idle = self.tasks.is_empty() && !needs_hash_revision;
+            if is_idle && !processes_open && kubernetes.is_none() {
                 break;
             }
-            if self.tasks.is_empty() && processes_open && !needs_hash_revision {
+            if is_idle && processes_open {
                 access.silent_hosts.mark_silent(self.silent_hosts());
             }
             if needs_hash_revision && self.pending == 0 {
@@ -272,30 +267,13 @@ impl Collector {
                         self.record_result(done);
                     }
                 }
-                Some(response) = self.response_receiver.recv() => {
-                    if self.record_response(response) && hash_deadline.is_none() {
-                        hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
-                    }
-                }
+                Some(response) = self.response_receiver.recv() => self.record_response(response),
                 result = access.processes.recv(), if processes_open => match result {
                     Some(result) => self.record_process(result),
                     None => processes_open = false,
                 },
                 result = kube => {
-                    match result {
-                        Some(SourceResult::Found(found)) => {
-                            self.notes.extend(found.notes.iter().cloned());
-                            self.kubernetes = Some(found);
-                        }
-                        Some(SourceResult::Missing { place, error }) => {
-                            self.kubernetes = Some(KubernetesObservation {
-                                server: place,
-                                reachable: Some(Err(error.message().to_owned())),
-                                ..KubernetesObservation::default()
-                            });
-                        }
-                        None => {}
-                    }
+                    self.record_kubernetes(result);
                     kubernetes = None;
                 }
                 () = hash_wait => self.choose_revisions_and_hash(),
@@ -346,11 +324,13 @@ impl Collector {
         }
     }
 
-    /// Records an endpoint's gRPC result, and returns whether it responded.
-    fn record_response(&mut self, response: FirstResponse) -> bool {
+    /// Records an endpoint's gRPC result, and starts the probes that follow from it.
+    fn record_response(&mut self, response: FirstResponse) {
         self.pending = self.pending.saturating_sub(1);
         self.probe_members(&response.members);
-        let has_answered = response.header.is_some();
+        if response.header.is_some() && self.hash_deadline.is_none() {
+            self.hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
+        }
         let response = Arc::new(response);
         if let (Some(revisions), Some(header)) = (&mut self.hash_revisions, response.header) {
             let revision = revisions.entry(header.cluster_id);
@@ -358,7 +338,6 @@ impl Collector {
             self.spawn_hash(&response, revision);
         }
         self.responses.push(response);
-        has_answered
     }
 
     fn record_result(&mut self, done: TaskResult) {
@@ -376,14 +355,9 @@ impl Collector {
             return BTreeSet::new();
         }
         let is_silent = |probes: &&EndpointProbes| {
-            probes.status.error().is_some_and(|error| {
-                matches!(
-                    error.kind,
-                    ProbeErrorKind::DialTimeout
-                        | ProbeErrorKind::HandshakeTimeout
-                        | ProbeErrorKind::NoRoute
-                )
-            })
+            use ProbeErrorKind::{DialTimeout, HandshakeTimeout, NoRoute};
+            let kind = probes.status.error().map(|error| error.kind);
+            matches!(kind, Some(DialTimeout | HandshakeTimeout | NoRoute))
         };
         let unresponsive = self.probes.iter().filter(is_silent);
         unresponsive
@@ -396,15 +370,29 @@ impl Collector {
         let result = recheck::run(&self.prober, &self.probes, reason).await;
         self.notes.extend(result.note);
         for answer in result.answers {
-            let old = self
-                .probes
-                .iter_mut()
-                .find(|a| a.endpoint == answer.endpoint);
-            if let Some(old) = old {
+            let mut probes = self.probes.iter_mut();
+            if let Some(old) = probes.find(|old| old.endpoint == answer.endpoint) {
                 // Keep the first metrics, from which the traffic of a silent member is measured.
                 let metrics = std::mem::take(&mut old.metrics);
                 *old = EndpointProbes { metrics, ..answer };
             }
+        }
+    }
+
+    fn record_kubernetes(&mut self, result: Option<SourceResult<KubernetesObservation>>) {
+        match result {
+            Some(SourceResult::Found(found)) => {
+                self.notes.extend(found.notes.iter().cloned());
+                self.kubernetes = Some(found);
+            }
+            Some(SourceResult::Missing { place, error }) => {
+                self.kubernetes = Some(KubernetesObservation {
+                    server: place,
+                    reachable: Some(Err(error.message().to_owned())),
+                    ..KubernetesObservation::default()
+                });
+            }
+            None => {}
         }
     }
 
@@ -421,12 +409,7 @@ impl Collector {
                 self.processes.push(process);
             }
             SourceResult::Missing { place, error } => {
-                let message = error.message();
-                let note = if message.contains(&place) {
-                    message.to_owned()
-                } else {
-                    format!("{place}: {message}")
-                };
+                let note = message_with_place(&place, &error);
                 self.notes.push(note.clone());
                 self.without_process.push((place, note));
             }

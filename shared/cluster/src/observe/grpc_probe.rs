@@ -2,16 +2,14 @@
 
 //! The gRPC calls with which a member is probed.
 
-use diagnosis::model::{
-    Alarm, ListedMember, Probe, ProbeErrorKind, ReadProbe, ResponseHeader, Status,
-};
+use diagnosis::model::{Alarm, Probe, ProbeErrorKind, ReadProbe, Status};
 use etcd_api::{Endpoint, EtcdClient, EtcdError, alarms_from_status};
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 
 use super::hedged_read::{HEDGE_DELAY, first_answer};
 use super::probe::{failed, timed};
-use super::{Prober, no_quorum};
+use super::{EndpointProbes, Prober, no_quorum};
 
 impl Prober {
     /// Makes all gRPC calls. If the linearizable read cannot succeed, the sender gets the reason.
@@ -19,20 +17,20 @@ impl Prober {
         &self,
         endpoint: &Endpoint,
         no_quorum_sender: oneshot::Sender<String>,
-    ) -> GrpcAnswers {
+    ) -> EndpointProbes {
         let mut client = match EtcdClient::connect(&self.dialer, endpoint, self.call_timeout).await
         {
             Ok(client) => client,
-            Err(error) => return GrpcAnswers::all_failed(&error),
+            Err(error) => return all_failed(endpoint, &error),
         };
         if let Some(login) = &self.login {
             use ProbeErrorKind::{NoAnswer, NoLeader};
             client = match login.log_in(&client, self.call_timeout).await {
                 Ok(client) => client,
                 Err(error) if matches!(error.probe_error_kind(), NoAnswer | NoLeader) => {
-                    return GrpcAnswers::without_login(client, &error).await;
+                    return without_login(endpoint, client, &error).await;
                 }
-                Err(error) => return GrpcAnswers::all_failed(&error),
+                Err(error) => return all_failed(endpoint, &error),
             };
         }
         let status_and_alarms = async {
@@ -73,13 +71,14 @@ impl Prober {
         if linearizable_read.value().is_some() && status.value().is_some_and(|s| s.leader.0 == 0) {
             status = timed(client.status()).await;
         }
-        GrpcAnswers {
+        EndpointProbes {
             status,
             linearizable_read,
             serializable_read,
             member_list,
             alarms,
             client: Some(client),
+            ..EndpointProbes::not_probed(endpoint.clone())
         }
     }
 
@@ -120,41 +119,29 @@ async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>
     }
 }
 
-pub(super) struct GrpcAnswers {
-    pub status: Probe<Status>,
-    pub linearizable_read: Probe<ReadProbe>,
-    pub serializable_read: Probe<ReadProbe>,
-    pub member_list: Probe<(ResponseHeader, Vec<ListedMember>)>,
-    pub alarms: Probe<Vec<Alarm>>,
-    pub client: Option<EtcdClient>,
+/// Makes the calls that need no quorum after a login timeout. Even a rejection shows that etcd runs.
+async fn without_login(
+    endpoint: &Endpoint,
+    client: EtcdClient,
+    timeout: &EtcdError,
+) -> EndpointProbes {
+    let short_timeout_client = client.with_timeout(HEDGE_DELAY);
+    let (status, serializable_read, member_list) = tokio::join!(
+        timed(short_timeout_client.status()),
+        timed(short_timeout_client.read(/* serializable */ true)),
+        timed(short_timeout_client.member_list(/* linearizable */ false)),
+    );
+    EndpointProbes {
+        status,
+        serializable_read,
+        member_list,
+        client: Some(client),
+        ..all_failed(endpoint, timeout)
+    }
 }
 
-impl GrpcAnswers {
-    /// Makes the calls that need no quorum after a login timeout. Even a rejection shows that etcd runs.
-    async fn without_login(client: EtcdClient, timeout: &EtcdError) -> Self {
-        let short_timeout_client = client.with_timeout(HEDGE_DELAY);
-        let (status, serializable_read, member_list) = tokio::join!(
-            timed(short_timeout_client.status()),
-            timed(short_timeout_client.read(/* serializable */ true)),
-            timed(short_timeout_client.member_list(/* linearizable */ false)),
-        );
-        Self {
-            status,
-            serializable_read,
-            member_list,
-            client: Some(client),
-            ..Self::all_failed(timeout)
-        }
-    }
-
-    fn all_failed(error: &EtcdError) -> Self {
-        Self {
-            status: failed(error),
-            linearizable_read: failed(error),
-            serializable_read: failed(error),
-            member_list: failed(error),
-            alarms: failed(error),
-            client: None,
-        }
-    }
+fn all_failed(endpoint: &Endpoint, error: &EtcdError) -> EndpointProbes {
+    let mut probes = EndpointProbes::not_probed(endpoint.clone());
+    probes.fail_all_grpc_calls(&error.to_probe_error());
+    probes
 }

@@ -57,11 +57,8 @@ impl HttpListeners<'_> {
         for (prober, endpoint) in routes {
             let http = prober.probe_http(&endpoint).await;
             // Another etcd can have that port, for example if the member has its own network.
-            if http
-                .metrics
-                .value()
-                .zip(member.id())
-                .is_some_and(|(metrics, id)| is_sample_of_member(&metrics.now, id))
+            if let Some((metrics, id)) = http.metrics.value().zip(member.id())
+                && is_sample_of_member(&metrics.now, id)
             {
                 member.metrics = http.metrics;
                 member.http_health = http.health;
@@ -91,13 +88,11 @@ impl HttpListeners<'_> {
     }
 
     fn listeners(&self, member: &MemberObservation) -> Vec<Endpoint> {
-        let configs = member.process.iter().map(|process| &process.config);
-        let mut urls: Vec<String> = configs
-            .flat_map(|config| {
-                ["listen-metrics-urls", "listen-client-http-urls"].map(|flag| config.urls(flag))
-            })
-            .flatten()
-            .collect();
+        let mut urls = Vec::new();
+        if let Some(process) = &member.process {
+            urls.extend(process.config.urls("listen-metrics-urls"));
+            urls.extend(process.config.urls("listen-client-http-urls"));
+        }
         // The Kubernetes API does not show the configuration file of RKE2 or k3s.
         if urls.is_empty()
             && self
@@ -119,16 +114,9 @@ impl HttpListeners<'_> {
         // Use the member's host with the listener's port. With a port-forward that also reaches a loopback
         // listener, because the host only selects the pod, and the connection ends at its loopback address.
         if !is_loopback || matches!(self.via, Via::ApiPortforward | Via::ApiHelper) {
-            let host = Endpoint::parse(member.endpoint.as_deref()?, true)
-                .ok()?
-                .host;
-            return Some((
-                prober,
-                Endpoint {
-                    host,
-                    ..listener.clone()
-                },
-            ));
+            let mut endpoint = Endpoint::parse(member.endpoint.as_deref()?, true).ok()?;
+            (endpoint.tls, endpoint.port) = (listener.tls, listener.port);
+            return Some((prober, endpoint));
         }
         let machine = self.nodes.machine(&member.process.as_ref()?.seen_on)?;
         prober.dialer = prober.dialer.with_tunnel(Arc::new(NodeStreams(machine)));
@@ -149,10 +137,8 @@ struct NodeStreams(Arc<dyn Machine>);
 #[async_trait]
 impl StreamFactory for NodeStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
-        let stream = self
-            .0
-            .connect(Socket::Tcp(&endpoint.host, endpoint.port))
-            .await;
+        let socket = Socket::Tcp(&endpoint.host, endpoint.port);
+        let stream = self.0.connect(socket).await;
         stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
     }
 

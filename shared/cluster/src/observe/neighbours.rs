@@ -36,13 +36,10 @@ pub(crate) fn exclude_other_clusters(
     let mut clusters: Vec<ClusterAddresses> = Vec::new();
     let process_addresses = processes.iter().map(ClusterAddresses::from_process);
     let probe_addresses = probes.iter().map(ClusterAddresses::from_probes);
-    let known_addresses = std::iter::once(ClusterAddresses::from_member_list(known));
-    for addresses in process_addresses
-        .chain(probe_addresses)
-        .chain(known_addresses)
-    {
+    for addresses in process_addresses.chain(probe_addresses) {
         merge_cluster(&mut clusters, addresses);
     }
+    merge_cluster(&mut clusters, ClusterAddresses::from_member_list(known));
     // A loopback endpoint is in no cluster's addresses, but the list that it answers with is.
     let answers = probes
         .iter()
@@ -54,21 +51,14 @@ pub(crate) fn exclude_other_clusters(
             || answers.iter().any(|answer| cluster.overlaps(answer))
     };
     let preferred_port = clusters.iter().map(ClusterAddresses::port_rank).min();
-    let (target, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {
+    let (target, mut neighbours): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {
         if named.is_empty() {
             Some(cluster.port_rank()) == preferred_port
         } else {
             is_named(cluster)
         }
     });
-    let neighbours: Vec<ClusterAddresses> = others
-        .into_iter()
-        .filter(|other| {
-            target
-                .iter()
-                .any(|target| other.shares_host_but_no_port(target))
-        })
-        .collect();
+    neighbours.retain(|other| target.iter().any(|own| other.shares_host_but_no_port(own)));
     if neighbours.is_empty() {
         return None;
     }

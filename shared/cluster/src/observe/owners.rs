@@ -27,10 +27,8 @@ struct UnmatchedProcess {
 const MATCHERS: &[fn(&UnmatchedProcess, &MemberToMatch<'_>) -> bool] = &[
     |candidate, listed| candidate.advertises_peer_url(listed),
     |candidate, listed| {
-        candidate
-            .clients()
-            .iter()
-            .any(|configured| listed.endpoints.contains(configured))
+        let clients = client_endpoints(&candidate.process);
+        clients.iter().any(|url| listed.endpoints.contains(url))
     },
     |candidate, listed| candidate.logged_member_id() == Some(listed.member.id),
     |candidate, listed| {
@@ -42,7 +40,8 @@ const MATCHERS: &[fn(&UnmatchedProcess, &MemberToMatch<'_>) -> bool] = &[
         let peers = peer_endpoints(listed.member);
         let is_same_host =
             |configured: &Endpoint| peers.iter().any(|peer| peer.host == configured.host);
-        !listed.member.is_started() && candidate.clients().iter().any(is_same_host)
+        let clients = client_endpoints(&candidate.process);
+        !listed.member.is_started() && clients.iter().any(is_same_host)
     },
     // A pod whose settings are in a file on the node (RKE2) can only match by node.
     |candidate, listed| {
@@ -69,9 +68,8 @@ pub fn take_member_processes(
         .collect();
     for (rank, matches) in MATCHERS.iter().enumerate() {
         let is_peer_url_test = rank == 0;
-        for (member_index, listed) in list.iter().enumerate() {
-            let is_matched = matched.get(member_index).is_none_or(Option::is_some);
-            if is_matched || unmatched.is_empty() {
+        for (listed, slot) in list.iter().zip(&mut matched) {
+            if slot.is_some() {
                 continue;
             }
             let matches_only_this = |candidate: &UnmatchedProcess| {
@@ -94,7 +92,7 @@ pub fn take_member_processes(
                 }),
                 _ => None,
             };
-            if let (Some(index), Some(slot)) = (best, matched.get_mut(member_index)) {
+            if let Some(index) = best {
                 *slot = Some(unmatched.remove(index).process);
             }
         }
@@ -112,10 +110,6 @@ impl UnmatchedProcess {
                 .iter()
                 .any(|peer| (&peer.host, peer.port) == (&configured.host, configured.port))
         })
-    }
-
-    fn clients(&self) -> Vec<Endpoint> {
-        client_endpoints(&self.process)
     }
 
     fn logged_member_id(&self) -> Option<MemberId> {
@@ -154,10 +148,8 @@ fn endpoints(process: &ProcessObservation, flags: &[&str]) -> Vec<Endpoint> {
 }
 
 pub(crate) fn peer_endpoints(member: &ListedMember) -> Vec<Endpoint> {
-    member
-        .peer_urls
-        .iter()
-        .filter_map(|url| Endpoint::parse(url, true).ok())
+    let urls = member.peer_urls.iter();
+    urls.filter_map(|url| Endpoint::parse(url, true).ok())
         .collect()
 }
 
@@ -187,7 +179,8 @@ mod tests {
     }
 
     /// Returns the `seen_on` of each member's process, followed by those of the unmatched processes.
-    fn match_results(list: &[ListedMember], mut processes: Vec<ProcessObservation>) -> Vec<String> {
+    fn match_results(mut processes: Vec<ProcessObservation>) -> Vec<String> {
+        let list = list_with_duplicate_name();
         let endpoints: Vec<Vec<Endpoint>> = list
             .iter()
             .map(|m| {
@@ -210,13 +203,8 @@ mod tests {
         let matched = matched
             .into_iter()
             .map(|candidate| candidate.map_or("-".to_owned(), |candidate| candidate.seen_on));
-        matched
-            .chain(
-                processes
-                    .into_iter()
-                    .map(|candidate| format!("left {}", candidate.seen_on)),
-            )
-            .collect()
+        let left = processes.iter().map(|p| format!("left {}", p.seen_on));
+        matched.chain(left).collect()
     }
 
     #[test]
@@ -225,16 +213,10 @@ mod tests {
         let second = "--initial-advertise-peer-urls=https://10.0.0.2:2380";
         // The first member's engine does not respond.
         let by_url = vec![process("b", &[named, second])];
-        assert_eq!(
-            match_results(&list_with_duplicate_name(), by_url),
-            ["-", "b", "-"]
-        );
+        assert_eq!(match_results(by_url), ["-", "b", "-"]);
         let client = "--advertise-client-urls=https://10.0.0.2:2379";
         let by_client = vec![process("b", &[named, client])];
-        assert_eq!(
-            match_results(&list_with_duplicate_name(), by_client),
-            ["-", "b", "-"]
-        );
+        assert_eq!(match_results(by_client), ["-", "b", "-"]);
 
         let mut by_log = process("b", &[named]);
         let line = format!(
@@ -247,21 +229,12 @@ mod tests {
             lines: vec![line],
         };
         by_log.log = Probe::answered(tail, Duration::ZERO);
-        assert_eq!(
-            match_results(&list_with_duplicate_name(), vec![by_log]),
-            ["-", "b", "-"]
-        );
+        assert_eq!(match_results(vec![by_log]), ["-", "b", "-"]);
 
         let ambiguous = vec![process("b", &[named])];
-        assert_eq!(
-            match_results(&list_with_duplicate_name(), ambiguous),
-            ["-", "-", "-", "left b"]
-        );
+        assert_eq!(match_results(ambiguous), ["-", "-", "-", "left b"]);
         let unique = vec![process("c", &["--name=etcd-n3"])];
-        assert_eq!(
-            match_results(&list_with_duplicate_name(), unique),
-            ["-", "-", "c"]
-        );
+        assert_eq!(match_results(unique), ["-", "-", "c"]);
     }
 
     #[test]
@@ -274,10 +247,7 @@ mod tests {
             state: ProcessState::Exited,
             ..process("old", &configured)
         };
-        let found = match_results(
-            &list_with_duplicate_name(),
-            vec![old, process("new", &configured)],
-        );
+        let found = match_results(vec![old, process("new", &configured)]);
         assert_eq!(found, ["-", "-", "new", "left old"]);
     }
 }

@@ -2,7 +2,6 @@
 
 //! Tests the links from one member's node to the peer URLs in the member list, and to nothing else.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use diagnosis::model::{ListedMember, MemberObservation, PeerLink};
@@ -33,26 +32,16 @@ async fn test_link(machine: &dyn Machine, peer: &ListedMember) -> Option<PeerLin
         return None;
     };
     let endpoint = Endpoint::parse(url, /* default_tls */ true).ok()?;
-    let address = resolve_single_address(machine, &endpoint.host)
-        .await?
-        .to_string();
-    let output = machine
-        .run_helper(
-            &["link", &address, &endpoint.port.to_string()],
-            /* input */ &[],
-        )
-        .await
-        .ok()?;
+    let addresses = machine.resolve(&endpoint.host).await.ok()?;
+    let address = addresses.first().filter(|_| addresses.len() == 1)?;
+    let (address, port) = (address.to_string(), endpoint.port.to_string());
+    let arguments = ["link", &address, &port];
+    let output = machine.run_helper(&arguments, /* input */ &[]).await.ok()?;
     Some(PeerLink {
         to: peer.id,
         address: endpoint.authority(),
         result: serde_json::from_slice(&output.stdout).ok()?,
     })
-}
-
-async fn resolve_single_address(machine: &dyn Machine, host: &str) -> Option<IpAddr> {
-    let addresses = machine.resolve(host).await.ok()?;
-    addresses.first().copied().filter(|_| addresses.len() == 1)
 }
 
 #[cfg(test)]

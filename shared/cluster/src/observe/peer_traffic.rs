@@ -20,12 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Sets `is_heard_by_peers` of each member that does not answer although a peer reports a connection.
 pub(super) async fn measure(listeners: &HttpListeners<'_>, members: &mut [MemberObservation]) {
-    let results = join_all(
-        members
-            .iter()
-            .map(|member| is_heard(listeners, members, member)),
-    )
-    .await;
+    let results = join_all(members.iter().map(|m| is_heard(listeners, members, m))).await;
     for (member, result) in members.iter_mut().zip(results) {
         member.is_heard_by_peers = result;
     }

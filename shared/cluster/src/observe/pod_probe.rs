@@ -6,7 +6,7 @@ use diagnosis::model::{Metrics, Probe};
 use etcd_api::{Endpoint, HttpConnection};
 
 use super::http_listener::is_sample_of_member;
-use super::probe::{members_or_empty, metrics_probe};
+use super::probe::metrics_probe;
 use super::{EndpointProbes, FirstResponse, Prober};
 use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
 
@@ -19,12 +19,7 @@ impl Prober {
     ) -> EndpointProbes {
         let execs = async {
             let probes = from_etcdctl(etcdctl.probe(&endpoint).await, endpoint.clone());
-            notify(FirstResponse {
-                endpoint: endpoint.clone(),
-                header: probes.header(),
-                members: members_or_empty(&probes.member_list),
-                client: None,
-            });
+            notify(probes.first_response());
             probes
         };
         let (probes, metrics) = tokio::join!(execs, self.forwarded_metrics(etcdctl, &endpoint));

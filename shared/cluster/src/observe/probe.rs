@@ -49,7 +49,6 @@ pub struct EndpointProbes {
 }
 
 impl EndpointProbes {
-    #[cfg(test)]
     pub(super) fn not_probed(endpoint: Endpoint) -> Self {
         Self {
             endpoint,
@@ -69,42 +68,25 @@ impl EndpointProbes {
 
     /// Returns the response header of any call that succeeded.
     pub fn header(&self) -> Option<ResponseHeader> {
-        header(
-            &self.status,
-            &self.linearizable_read,
-            &self.serializable_read,
-            &self.member_list,
-        )
+        let from_status = self.status.value().map(|status| status.header);
+        from_status
+            .or_else(|| self.linearizable_read.value().map(|read| read.header))
+            .or_else(|| self.serializable_read.value().map(|read| read.header))
+            .or_else(|| self.member_list.value().map(|(header, _)| *header))
     }
-}
 
-fn header(
-    status: &Probe<Status>,
-    linearizable: &Probe<ReadProbe>,
-    serializable: &Probe<ReadProbe>,
-    list: &Probe<(ResponseHeader, Vec<ListedMember>)>,
-) -> Option<ResponseHeader> {
-    status
-        .value()
-        .map(|status| status.header)
-        .or_else(|| linearizable.value().map(|read| read.header))
-        .or_else(|| serializable.value().map(|read| read.header))
-        .or_else(|| list.value().map(|(header, _)| *header))
-}
+    pub(super) fn first_response(&self) -> FirstResponse {
+        let list = self.member_list.value();
+        FirstResponse {
+            endpoint: self.endpoint.clone(),
+            header: self.header(),
+            members: list.map_or_else(Vec::new, |(_, members)| members.clone()),
+            client: self.client.clone(),
+        }
+    }
 
-/// The gRPC results that other probes depend on. They are reported before the HTTP probes finish.
-pub struct FirstResponse {
-    pub endpoint: Endpoint,
-    /// `None` if the endpoint did not respond.
-    pub header: Option<ResponseHeader>,
-    /// The endpoint's member list.
-    pub members: Vec<ListedMember>,
-    pub client: Option<EtcdClient>,
-}
-
-impl EndpointProbes {
     /// Sets the result of every gRPC call to the same error.
-    fn fail_all_grpc_calls(&mut self, error: &ProbeError) {
+    pub(super) fn fail_all_grpc_calls(&mut self, error: &ProbeError) {
         fn failed<T>(error: &ProbeError) -> Probe<T> {
             Probe::Failed {
                 error: error.clone(),
@@ -116,6 +98,16 @@ impl EndpointProbes {
         self.member_list = failed(error);
         self.alarms = failed(error);
     }
+}
+
+/// The gRPC results that other probes depend on. They are reported before the HTTP probes finish.
+pub struct FirstResponse {
+    pub endpoint: Endpoint,
+    /// `None` if the endpoint did not respond.
+    pub header: Option<ResponseHeader>,
+    /// The endpoint's member list.
+    pub members: Vec<ListedMember>,
+    pub client: Option<EtcdClient>,
 }
 
 #[derive(Clone)]
@@ -169,11 +161,8 @@ impl Prober {
             }
             None => self.dialer.open_stream(endpoint, /* h2 */ false).await?,
         };
-        self.scrape(
-            &mut HttpConnection::from_stream(stream, endpoint).await?,
-            endpoint,
-        )
-        .await
+        let mut connection = HttpConnection::from_stream(stream, endpoint).await?;
+        self.scrape(&mut connection, endpoint).await
     }
 
     /// Runs all probes of one endpoint concurrently.
@@ -193,33 +182,17 @@ impl Prober {
         let (no_quorum_sender, no_quorum) = oneshot::channel();
         let grpc = async {
             let answers = self.probe_grpc(&endpoint, no_quorum_sender).await;
-            notify(FirstResponse {
-                endpoint: endpoint.clone(),
-                header: header(
-                    &answers.status,
-                    &answers.linearizable_read,
-                    &answers.serializable_read,
-                    &answers.member_list,
-                ),
-                members: members_or_empty(&answers.member_list),
-                client: answers.client.clone(),
-            });
+            notify(answers.first_response());
             answers
         };
         let (grpc, http) = tokio::join!(grpc, self.http_until(&endpoint, no_quorum));
         let mut probes = EndpointProbes {
-            endpoint,
-            status: grpc.status,
-            linearizable_read: grpc.linearizable_read,
-            serializable_read: grpc.serializable_read,
-            member_list: grpc.member_list,
-            alarms: grpc.alarms,
             http_health: http.health,
             http_readyz: http.readyz,
             metrics: http.metrics,
             client_tls: http.tls,
             clock_offset_seconds: http.clock_offset_seconds,
-            client: grpc.client,
+            ..grpc
         };
         self.identify_server(&mut probes).await;
         probes
@@ -319,7 +292,7 @@ impl Prober {
         let verifier = Arc::clone(&self.verifier);
         let probe =
             TlsProbe::handshake(&self.dialer, verifier, Trust::AnyCertificate, endpoint).await;
-        tls_facts(probe.facts, began)
+        to_probe(probe.facts, began)
     }
 
     /// Probes TLS, `/metrics` and `/health` on one connection, because a handshake costs more than the
@@ -338,12 +311,10 @@ impl Prober {
             };
             let verifier = Arc::clone(&self.verifier);
             let probe = TlsProbe::handshake(&self.dialer, verifier, trust, endpoint).await;
-            (tls_facts(probe.facts, began), probe.stream)
+            (to_probe(probe.facts, began), probe.stream)
         } else {
-            (
-                skipped_tls_probe(),
-                self.dialer.open_stream(endpoint, /* h2 */ false).await,
-            )
+            let stream = self.dialer.open_stream(endpoint, /* h2 */ false).await;
+            (skipped_tls_probe(), stream)
         };
         let mut connection = match stream {
             Ok(stream) => HttpConnection::from_stream(stream, endpoint).await,
@@ -424,12 +395,10 @@ impl Prober {
             });
         }
         let values = parse_metrics(&page.body);
+        let start_time = values.get("process_start_time_seconds").copied();
         Ok(MetricSample {
             taken_at: Some(Timestamp::now()),
-            process_start_seconds: values
-                .get("process_start_time_seconds")
-                .copied()
-                .unwrap_or(0.0),
+            process_start_seconds: start_time.unwrap_or(0.0),
             values,
         })
     }
@@ -437,13 +406,9 @@ impl Prober {
     /// After gRPC has failed, checks whether the server is etcd v2, is not etcd, or uses TLS behind an
     /// http:// endpoint.
     async fn identify_server(&self, probes: &mut EndpointProbes) {
-        let Some(error) = probes.status.error() else {
-            return;
-        };
-        if !matches!(
-            error.kind,
-            ProbeErrorKind::Other | ProbeErrorKind::NotEtcd | ProbeErrorKind::PlainHttp
-        ) {
+        use ProbeErrorKind::{NotEtcd, Other, PlainHttp};
+        let kind = probes.status.error().map(|error| error.kind);
+        if !matches!(kind, Some(Other | NotEtcd | PlainHttp)) {
             return;
         }
         // gRPC may see only a closed connection, while HTTP got the TLS alert that gives the reason.
@@ -455,36 +420,28 @@ impl Prober {
         }
         let endpoint = probes.endpoint.clone();
         let name = endpoint.to_string();
-        let is_plain_http = error.kind == ProbeErrorKind::PlainHttp;
-        let server_error = if is_plain_http {
-            None
-        } else {
-            match self.get_on_new_connection(&endpoint, "/version").await {
-                Ok((page, _)) => not_etcd_v3(&name, &page),
-                Err(_) if !endpoint.tls => {
-                    let tls = Endpoint {
-                        tls: true,
-                        ..endpoint.clone()
-                    };
-                    let speaks_tls = self.probe_tls(&tls).await.value().is_some();
-                    speaks_tls.then_some(EtcdError::Scheme {
-                        endpoint: name,
-                        server_is_plain: false,
-                    })
-                }
-                Err(_) => None,
+        if kind == Some(PlainHttp) {
+            return;
+        }
+        let server_error = match self.get_on_new_connection(&endpoint, "/version").await {
+            Ok((page, _)) => not_etcd_v3(&name, &page),
+            Err(_) if !endpoint.tls => {
+                let tls = Endpoint {
+                    tls: true,
+                    ..endpoint.clone()
+                };
+                let speaks_tls = self.probe_tls(&tls).await.value().is_some();
+                speaks_tls.then_some(EtcdError::Scheme {
+                    endpoint: name,
+                    server_is_plain: false,
+                })
             }
+            Err(_) => None,
         };
         if let Some(error) = server_error {
             probes.fail_all_grpc_calls(&error.to_probe_error());
         }
     }
-}
-
-pub(super) fn members_or_empty(
-    list: &Probe<(ResponseHeader, Vec<ListedMember>)>,
-) -> Vec<ListedMember> {
-    list.value().map_or_else(Vec::new, |(_, list)| list.clone())
 }
 
 /// Returns an error if the `/version` response is not from an etcd v3 server.
@@ -546,9 +503,9 @@ fn skipped_tls_probe() -> Probe<TlsObservation> {
     }
 }
 
-fn tls_facts(facts: Result<TlsObservation, EtcdError>, began: Instant) -> Probe<TlsObservation> {
-    match facts {
-        Ok(facts) => Probe::answered(facts, began.elapsed()),
+fn to_probe<T>(result: Result<T, EtcdError>, began: Instant) -> Probe<T> {
+    match result {
+        Ok(value) => Probe::answered(value, began.elapsed()),
         Err(error) => failed(&error),
     }
 }
@@ -562,8 +519,5 @@ pub(super) fn failed<T>(error: &EtcdError) -> Probe<T> {
 /// Awaits a call, and records its result and duration as a probe.
 pub(super) async fn timed<T>(call: impl Future<Output = Result<T, EtcdError>>) -> Probe<T> {
     let began = Instant::now();
-    match call.await {
-        Ok(value) => Probe::answered(value, began.elapsed()),
-        Err(error) => failed(&error),
-    }
+    to_probe(call.await, began)
 }

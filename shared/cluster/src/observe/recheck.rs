@@ -46,12 +46,9 @@ pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<Rec
         })
         .collect();
     let without_leader = |probes: &&EndpointProbes| {
-        probes.linearizable_read.error().is_some_and(|error| {
-            matches!(
-                error.kind,
-                ProbeErrorKind::NoLeader | ProbeErrorKind::NoAnswer
-            )
-        })
+        use ProbeErrorKind::{NoAnswer, NoLeader};
+        let error = probes.linearizable_read.error();
+        error.is_some_and(|error| matches!(error.kind, NoLeader | NoAnswer))
     };
     // A member may have been probed at two addresses.
     let headers = voter_probes.iter().filter_map(|result| result.header());
@@ -84,10 +81,7 @@ fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
 /// Probes the responding members again. Without a leader, it first waits up to one call timeout for a
 /// linearizable read, and refreshes only their status if none succeeds.
 pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReason) -> Recheck {
-    let answering: Vec<&EndpointProbes> = probes
-        .iter()
-        .filter(|result| result.header().is_some())
-        .collect();
+    let answering = Vec::from_iter(probes.iter().filter(|result| result.header().is_some()));
     if reason == RecheckReason::NoLeader && !leader_found(prober, &answering).await {
         return Recheck {
             answers: with_new_status(&answering).await,
@@ -126,17 +120,11 @@ async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
 /// Whether any member serves a linearizable read. With etcdctl there is no connection to wait on, so it
 /// returns true and all probes are repeated.
 async fn leader_found(prober: &Prober, answering: &[&EndpointProbes]) -> bool {
-    let clients: Vec<_> = answering
-        .iter()
-        .filter_map(|result| result.client.as_ref())
-        .collect();
-    if clients.is_empty() {
+    let clients = answering.iter().filter_map(|result| result.client.as_ref());
+    let reads = FuturesUnordered::from_iter(clients.map(|client| prober.linearizable_read(client)));
+    if reads.is_empty() {
         return true;
     }
-    let reads: FuturesUnordered<_> = clients
-        .into_iter()
-        .map(|client| prober.linearizable_read(client))
-        .collect();
     let mut confirmed = std::pin::pin!(reads.filter(|read| {
         // etcd checks the permission only after it has confirmed the read.
         let answered = read.error().is_none_or(|e| e.kind == ProbeErrorKind::Auth);
@@ -237,20 +225,12 @@ mod tests {
     #[test]
     fn members_that_contradict_each_other_are_asked_once_more() {
         let first = member_reporting(1, 1, 7, 1);
+        let contradiction = Some(RecheckReason::Contradiction);
         for (second, want) in [
             (member_reporting(2, 1, 7, 1), None),
-            (
-                member_reporting(2, 2, 7, 1),
-                Some(RecheckReason::Contradiction),
-            ),
-            (
-                member_reporting(2, 1, 8, 1),
-                Some(RecheckReason::Contradiction),
-            ),
-            (
-                member_reporting(2, 1, 7, 2),
-                Some(RecheckReason::Contradiction),
-            ),
+            (member_reporting(2, 2, 7, 1), contradiction),
+            (member_reporting(2, 1, 8, 1), contradiction),
+            (member_reporting(2, 1, 7, 2), contradiction),
             // A member without a leader is a different finding.
             (member_reporting(2, 0, 7, 1), None),
         ] {

@@ -80,11 +80,8 @@ pub fn choose(
 /// Whether `old` are members that came back after their cluster was recovered as `new`.
 fn is_superseded(old: &[&EndpointProbes], new: &[&EndpointProbes]) -> bool {
     let revision = |answers: &[&EndpointProbes]| {
-        answers
-            .iter()
-            .filter_map(|answer| Some(answer.header()?.revision))
-            .max()
-            .filter(|revision| *revision > 0)
+        let revisions = answers.iter().filter_map(|a| Some(a.header()?.revision));
+        revisions.max().filter(|revision| *revision > 0)
     };
     let is_old_url = |url| {
         lists(old)
@@ -137,10 +134,8 @@ fn most_advanced_list(
     let is_confirmed = answers.iter().any(|answer| has_quorum(answer));
     answers.retain(|answer| !is_confirmed || has_quorum(answer));
     let newest = answers.into_iter().max_by_key(|a| {
-        let applied = a
-            .status
-            .value()
-            .map(|s| (s.raft_term, s.raft_applied_index, s.raft_index));
+        let status = a.status.value();
+        let applied = status.map(|s| (s.raft_term, s.raft_applied_index, s.raft_index));
         (applied, std::cmp::Reverse(a.endpoint.clone()))
     });
     let (header, list) = newest?.member_list.value()?;
@@ -193,10 +188,7 @@ pub(crate) fn replaced_cluster_note(
         AccessReport::REPLACED_CLUSTER_PREFIX,
         cached.len(),
         names.join(", "),
-        cached
-            .first()
-            .map(|member| member.id.to_string())
-            .unwrap_or_default()
+        cached.first()?.id
     ))
 }
 

@@ -15,10 +15,7 @@ const MAX_NAMES: usize = 3;
 pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
     let mut sentences = report.database.as_ref().map(describe_database);
     let wal = report.wal.iter().flat_map(|wal| &wal.faults);
-    let snapshots = report
-        .raft_snapshots
-        .iter()
-        .filter_map(|s| s.fault.as_ref());
+    let snapshots = report.raft_snapshots.iter().flat_map(|file| &file.fault);
     let faults = describe_file_faults(wal.chain(snapshots).chain(&report.faults));
     if report.verdict == Verdict::Unknown {
         // The member restarted during the check, so the pages may be from different transactions.
@@ -97,24 +94,16 @@ fn describe_loss(lost: &LostData) -> Option<String> {
                 None => object.name.clone(),
             })
             .collect();
-        let more = if resource.objects > names.len() as u64 {
-            ", …"
-        } else {
-            ""
-        };
+        let more = ellipsis_if(resource.objects > names.len() as u64);
         let names = names.join(", ");
         format!("{} {} ({names}{more})", resource.objects, resource.resource)
     });
     let resources: Vec<String> = resources.collect();
-    let more = if lost.resources.len() > MAX_RESOURCES {
-        ", …"
-    } else {
-        ""
-    };
-    (!resources.is_empty()).then(|| {
-        format!(
-            "this file lost the newest state of {}{more}",
-            resources.join(", ")
-        )
-    })
+    let more = ellipsis_if(lost.resources.len() > MAX_RESOURCES);
+    let list = resources.join(", ");
+    (!resources.is_empty()).then(|| format!("this file lost the newest state of {list}{more}"))
+}
+
+fn ellipsis_if(has_more: bool) -> &'static str {
+    if has_more { ", …" } else { "" }
 }

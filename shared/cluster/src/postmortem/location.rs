@@ -154,18 +154,14 @@ fn location_on_host(
 impl DataLocation {
     /// Whether this location is local, and the candidate wrote its WAL.
     fn belongs_to(&self, candidate: &Candidate) -> bool {
-        let expected_id = candidate.member_id.map(|member| member.0);
-        expected_id.is_some() && self.wal_member() == expected_id
-    }
-
-    /// Reads the member id from a local WAL.
-    fn wal_member(&self) -> Option<u64> {
         let Self::Local { data_dir, wal_dir } = self else {
-            return None;
+            return false;
         };
         let in_data_dir = data_dir.join("member/wal");
-        let identity = wal_identity(wal_dir.as_ref().unwrap_or(&in_data_dir));
-        identity.ok().map(|identity| identity.member_id)
+        let wal = wal_dir.as_ref().unwrap_or(&in_data_dir);
+        candidate
+            .member_id
+            .is_some_and(|id| wal_identity(wal).is_ok_and(|identity| identity.member_id == id.0))
     }
 }
 

@@ -46,12 +46,7 @@ pub struct PostmortemOptions {
 /// unreadable file adds either nothing or the reason.
 pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptions) {
     let candidates = candidates(assessment);
-    let results = join_all(
-        candidates
-            .iter()
-            .map(|crashed| check_member_files(crashed, options)),
-    )
-    .await;
+    let results = join_all(candidates.iter().map(|c| check_member_files(c, options))).await;
     for (candidate, evidence) in candidates.iter().zip(results) {
         if let Some(finding) = assessment.findings.get_mut(candidate.finding_index) {
             finding.evidence.extend(evidence);
@@ -61,12 +56,8 @@ pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptio
 
 async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidence> {
     let context = options.docker_context.as_deref();
-    let location = timeout(
-        READ_DEADLINE,
-        find(candidate, &options.nodes, context, COPY_DEADLINE),
-    )
-    .await;
-    let (source, texts) = match location {
+    let search = find(candidate, &options.nodes, context, COPY_DEADLINE);
+    let (source, texts) = match timeout(READ_DEADLINE, search).await {
         Ok(Some(DataLocation::Local { data_dir, wal_dir })) => {
             let mut source = format!("kubectl etcd-health db {}", data_dir.display());
             if let Some(wal_dir) = &wal_dir {
@@ -137,22 +128,16 @@ pub(super) async fn read_remote(
     let check = async {
         let database =
             read_unchanged_file(machine, &format!("{data_dir}/member/snap/db"), limit).await?;
-        let mut report = check_source(
-            &database.as_slice(),
-            CheckOptions::for_this_machine(),
-            /* progress */ &|_| (),
-        );
+        let (database, options) = (database.as_slice(), CheckOptions::for_this_machine());
+        let mut report = check_source(&database, options, /* progress */ &|_| ());
         if !is_sound(&report) {
             return Ok(describe_database(&report));
         }
         // Read the newest WAL segments that together fit in the limit.
         let mut segments = BTreeMap::new();
-        let names = machine.list(wal).await.unwrap_or_default();
-        for name in names
-            .into_iter()
-            .rev()
-            .filter(|name| name.ends_with(".wal"))
-        {
+        let mut names = machine.list(wal).await.unwrap_or_default();
+        names.retain(|name| name.ends_with(".wal"));
+        for name in names.into_iter().rev() {
             let Ok(bytes) = read_unchanged_file(machine, &format!("{wal}/{name}"), limit).await
             else {
                 break;
@@ -163,7 +148,7 @@ pub(super) async fn read_remote(
         let log = WalReport::from_segments(&segments);
         let open = |name: &str| Ok(segments.get(name).map(Vec::as_slice).unwrap_or_default());
         compare_with_log(
-            &database.as_slice(),
+            &database,
             &mut report,
             &log,
             open,
@@ -233,8 +218,6 @@ async fn on_thread(
 }
 
 fn timeout_message(deadline: Duration) -> String {
-    format!(
-        "the database could not be read within {} s",
-        deadline.as_secs()
-    )
+    let seconds = deadline.as_secs();
+    format!("the database could not be read within {seconds} s")
 }

@@ -57,23 +57,18 @@ pub(super) async fn count_keys(
             } else {
                 estimate.min(used_bytes)
             };
-            tally.add(
-                &pair.key,
-                &pair.value,
-                KeyUsage {
-                    current_bytes,
-                    history_bytes,
-                    old_revisions,
-                },
-            );
+            let key_usage = KeyUsage {
+                current_bytes,
+                history_bytes,
+                old_revisions,
+            };
+            tally.add(&pair.key, &pair.value, key_usage);
             sizes.push((&pair.key[..], current_bytes));
         }
         let resource = tally.resource_prefix(sizes.last().map_or(&[][..], |last| last.0));
         // Some releases stop counting at the limit.
-        let in_range = response
-            .count
-            .unsigned_abs()
-            .max(sizes.len() as u64 + u64::from(response.more));
+        let at_least = sizes.len() as u64 + u64::from(response.more);
+        let in_range = response.count.unsigned_abs().max(at_least);
         pager.advance(&sizes, in_range, resource);
         keys += sizes.len() as u64;
         on_progress(keys);

@@ -39,13 +39,10 @@ pub fn read_cluster(
         };
         match from_api_server(&settings, sample).await {
             Ok(mut report) => {
-                let cause = error
-                    .causes()
-                    .first()
-                    .map_or(error.message(), String::as_str);
-                report
-                    .notes
-                    .push(format!("etcd itself was not read: {cause}."));
+                let first_cause = error.causes().first();
+                let cause = first_cause.map_or(error.message(), String::as_str);
+                let note = format!("etcd itself was not read: {cause}.");
+                report.notes.push(note);
                 Ok(report)
             }
             Err(metrics_error) => Err(error.caused_by(format!(
@@ -66,14 +63,11 @@ async fn from_member(
     let access = open(settings.clone()).await?;
     *may_use_metrics &= access.report.via != Via::Local;
     let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
-    let mut observation = observe(
-        access,
-        &ObserveOptions {
-            without_hash: true,
-            ..ObserveOptions::default()
-        },
-    )
-    .await?;
+    let options = ObserveOptions {
+        without_hash: true,
+        ..ObserveOptions::default()
+    };
+    let mut observation = observe(access, &options).await?;
     if ClusterView::new(&observation).revisions_disagree() {
         let access = open(settings.clone()).await?;
         observation = observe(access, &ObserveOptions::default()).await?;
@@ -94,11 +88,8 @@ async fn from_member(
     };
     let tally = RefCell::new(Tally::default());
     let writes = async { Ok(scan::count_writes(&member, &tally, sample).await) };
-    let result = try_join(
-        scan::count_keys(&member, &tally, &mut report, progress),
-        writes,
-    )
-    .await;
+    let keys = scan::count_keys(&member, &tally, &mut report, progress);
+    let result = try_join(keys, writes).await;
     let hint = "this command must be allowed to read every key. For a slow member, raise `--command-timeout`";
     let (_, sampled_seconds) = result.map_err(|error| error.with_hint(hint))?;
     match sampled_seconds {
@@ -125,39 +116,32 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
             (view.has_wrong_data(member.id()), may_be_stale, is_leader)
         });
     let Some((member, status)) = best else {
-        let causes = observation
-            .members
-            .iter()
-            .filter_map(|member| member.status.error());
-        let error = causes.fold(
-            ShownError::unknown("no etcd member could be read"),
-            |error, cause| error.caused_by(&cause.message),
-        );
+        let mut error = ShownError::unknown("no etcd member could be read");
+        for cause in observation.members.iter().filter_map(|m| m.status.error()) {
+            error = error.caused_by(&cause.message);
+        }
         return Err(error.with_hint(format!(
             "run `{}`, or name a snapshot file",
             view.commands().health_command()
         )));
     };
-    let (file_size, used_size) = (
-        status.db_size_bytes.unsigned_abs(),
-        status.db_size_in_use_bytes.unsigned_abs(),
-    );
+    let file_size = status.db_size_bytes.unsigned_abs();
+    let used_size = status.db_size_in_use_bytes.unsigned_abs();
     let quota_bytes = member.reported_quota_bytes();
     let is_leader = status.leader == status.header.member_id;
-    let notes = [
-        (
-            is_leader && view.voters().count() > 1,
-            "This is the leader, because no follower was available.",
-        ),
-        (
-            member.observed.linearizable_read.value().is_none(),
-            "No quorum confirmed that this member's data is current.",
-        ),
-        (
-            quota_bytes.is_none(),
-            "The quota is disabled or unknown, so the conclusion assumes 2 GiB.",
-        ),
-    ];
+    let mut notes = Vec::new();
+    if is_leader && view.voters().count() > 1 {
+        notes.push("This is the leader, because no follower was available.".to_owned());
+    }
+    if member.observed.linearizable_read.value().is_none() {
+        notes.push("No quorum confirmed that this member's data is current.".to_owned());
+    }
+    if quota_bytes.is_none() {
+        notes.push("The quota is disabled or unknown, so the conclusion assumes 2 GiB.".to_owned());
+    }
+    if let Some(warning) = view.divergence_warning(member) {
+        notes.push(format!("Warning: {warning}."));
+    }
     let report = Report {
         source: Source::Member,
         source_name: member.label().to_owned(),
@@ -169,15 +153,7 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
         file_bytes: Some(file_size),
         free_bytes: (used_size > 0).then(|| file_size.saturating_sub(used_size)),
         revision: Some(status.header.revision),
-        notes: notes
-            .iter()
-            .filter(|(applies, _)| *applies)
-            .map(|&(_, note)| note.to_owned())
-            .chain(
-                view.divergence_warning(member)
-                    .map(|it| format!("Warning: {it}.")),
-            )
-            .collect(),
+        notes,
         ..Report::default()
     };
     let default_tls = true;

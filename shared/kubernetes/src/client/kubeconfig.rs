@@ -33,11 +33,8 @@ impl Fleet {
     }
 
     pub fn context_names(&self) -> BTreeSet<String> {
-        self.0
-            .contexts
-            .iter()
-            .map(|context| context.name.clone())
-            .collect()
+        let contexts = self.0.contexts.iter();
+        contexts.map(|context| context.name.clone()).collect()
     }
 }
 
@@ -69,12 +66,8 @@ pub fn current_context(options: &KubeOptions) -> Result<Option<CurrentContext>, 
 
 /// Lists the contexts. The list is empty if there is no kubeconfig.
 pub fn context_names(options: &KubeOptions) -> Result<Vec<String>, KubeError> {
-    let contexts = read(options)?.map(|kubeconfig| kubeconfig.contexts);
-    Ok(contexts
-        .unwrap_or_default()
-        .into_iter()
-        .map(|context| context.name)
-        .collect())
+    let contexts = read(options)?.into_iter().flat_map(|file| file.contexts);
+    Ok(contexts.map(|context| context.name).collect())
 }
 
 /// Whether the selected user logs in without a plugin that might prompt.
@@ -115,13 +108,9 @@ impl ResolvedContext {
         let context = kubeconfig.contexts.iter().find(|c| c.name == name).cloned();
         let context = context.and_then(|named| named.context).unwrap_or_default();
         let cluster = options.cluster.as_ref().unwrap_or(&context.cluster);
-        let cluster_entry = kubeconfig
-            .clusters
-            .iter()
-            .find(|c| c.name == *cluster)
-            .cloned();
+        let cluster_entry = kubeconfig.clusters.iter().find(|c| c.name == *cluster);
         let cluster_entry = cluster_entry
-            .and_then(|named| named.cluster)
+            .and_then(|named| named.cluster.clone())
             .ok_or_else(|| unusable(format!("it has no cluster named \"{cluster}\"")))?;
         let user_name = options.user.as_ref().or(context.user.as_ref());
         let is_user = |user: &&NamedAuthInfo| Some(&user.name) == user_name;
@@ -179,9 +168,7 @@ impl ResolvedContext {
         config.proxy_url = proxy;
         config.accept_invalid_certs = self.cluster.insecure_skip_tls_verify.unwrap_or(false);
         config.disable_compression = self.cluster.disable_compression.unwrap_or(false);
-        config
-            .tls_server_name
-            .clone_from(&self.cluster.tls_server_name);
+        config.tls_server_name = self.cluster.tls_server_name;
         config.auth_info = self.user;
         if let Some(exec) = &mut config.auth_info.exec
             && exec.provide_cluster_info
@@ -256,10 +243,8 @@ fn is_missing(error: &KubeconfigError) -> bool {
 
 fn context_name(kubeconfig: &Kubeconfig, options: &KubeOptions) -> Result<String, KubeError> {
     let known = || kubeconfig.contexts.iter().map(|c| c.name.clone()).collect();
-    let current = kubeconfig
-        .current_context
-        .clone()
-        .filter(|name| !name.is_empty());
+    let current = kubeconfig.current_context.clone();
+    let current = current.filter(|name| !name.is_empty());
     let Some(name) = options.context.clone().or(current) else {
         return Err(KubeError::NoCurrentContext { known: known() });
     };

@@ -83,11 +83,8 @@ impl KubeLogin {
         if options.insecure {
             config.accept_invalid_certs = true;
         }
-        if options.impersonate.is_some() {
-            config
-                .auth_info
-                .impersonate
-                .clone_from(&options.impersonate);
+        if let Some(user) = &options.impersonate {
+            config.auth_info.impersonate = Some(user.clone());
         }
         if !options.impersonate_groups.is_empty() {
             config.auth_info.impersonate_groups = Some(options.impersonate_groups.clone());
@@ -132,12 +129,9 @@ impl KubeLogin {
         // With many contexts, run the plugin here without a terminal. Removing it from `user` keeps kube
         // from running it again.
         if let Some(exec) = user.exec.take_if(|_| self.options.fleet.is_some()) {
-            let fetched = tokio::time::timeout(
-                LOGIN_TIMEOUT,
-                credential_plugin::fetch(&program, exec, user),
-            )
-            .await;
-            fetched
+            let fetch = credential_plugin::fetch(&program, exec, user);
+            tokio::time::timeout(LOGIN_TIMEOUT, fetch)
+                .await
                 .map_err(|_| timed_out(LOGIN_TIMEOUT))?
                 .map_err(failed)?;
             return self.into_target();
@@ -187,6 +181,27 @@ impl KubeLogin {
 }
 
 impl KubeTarget {
+    /// Classifies a failed request for `what`.
+    pub(crate) fn request_error(&self, what: &str, error: &kube::Error) -> KubeError {
+        KubeError::from_request(&self.server, what, error)
+    }
+
+    /// Reads a path that is not an API object, such as `/readyz`. `what` describes it in errors.
+    pub(crate) async fn get_text(&self, path: &str, what: &str) -> Result<String, KubeError> {
+        let failed = |error: kube::Error| self.request_error(what, &error);
+        let request = http::Request::get(path).body(Vec::new());
+        let request = request.map_err(|error| failed(kube::Error::HttpError(error)))?;
+        self.client.request_text(request).await.map_err(failed)
+    }
+
+    pub(crate) fn timeout_error(&self, what: &str, limit: Duration) -> KubeError {
+        KubeError::TimedOut {
+            server: self.server.clone(),
+            what: what.to_owned(),
+            seconds: limit.as_secs(),
+        }
+    }
+
     /// Reads the kubeconfig or the pod's service account, and logs in.
     pub async fn load(options: &KubeOptions) -> Result<Self, KubeError> {
         KubeLogin::load(options)?.log_in().await

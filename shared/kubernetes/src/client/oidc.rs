@@ -49,11 +49,8 @@ pub async fn renew(options: &KubeOptions) -> Result<AuthProviderConfig, String> 
         ..options.clone()
     };
     let unexpired_provider = || {
-        ResolvedContext::read(&on_disk)
-            .ok()??
-            .user
-            .auth_provider
-            .filter(|provider| !is_expired(provider))
+        let user = ResolvedContext::read(&on_disk).ok()??.user;
+        user.auth_provider.filter(|provider| !is_expired(provider))
     };
     if let Some(provider) = unexpired_provider() {
         return Ok(provider);

@@ -20,9 +20,5 @@ pub async fn is_up_without_etcd(target: &KubeTarget) -> bool {
 /// Queries `/readyz` (from Kubernetes 1.16), which every account may read. If the server is not ready,
 /// the error message has a line for each check.
 pub async fn is_ready(target: &KubeTarget) -> Result<(), KubeError> {
-    let failed = |error| KubeError::from_request(&target.server, "its readiness", &error);
-    let request = http::Request::get("/readyz").body(Vec::new());
-    let request = request.map_err(|error| failed(kube::Error::HttpError(error)))?;
-    let answer = target.client.request_text(request).await;
-    answer.map(drop).map_err(failed)
+    target.get_text("/readyz", "its readiness").await.map(drop)
 }

@@ -7,6 +7,7 @@ use kube::api::{Api, ListParams};
 
 use crate::client::kubeconfig::is_non_interactive;
 use crate::model::host_addresses;
+use crate::model::objects::node_label;
 use crate::{KubeOptions, KubeTarget};
 
 /// Roles of the nodes that etcd runs on.
@@ -35,10 +36,6 @@ pub async fn etcd_node_names(options: &KubeOptions) -> Option<Vec<(String, Strin
 }
 
 fn has_role(node: &Node) -> bool {
-    let labels = node.metadata.labels.as_ref();
-    labels.is_some_and(|labels| {
-        ROLES
-            .iter()
-            .any(|role| labels.contains_key(&format!("node-role.kubernetes.io/{role}")))
-    })
+    let labels = ROLES.map(|role| format!("node-role.kubernetes.io/{role}"));
+    labels.iter().any(|label| node_label(node, label).is_some())
 }

@@ -50,34 +50,8 @@ pub async fn observe(
     target: &KubeTarget,
     namespace: Option<&str>,
 ) -> Result<ApiDiscovery, KubeError> {
-    let nodes: Api<Node> = Api::all(target.client.clone());
-    let all_nodes = ListParams::default();
-    let (version, nodes, pods) = tokio::join!(
-        target.client.apiserver_version(),
-        nodes.list(&all_nodes),
-        control_plane_pods(target, namespace),
-    );
     let mut notes = Vec::new();
-    let mut objects = ApiObjects {
-        version: version.map(|v| v.git_version).unwrap_or_default(),
-        // Naming kube-system still means the cluster's own etcd, which may run outside any pod.
-        of_one_namespace: namespace.is_some_and(|name| name != "kube-system"),
-        ..ApiObjects::default()
-    };
-    match (nodes, &pods) {
-        (Ok(nodes), _) => objects.nodes = nodes.items,
-        // The pods give most of the information even without the nodes.
-        (Err(error @ kube::Error::Api(_)), Ok(_)) => {
-            notes.push(request_error(target, "the nodes", &error).to_string());
-        }
-        (Err(error), _) => return Err(request_error(target, "the nodes", &error)),
-    }
-    match pods {
-        Ok(pods) => objects.pods = pods,
-        // The API server has just failed, and a partial result would misidentify the cluster.
-        Err(error) if error.is_transient() && !error.is_rejection() => return Err(error),
-        Err(error) => notes.push(error.to_string()),
-    }
+    let mut objects = list_objects(target, namespace, &mut notes).await?;
     let mut discovery = discover(&objects);
     // The source "none" is the fallback. It has endpoints if it assumes etcd on the control-plane nodes.
     let has_own_etcd = discovery
@@ -105,14 +79,11 @@ pub async fn observe(
     let architectures = objects.nodes.iter().filter_map(architecture).collect();
     let (source, etcd, nodes) = match discovery {
         Some(discovery) => (discovery.source, discovery.deployment, discovery.nodes),
-        None => (
-            "none",
-            EtcdDeployment::without_pods(
-                "not visible through the Kubernetes API",
-                Placement::Nowhere,
-            ),
-            Vec::new(),
-        ),
+        None => {
+            let what = "not visible through the Kubernetes API";
+            let etcd = EtcdDeployment::without_pods(what, Placement::Nowhere);
+            ("none", etcd, Vec::new())
+        }
     };
     notes.extend(etcd.notes.iter().cloned());
     Ok(ApiDiscovery {
@@ -136,13 +107,46 @@ pub async fn observe(
     })
 }
 
+/// Requests the version, the nodes and the pods. A failure that leaves a usable result adds a note.
+async fn list_objects(
+    target: &KubeTarget,
+    namespace: Option<&str>,
+    notes: &mut Vec<String>,
+) -> Result<ApiObjects, KubeError> {
+    let nodes: Api<Node> = Api::all(target.client.clone());
+    let all_nodes = ListParams::default();
+    let (version, nodes, pods) = tokio::join!(
+        target.client.apiserver_version(),
+        nodes.list(&all_nodes),
+        control_plane_pods(target, namespace),
+    );
+
+    let mut objects = ApiObjects {
+        version: version.map(|v| v.git_version).unwrap_or_default(),
+        // Naming kube-system still means the cluster's own etcd, which may run outside any pod.
+        of_one_namespace: namespace.is_some_and(|name| name != "kube-system"),
+        ..ApiObjects::default()
+    };
+    match (nodes, &pods) {
+        (Ok(nodes), _) => objects.nodes = nodes.items,
+        // The pods give most of the information even without the nodes.
+        (Err(error @ kube::Error::Api(_)), Ok(_)) => {
+            notes.push(target.request_error("the nodes", &error).to_string());
+        }
+        (Err(error), _) => return Err(target.request_error("the nodes", &error)),
+    }
+    match pods {
+        Ok(pods) => objects.pods = pods,
+        // The API server has just failed, and a partial result would misidentify the cluster.
+        Err(error) if error.is_transient() && !error.is_rejection() => return Err(error),
+        Err(error) => notes.push(error.to_string()),
+    }
+    Ok(objects)
+}
+
 fn architecture(node: &Node) -> Option<(String, String)> {
     let info = node.status.as_ref()?.node_info.as_ref()?;
     Some((node.metadata.name.clone()?, info.architecture.clone()))
-}
-
-fn request_error(target: &KubeTarget, what: &str, error: &kube::Error) -> KubeError {
-    KubeError::from_request(&target.server, what, error)
 }
 
 /// Lists the cluster's own etcd and API server pods, or all pods of one namespace.
@@ -155,7 +159,7 @@ async fn control_plane_pods(
         let what = format!("the pods of namespace {namespace}");
         return match pods.list(&ListParams::default()).await {
             Ok(list) => Ok(list.items),
-            Err(error) => Err(request_error(target, &what, &error)),
+            Err(error) => Err(target.request_error(&what, &error)),
         };
     }
     let requests = CONTROL_PLANE_SELECTORS
@@ -176,7 +180,7 @@ async fn control_plane_pods(
         }
     }
     match first_error {
-        Some(error) if all_pods.is_empty() => Err(request_error(target, "the etcd pods", &error)),
+        Some(error) if all_pods.is_empty() => Err(target.request_error("the etcd pods", &error)),
         _ => Ok(all_pods),
     }
 }
@@ -200,7 +204,8 @@ async fn application_pods(target: &KubeTarget) -> (Vec<Pod>, Vec<String>) {
                 }
             }
             Err(error) if notes.is_empty() => {
-                notes.push(request_error(target, "etcd pods of any namespace", &error).to_string());
+                let error = target.request_error("etcd pods of any namespace", &error);
+                notes.push(error.to_string());
             }
             Err(_) => {}
         }

@@ -9,7 +9,6 @@ use super::source::node_service::{control_plane_nodes, has_etcd_role};
 use super::source::{
     external, kops, kubeadm, node_service, none, openshift, other_pods, rke2, talos,
 };
-use crate::model::objects::node_label;
 use crate::model::{ApiObjects, EtcdDeployment, node_observation};
 
 /// Recognises one kind of deployment.
@@ -65,22 +64,16 @@ fn node_distribution(objects: &ApiObjects) -> Option<Distribution> {
     if objects.any_version_contains("+k0s") {
         return Some(Distribution::K0s);
     }
-    let is_canonical = |node| node_label(node, "k8sd.io/role").is_some();
-    objects
-        .nodes
-        .iter()
-        .any(is_canonical)
-        .then_some(Distribution::Canonical)
+    let is_canonical = objects.any_node_has_label("k8sd.io/role");
+    is_canonical.then_some(Distribution::Canonical)
 }
 
 /// Returns the nodes that have the etcd role, an etcd pod or an endpoint. If no node has the role, it
 /// adds the control-plane nodes, so that one that has lost its pod is included.
 fn etcd_nodes(objects: &ApiObjects, deployment: &EtcdDeployment) -> Vec<NodeObservation> {
     let has_pod = |name: &str| {
-        deployment
-            .pods
-            .iter()
-            .any(|pod| pod.node.as_deref() == Some(name))
+        let mut pods = deployment.pods.iter();
+        pods.any(|pod| pod.node.as_deref() == Some(name))
     };
     let control_plane_names: Vec<&str> = control_plane_nodes(objects)
         .into_iter()
@@ -93,16 +86,10 @@ fn etcd_nodes(objects: &ApiObjects, deployment: &EtcdDeployment) -> Vec<NodeObse
         let mut endpoints = deployment.endpoints.iter();
         endpoints.any(|endpoint| facts.addresses.contains(&endpoint.host))
     };
-    let is_etcd_node = |name: &str, labelled: bool| {
-        labelled || has_pod(name) || (!any_labelled && control_plane_names.contains(&name))
-    };
-    objects
-        .nodes
-        .iter()
-        .filter(|node| {
-            let name = node.metadata.name.as_deref().unwrap_or_default();
-            is_etcd_node(name, has_etcd_role(node)) || has_endpoint(node)
-        })
-        .map(node_observation)
-        .collect()
+    let nodes = objects.nodes.iter().filter(|node| {
+        let name = node.metadata.name.as_deref().unwrap_or_default();
+        let is_assumed = !any_labelled && control_plane_names.contains(&name);
+        has_etcd_role(node) || has_pod(name) || is_assumed || has_endpoint(node)
+    });
+    nodes.map(node_observation).collect()
 }

@@ -44,28 +44,16 @@ pub struct HelperPodSpec {
 
 /// Converts text to the characters that a Kubernetes object name allows.
 pub fn safe_name(text: &str) -> String {
-    let sanitized: String = text
-        .to_ascii_lowercase()
-        .chars()
-        .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
-        .collect();
-    sanitized.trim_matches('-').to_owned()
+    let sanitized = text.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    sanitized.trim_matches('-').to_ascii_lowercase()
 }
 
 /// Converts a run id to a label value.
 pub(super) fn run_label(run: &str) -> String {
     // A label value has at most 63 characters, and starts and ends with a letter or digit.
-    let run: String = run
-        .chars()
-        .map(|c| {
-            if c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.') {
-                c
-            } else {
-                '-'
-            }
-        })
-        .take(63)
-        .collect();
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    let mut run = run.replace(|c: char| !is_allowed(c), "-");
+    run.truncate(63);
     run.trim_matches(['-', '_', '.']).to_owned()
 }
 

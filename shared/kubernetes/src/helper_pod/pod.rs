@@ -14,7 +14,7 @@ use machine::{Machine, Socket};
 use node_helper::Outcome;
 use serde_json::Value;
 
-use super::removal::{awaits_kubelet, get_pod, remove};
+use super::removal::{awaits_kubelet, container_statuses, get_pod, remove};
 use super::retry::{POLL_INTERVAL, RETRY_INTERVAL, may_retry, with_retries};
 use super::{HelperPodError, HelperPodSpec, PROGRAM, cleanup_list, manifest};
 use crate::pods::{ContainerRef, exec_agent, log_tail, pod_events};
@@ -119,11 +119,9 @@ impl HelperPod {
                     tokio::time::sleep(RETRY_INTERVAL).await;
                 }
                 Err(error) => {
-                    let (namespace, node) = (&self.namespace, &self.node);
-                    let error =
-                        HelperPodError::from_request(error, "create", "pods/exec", namespace, node);
+                    let error = self.creation_error(error, "pods/exec");
                     let is_reachable = !matches!(error, HelperPodError::KubeletUnreachable { .. });
-                    cleanup_list::set_kubelet_reachable(namespace, &self.name, is_reachable);
+                    cleanup_list::set_kubelet_reachable(&self.namespace, &self.name, is_reachable);
                     return Err(error);
                 }
             }
@@ -137,13 +135,8 @@ impl HelperPod {
             endpoint: endpoint.to_string(),
             why,
         };
-        let machine = exec_agent(
-            &self.target,
-            &self.container(),
-            &[PROGRAM, "agent"],
-            START_TIMEOUT,
-        )
-        .await;
+        let command = [PROGRAM, "agent"];
+        let machine = exec_agent(&self.target, &self.container(), &command, START_TIMEOUT).await;
         let machine = machine.map_err(|error| no_route(error.to_string()))?;
         let stream = machine
             .connect(Socket::Tcp(&endpoint.host, endpoint.port))
@@ -166,22 +159,18 @@ impl HelperPod {
         let (max_lines, previous_run, timeout) = (10, false, Duration::from_secs(10));
         loop {
             let read = log_tail(&self.target, &container, max_lines, previous_run, timeout).await;
-            let (lines, error) = match read {
-                Ok(lines) => (lines, None),
-                Err(error) => (Vec::new(), Some(error)),
-            };
+            let lines = read.as_deref().unwrap_or_default();
             let outcomes = node_helper::parse(&lines.join("\n")).unwrap_or_default();
             if !outcomes.is_empty() {
                 return Ok(outcomes);
             }
             if began.elapsed() > START_TIMEOUT {
-                return Err(match error {
-                    Some(error) => error.into(),
-                    None => HelperPodError::NotStarted {
-                        node: self.node.clone(),
-                        seconds: START_TIMEOUT.as_secs(),
-                        last: "the pod produced no output".to_owned(),
-                    },
+                // Report why the log could not be read, if that is the cause.
+                read?;
+                return Err(HelperPodError::NotStarted {
+                    node: self.node.clone(),
+                    seconds: START_TIMEOUT.as_secs(),
+                    last: "the pod produced no output".to_owned(),
                 });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -209,7 +198,7 @@ impl HelperPod {
         match created {
             // A conflict means that an earlier attempt succeeded and its response was lost.
             Ok(_) | Err(KubeError::Answered { code: 409, .. }) => {}
-            Err(error) => return Err(self.creation_error(error)),
+            Err(error) => return Err(self.creation_error(error, "pods")),
         }
         self.wait_running(&spec.image).await
     }
@@ -228,7 +217,7 @@ impl HelperPod {
         let admitted_pod = match self.post_pod(pod_manifest, &params).await {
             Ok(pod) => pod,
             Err(error) if is_inconclusive(&error) => return Ok(()),
-            Err(error) => return Err(self.creation_error(error)),
+            Err(error) => return Err(self.creation_error(error, "pods")),
         };
         if always_pulls(&admitted_pod) && !spec.may_pull {
             return Err(HelperPodError::AlwaysPull {
@@ -250,40 +239,39 @@ impl HelperPod {
         .await
     }
 
-    fn creation_error(&self, error: KubeError) -> HelperPodError {
-        HelperPodError::from_request(error, "create", "pods", &self.namespace, &self.node)
+    fn creation_error(&self, error: KubeError, resource: &'static str) -> HelperPodError {
+        HelperPodError::from_request(error, "create", resource, &self.namespace, &self.node)
     }
 
     async fn create_config_map(&self, name: &str, map: Value) -> Result<(), HelperPodError> {
         let maps: Api<ConfigMap> = Api::namespaced(self.target.client.clone(), &self.namespace);
-        let config_map: ConfigMap = deserialize(map, &self.target)?;
+        // Going through text reuses the deserialiser that the binary already has for API responses.
+        let parsed = serde_json::from_str::<ConfigMap>(&map.to_string());
+        let config_map = parsed.map_err(|error| KubeError::Other {
+            server: self.target.server.clone(),
+            what: "the helper pod".to_owned(),
+            why: error.to_string(),
+        })?;
         let params = PostParams::default();
-        let created = with_retries(&self.target, "the helper's ConfigMap", || {
-            maps.create(&params, &config_map)
-        })
-        .await;
+        let what = "the helper's ConfigMap";
+        let created = with_retries(&self.target, what, || maps.create(&params, &config_map)).await;
         match created {
             Ok(_) => Ok(()),
             // An interrupted attempt left the ConfigMap, possibly with another version of the binary.
             Err(KubeError::Answered { code: 409, .. }) => {
-                let replaced = with_retries(&self.target, "the helper's ConfigMap", || {
+                let replaced = with_retries(&self.target, what, || {
                     maps.replace(name, &params, &config_map)
                 })
                 .await;
                 replaced.map(drop).map_err(HelperPodError::from)
             }
-            Err(error) => Err(HelperPodError::from_request(
-                error,
-                "create",
-                "configmaps",
-                &self.namespace,
-                &self.node,
-            )),
+            Err(error) => Err(self.creation_error(error, "configmaps")),
         }
     }
 
     async fn wait_running(&self, image: &str) -> Result<(), HelperPodError> {
         let began = Instant::now();
+        let node = self.node.clone();
         let mut last_state = "the pod was created".to_owned();
         let mut next_mount_check = MOUNT_CHECK_INTERVAL;
         while began.elapsed() < START_TIMEOUT {
@@ -294,34 +282,27 @@ impl HelperPod {
                         return Err(error);
                     }
                     if awaits_kubelet(&pod) && began.elapsed() > PICKUP_TIMEOUT {
-                        return Err(HelperPodError::NotPickedUp {
-                            node: self.node.clone(),
-                            seconds: PICKUP_TIMEOUT.as_secs(),
-                        });
+                        let seconds = PICKUP_TIMEOUT.as_secs();
+                        return Err(HelperPodError::NotPickedUp { node, seconds });
                     }
                     last_state = describe_state(&pod);
                     if began.elapsed() > next_mount_check {
                         next_mount_check += MOUNT_CHECK_INTERVAL;
                         if let Some(why) = self.missing_path().await {
-                            return Err(HelperPodError::MissingPath {
-                                node: self.node.clone(),
-                                why,
-                            });
+                            return Err(HelperPodError::MissingPath { node, why });
                         }
                     }
                 }
                 Ok(None) => {
-                    return Err(HelperPodError::Ended {
-                        node: self.node.clone(),
-                        why: "it was deleted by another client".to_owned(),
-                    });
+                    let why = "it was deleted by another client".to_owned();
+                    return Err(HelperPodError::Ended { node, why });
                 }
                 Err(error) => last_state = error.to_string(),
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(HelperPodError::NotStarted {
-            node: self.node.clone(),
+            node,
             seconds: START_TIMEOUT.as_secs(),
             last: last_state,
         })
@@ -331,11 +312,10 @@ impl HelperPod {
     async fn missing_path(&self) -> Option<String> {
         // Without permission to read events, the wait ends at its timeout.
         let events = pod_events(&self.target, &self.namespace, &self.name).await;
-        let mut failed = events.ok()?.into_iter().filter_map(|event| {
+        events.ok()?.into_iter().find_map(|event| {
             let (_, why) = event.message.split_once("hostPath type check failed: ")?;
             Some(why.to_owned())
-        });
-        failed.next()
+        })
     }
 
     /// Returns an error if the pod is in a state from which it will not start.
@@ -382,23 +362,8 @@ fn is_inconclusive(error: &KubeError) -> bool {
             if message.contains("does not support dry run"))
 }
 
-fn deserialize<T: serde::de::DeserializeOwned>(
-    value: Value,
-    target: &KubeTarget,
-) -> Result<T, KubeError> {
-    // Going through text reuses the deserialiser that the binary already has for API responses.
-    serde_json::from_str(&value.to_string()).map_err(|error| KubeError::Other {
-        server: target.server.clone(),
-        what: "the helper pod".to_owned(),
-        why: error.to_string(),
-    })
-}
-
 fn is_running(pod: &Pod) -> bool {
-    let statuses = pod
-        .status
-        .iter()
-        .flat_map(|s| s.container_statuses.iter().flatten());
+    let statuses = container_statuses(pod).iter();
     pod.metadata.deletion_timestamp.is_none()
         && statuses
             .filter(|status| status.name == CONTAINER)
@@ -408,8 +373,8 @@ fn is_running(pod: &Pod) -> bool {
 
 /// Returns the reason and message of a waiting container.
 fn waiting_reason(pod: &Pod) -> Option<(String, String)> {
-    let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
-    let waiting = statuses.first()?.state.as_ref()?.waiting.as_ref()?;
+    let status = container_statuses(pod).first()?;
+    let waiting = status.state.as_ref()?.waiting.as_ref()?;
     Some((
         waiting.reason.clone().unwrap_or_default(),
         waiting.message.clone().unwrap_or_default(),

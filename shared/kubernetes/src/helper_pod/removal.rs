@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, ContainerStatus, Pod};
 use kube::Api;
 use kube::api::{DeleteParams, ListParams, Preconditions};
 
@@ -117,12 +117,8 @@ fn may_force_delete(pod: &Pod) -> bool {
 /// reports a container that the runtime has removed as waiting, with a last state of
 /// `ContainerStatusUnknown`.
 fn has_ended(pod: &Pod) -> bool {
-    let statuses = pod
-        .status
-        .as_ref()
-        .and_then(|status| status.container_statuses.as_deref())
-        .unwrap_or_default();
-    let ended = |status: &k8s_openapi::api::core::v1::ContainerStatus| {
+    let statuses = container_statuses(pod);
+    let ended = |status: &ContainerStatus| {
         let current_state = status.state.as_ref();
         let states = [current_state, status.last_state.as_ref()];
         let mut states = states.into_iter().flatten();
@@ -130,6 +126,12 @@ fn has_ended(pod: &Pod) -> bool {
             && states.any(|state| state.terminated.is_some())
     };
     !statuses.is_empty() && statuses.iter().all(ended)
+}
+
+pub(super) fn container_statuses(pod: &Pod) -> &[ContainerStatus] {
+    let status = pod.status.as_ref();
+    let statuses = status.and_then(|status| status.container_statuses.as_deref());
+    statuses.unwrap_or_default()
 }
 
 /// Removes the exited pods and the ConfigMaps that killed runs left behind. A running pod is kept,

@@ -39,14 +39,12 @@ where
 {
     let began = Instant::now();
     loop {
-        match call().await {
+        let error = match call().await {
             Ok(value) => return Ok(value),
-            Err(error) => {
-                let error = KubeError::from_request(&target.server, what, &error);
-                if !may_retry(target, &error, began) {
-                    return Err(error);
-                }
-            }
+            Err(error) => target.request_error(what, &error),
+        };
+        if !may_retry(target, &error, began) {
+            return Err(error);
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }

@@ -90,31 +90,13 @@ pub(super) fn etcd_arguments(
 fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String {
     let mut result = String::new();
     let mut rest = text;
-    while let Some(index) = rest.find('$') {
-        result.push_str(&rest[..index]);
-        let after = &rest[index + 1..];
-        let close = match after.chars().next() {
-            Some('(') => ')',
-            Some('{') => '}',
-            _ => {
-                result.push('$');
-                rest = after;
-                continue;
-            }
-        };
-        let value = after
-            .find(close)
-            .and_then(|end| Some((variables.get(&after[1..end])?, end)));
-        match value {
-            Some((value, end)) => {
-                result.push_str(value);
-                rest = &after[end + 1..];
-            }
-            None => {
-                result.push('$');
-                rest = after;
-            }
-        }
+    while let Some((before, after)) = rest.split_once('$') {
+        let enclosed = |open: char, close: char| after.strip_prefix(open)?.split_once(close);
+        let reference = enclosed('(', ')').or_else(|| enclosed('{', '}'));
+        let known = reference.and_then(|(name, tail)| Some((variables.get(name)?.as_str(), tail)));
+        let (value, tail) = known.unwrap_or(("$", after));
+        result.extend([before, value]);
+        rest = tail;
     }
     result.push_str(rest);
     result

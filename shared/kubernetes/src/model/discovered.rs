@@ -7,6 +7,8 @@ use etcd_api::Endpoint;
 
 use super::EtcdPod;
 
+const DEFAULT_CLIENT_PORT: u16 = 2379;
+
 /// An etcd cluster as the Kubernetes API shows it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EtcdDeployment {
@@ -47,15 +49,14 @@ impl EtcdDeployment {
         }
     }
 
-    /// Takes the endpoints from each pod's flags, or else from its address and `port`.
+    /// Takes the endpoints from each pod's flags, or else from its address and the default port.
     pub(crate) fn from_pods(
         what: impl Into<String>,
         placement: Placement,
         pods: Vec<EtcdPod>,
-        port: u16,
     ) -> Self {
         let mut endpoints: Vec<Endpoint> = Vec::new();
-        for endpoint in pods.iter().flat_map(|pod| pod.endpoints(port)) {
+        for endpoint in pods.iter().flat_map(|p| p.endpoints(DEFAULT_CLIENT_PORT)) {
             if !endpoints.contains(&endpoint) {
                 endpoints.push(endpoint);
             }

@@ -2,7 +2,7 @@
 
 //! Extracts the addresses, roles and conditions of a Node.
 
-use diagnosis::model::{NodeCondition, NodeObservation};
+use diagnosis::model::{ClusterApiMachine, NodeCondition, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
 
 pub(crate) fn node_observation(node: &Node) -> NodeObservation {
@@ -23,26 +23,20 @@ pub(crate) fn node_observation(node: &Node) -> NodeObservation {
         .iter()
         .filter(|condition| condition.type_.ends_with("Pressure") && condition.status == "True");
     // A role is written as `node-role.kubernetes.io/ROLE` or as `kubernetes.io/role=ROLE`.
-    let roles = node
-        .metadata
-        .labels
-        .iter()
-        .flatten()
-        .filter_map(|(label, value)| {
-            label
-                .strip_prefix("node-role.kubernetes.io/")
-                .map(str::to_owned)
-                .or_else(|| (label == "kubernetes.io/role").then(|| value.clone()))
-                .filter(|_| value != "false")
-        });
+    let labels = node.metadata.labels.iter().flatten();
+    let roles = labels.filter_map(|(label, value)| {
+        label
+            .strip_prefix("node-role.kubernetes.io/")
+            .map(str::to_owned)
+            .or_else(|| (label == "kubernetes.io/role").then(|| value.clone()))
+            .filter(|_| value != "false")
+    });
     let annotation = |name: &str| node.metadata.annotations.as_ref()?.get(name).cloned();
     NodeObservation {
-        machine: annotation("cluster.x-k8s.io/machine").map(|name| {
-            diagnosis::model::ClusterApiMachine {
-                namespace: annotation("cluster.x-k8s.io/cluster-namespace")
-                    .unwrap_or_else(|| "default".to_owned()),
-                name,
-            }
+        machine: annotation("cluster.x-k8s.io/machine").map(|name| ClusterApiMachine {
+            namespace: annotation("cluster.x-k8s.io/cluster-namespace")
+                .unwrap_or_else(|| "default".to_owned()),
+            name,
         }),
         name: node.metadata.name.clone().unwrap_or_default(),
         addresses: host_addresses(node),
@@ -55,22 +49,14 @@ pub(crate) fn node_observation(node: &Node) -> NodeObservation {
                 since: condition.last_transition_time.as_ref().map(|time| time.0),
             })
             .collect(),
-        unschedulable: node
-            .spec
-            .as_ref()
-            .and_then(|s| s.unschedulable)
-            .unwrap_or(false),
+        unschedulable: node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true),
     }
 }
 
 /// Returns the addresses of a node, InternalIP first.
 pub(crate) fn host_addresses(node: &Node) -> Vec<String> {
-    let list = node
-        .status
-        .as_ref()
-        .and_then(|s| s.addresses.as_deref())
-        .unwrap_or_default();
-    let mut sorted: Vec<_> = list.iter().collect();
+    let list = node.status.as_ref().and_then(|s| s.addresses.as_deref());
+    let mut sorted = Vec::from_iter(list.unwrap_or_default());
     sorted.sort_by_key(|a| match a.type_.as_str() {
         "InternalIP" => 0,
         "ExternalIP" => 1,

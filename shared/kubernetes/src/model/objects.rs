@@ -7,17 +7,14 @@ use serde::Deserialize;
 
 /// The API objects in which the discovery looks for etcd.
 #[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
 pub struct ApiObjects {
     /// The API server's version, such as "v1.28.4+k3s1".
-    #[serde(default)]
     pub version: String,
-    #[serde(default)]
     pub nodes: Vec<Node>,
     /// The pods that may run etcd or an API server.
-    #[serde(default)]
     pub pods: Vec<Pod>,
     /// Whether the pods come from a namespace that the user named.
-    #[serde(default)]
     pub of_one_namespace: bool,
 }
 
@@ -34,13 +31,12 @@ impl ApiObjects {
         })
     }
 
-    /// Returns the API server pods. kubeadm and RKE2 use the label `component`, kops and Talos
-    /// `k8s-app`.
     pub fn api_servers(&self) -> impl Iterator<Item = &Pod> {
-        self.pods.iter().filter(|pod| {
-            has_label(pod, "component", "kube-apiserver")
-                || has_label(pod, "k8s-app", "kube-apiserver")
-        })
+        self.pods.iter().filter(|pod| is_api_server(pod))
+    }
+
+    pub(crate) fn any_node_has_label(&self, label: &str) -> bool {
+        self.nodes.iter().any(|n| node_label(n, label).is_some())
     }
 
     pub fn node(&self, name: &str) -> Option<&Node> {
@@ -51,11 +47,14 @@ impl ApiObjects {
 
     /// Whether the version of the API server or of any kubelet contains `part`, such as "+k3s".
     pub(crate) fn any_version_contains(&self, part: &str) -> bool {
-        self.nodes
-            .iter()
-            .any(|node| kubelet_version(node).contains(part))
-            || self.version.contains(part)
+        let mut versions = self.nodes.iter().map(kubelet_version);
+        versions.any(|version| version.contains(part)) || self.version.contains(part)
     }
+}
+
+/// kubeadm and RKE2 use the label `component`, kops and Talos `k8s-app`.
+pub(crate) fn is_api_server(pod: &Pod) -> bool {
+    has_label(pod, "component", "kube-apiserver") || has_label(pod, "k8s-app", "kube-apiserver")
 }
 
 pub(crate) fn has_label(pod: &Pod, label: &str, value: &str) -> bool {

@@ -63,23 +63,17 @@ impl EtcdPod {
         if !from_flags.is_empty() {
             return from_flags;
         }
-        let advertised: Vec<Endpoint> = self
-            .annotated_client_urls
-            .iter()
-            .filter_map(|url| Endpoint::parse(url, DEFAULT_TLS).ok())
-            .collect();
+        let urls = self.annotated_client_urls.iter();
+        let advertised = Vec::from_iter(urls.flat_map(|url| Endpoint::parse(url, DEFAULT_TLS)));
         if !advertised.is_empty() {
             return advertised;
         }
         let address = self.pod_address.as_ref().or(self.host_address.as_ref());
-        address
-            .map(|host| Endpoint {
-                tls: true,
-                host: host.clone(),
-                port,
-            })
-            .into_iter()
-            .collect()
+        Vec::from_iter(address.map(|host| Endpoint {
+            tls: true,
+            host: host.clone(),
+            port,
+        }))
     }
 
     /// Returns the hosts that the member advertises, and the addresses of its pod and node.
@@ -112,11 +106,8 @@ impl EtcdPod {
 /// Interprets a pod. Returns `None` if none of its containers runs etcd.
 pub fn etcd_pod(pod: &Pod) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
-    let container = spec
-        .containers
-        .iter()
-        .find(|c| c.name == "etcd")
-        .or_else(|| spec.containers.iter().find(|c| runs_etcd(c)))?;
+    let by_name = spec.containers.iter().find(|c| c.name == "etcd");
+    let container = by_name.or_else(|| spec.containers.iter().find(|c| runs_etcd(c)))?;
     etcd_pod_with_container(pod, container)
 }
 
@@ -168,23 +159,7 @@ pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Optio
         config,
         log: Probe::NotTried,
         host: None,
-        pod: Some(PodFacts {
-            phase: status.and_then(|s| s.phase.clone()).unwrap_or_default(),
-            reason: status.and_then(|s| s.reason.clone()),
-            message: status.and_then(|s| s.message.clone()),
-            ready: etcd_status.map(|s| s.ready),
-            mirror: annotations.is_some_and(|a| a.contains_key(MIRROR_ANNOTATION)),
-            deleting: pod.metadata.deletion_timestamp.is_some(),
-            last_termination: termination.map(|terminated| Termination {
-                exit_code: i64::from(terminated.exit_code),
-                signal: terminated.signal.map(i64::from),
-                reason: terminated.reason.clone(),
-                message: terminated.message.clone(),
-                started_at: time(terminated.started_at.as_ref()),
-                finished_at: time(terminated.finished_at.as_ref()),
-            }),
-            events: Vec::new(),
-        }),
+        pod: Some(pod_facts(pod, etcd_status)),
     };
     Some(EtcdPod {
         process,
@@ -200,6 +175,28 @@ pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Optio
         namespace,
         name,
     })
+}
+
+fn pod_facts(pod: &Pod, etcd_status: Option<&ContainerStatus>) -> PodFacts {
+    let (status, annotations) = (pod.status.as_ref(), pod.metadata.annotations.as_ref());
+    let termination = etcd_status.and_then(last_termination);
+    PodFacts {
+        phase: status.and_then(|s| s.phase.clone()).unwrap_or_default(),
+        reason: status.and_then(|s| s.reason.clone()),
+        message: status.and_then(|s| s.message.clone()),
+        ready: etcd_status.map(|s| s.ready),
+        mirror: annotations.is_some_and(|a| a.contains_key(MIRROR_ANNOTATION)),
+        deleting: pod.metadata.deletion_timestamp.is_some(),
+        last_termination: termination.map(|terminated| Termination {
+            exit_code: i64::from(terminated.exit_code),
+            signal: terminated.signal.map(i64::from),
+            reason: terminated.reason.clone(),
+            message: terminated.message.clone(),
+            started_at: time(terminated.started_at.as_ref()),
+            finished_at: time(terminated.finished_at.as_ref()),
+        }),
+        events: Vec::new(),
+    }
 }
 
 fn runs_etcd(container: &Container) -> bool {

@@ -54,13 +54,8 @@ impl ContainerRef<'_> {
         deadline: Duration,
         call: impl Future<Output = Result<T, KubeError>>,
     ) -> Result<T, KubeError> {
-        timeout(deadline, call).await.unwrap_or_else(|_| {
-            Err(KubeError::TimedOut {
-                server: target.server.clone(),
-                what: self.describe_exec(),
-                seconds: deadline.as_secs(),
-            })
-        })
+        let result = timeout(deadline, call).await;
+        result.map_err(|_| target.timeout_error(&self.describe_exec(), deadline))?
     }
 
     /// Waits for the exit code and the message that end the exec.
@@ -108,9 +103,7 @@ async fn start(
         .max_stderr_buf_size(BUFFER_BYTES);
     pods.exec(container.pod, command.iter().copied(), &params)
         .await
-        .map_err(|error| {
-            KubeError::from_request(&target.server, &container.describe_exec(), &error)
-        })
+        .map_err(|error| target.request_error(&container.describe_exec(), &error))
 }
 
 /// Joins the process's stdin and stdout into one stream.

@@ -31,12 +31,8 @@ pub async fn log_tail(
     let answer = timeout(deadline, pods.logs(container.pod, &params)).await;
     match answer {
         Ok(Ok(text)) => Ok(text.lines().map(str::to_owned).collect()),
-        Ok(Err(error)) => Err(KubeError::from_request(&target.server, &what, &error)),
-        Err(_) => Err(KubeError::TimedOut {
-            server: target.server.clone(),
-            what,
-            seconds: deadline.as_secs(),
-        }),
+        Ok(Err(error)) => Err(target.request_error(&what, &error)),
+        Err(_) => Err(target.timeout_error(&what, deadline)),
     }
 }
 
@@ -55,10 +51,7 @@ pub async fn log_with_previous(
     match (previous, current) {
         // Between two runs, both requests return the same log.
         (Ok(previous), Ok(current)) if previous == current => Ok(current),
-        (Ok(mut previous), Ok(current)) => {
-            previous.extend(current);
-            Ok(previous)
-        }
+        (Ok(previous), Ok(current)) => Ok([previous, current].concat()),
         (Ok(previous), Err(_)) => Ok(previous),
         (Err(_), current) => current,
     }

@@ -14,6 +14,7 @@ use machine::Machine;
 use net::{Pem, TlsMaterial};
 use tokio::time::timeout;
 
+use super::streams::has_kubeadm_static_pods;
 use crate::access::Settings;
 use crate::access::source::machine::manifest_folder;
 
@@ -102,20 +103,16 @@ pub async fn open(
         None => directories_to_mount(&files),
         Some(_) => Vec::new(),
     };
-    let has_manifests = discovery
-        .observation
-        .etcd
-        .as_ref()
-        .is_some_and(|deployment| {
-            // Other distributions keep their manifests elsewhere.
-            deployment.distribution == Some(Distribution::Kubeadm) && deployment.static_pods
-        });
-    if has_manifests {
+    // Other distributions keep their manifests elsewhere.
+    if has_kubeadm_static_pods(&discovery.observation) {
         folders.push(MANIFEST_DIRECTORY.to_owned());
     }
     let run = run_id();
     let name = format!("kubectl-etcd-{}", safe_name(&run));
-    let program = helper_binary(settings, discovery.architectures.get(&node.name))?;
+    let architecture = discovery.architectures.get(&node.name);
+    let architecture = architecture.map_or("amd64", String::as_str);
+    let program = settings.helper.load_binary(architecture);
+    let program = program.map_err(ShownError::failed)?;
     let mut spec = HelperPodSpec {
         namespace: NAMESPACE.to_owned(),
         config_map: name.clone(),
@@ -140,41 +137,45 @@ pub async fn open(
         started => started?,
     };
     let machine = helper.connect_agent(&["agent"], HELPER_TIMEOUT).await?;
-    let mut tls = given_tls.clone();
-    if tls.cert.is_none() {
-        let read = timeout(
-            HELPER_TIMEOUT,
-            read_certificates(machine.as_ref(), &files, &node.name),
-        )
-        .await;
-        // A timeout or a lost connection is an error, but missing files are not.
-        let read = read.ok().filter(|_| machine.check_connection().is_ok());
-        let node = node.name.clone();
-        if let Some([ca, cert, key]) = read.ok_or(HelperPodError::NoResponse { node })? {
-            tls.ca = tls.ca.or(Some(ca));
-            (tls.cert, tls.key) = (Some(cert), Some(key));
-        }
-    }
-    // The other checks do not need the manifests, so a failure is not an error.
-    let mut manifests = None;
-    let mut mounted = spec.host_directories.iter();
-    if mounted.any(|folder| folder == MANIFEST_DIRECTORY)
-        && let Ok(Some(mut folder)) = timeout(
-            HELPER_TIMEOUT,
-            manifest_folder::load(machine.as_ref(), MANIFEST_DIRECTORY),
-        )
-        .await
-        && machine.check_connection().is_ok()
-    {
-        folder.node = Some(node.name.clone());
-        manifests = Some(folder);
-    }
+    let tls = complete_tls(machine.as_ref(), given_tls, &files, &node.name).await?;
+    let manifests = read_manifests(machine.as_ref(), &spec).await;
     Ok(NodeHelper {
         pod: helper,
         node: node.name.clone(),
         tls,
         manifests,
     })
+}
+
+/// Adds the node's certificates if the user gave none.
+async fn complete_tls(
+    machine: &dyn Machine,
+    given_tls: &TlsMaterial,
+    files: &[[String; 3]],
+    node: &str,
+) -> Result<TlsMaterial, ShownError> {
+    let mut tls = given_tls.clone();
+    if tls.cert.is_none() {
+        let read = timeout(HELPER_TIMEOUT, read_certificates(machine, files, node)).await;
+        // A timeout or a lost connection is an error, but missing files are not.
+        let read = read.ok().filter(|_| machine.check_connection().is_ok());
+        let node = node.to_owned();
+        if let Some([ca, cert, key]) = read.ok_or(HelperPodError::NoResponse { node })? {
+            tls.ca = tls.ca.or(Some(ca));
+            (tls.cert, tls.key) = (Some(cert), Some(key));
+        }
+    }
+    Ok(tls)
+}
+
+/// Reads the manifests if they are mounted. The other checks do not need them, so a failure is not an error.
+async fn read_manifests(machine: &dyn Machine, spec: &HelperPodSpec) -> Option<ManifestFolder> {
+    let mut mounted = spec.host_directories.iter();
+    let directory = mounted.find(|folder| folder.as_str() == MANIFEST_DIRECTORY)?;
+    let load = manifest_folder::load(machine, directory);
+    let mut folder = timeout(HELPER_TIMEOUT, load).await.ok()??;
+    folder.node = Some(spec.node.clone());
+    machine.check_connection().is_ok().then_some(folder)
 }
 
 /// Returns one id for the whole process, so that every round of `--watch` reuses the helper pod.
@@ -199,17 +200,6 @@ fn choose_node<'a>(
             .any(|pod| pod.is_running() && pod.node.as_ref() == Some(&node.name))
     };
     ready().find(has_running_pod).or_else(|| ready().next())
-}
-
-fn helper_binary(
-    settings: &Settings,
-    architecture: Option<&String>,
-) -> Result<Vec<u8>, ShownError> {
-    let architecture = architecture.map_or("amd64", String::as_str);
-    settings
-        .helper
-        .load_binary(architecture)
-        .map_err(ShownError::failed)
 }
 
 /// Reads the first complete set of CA, certificate and key.

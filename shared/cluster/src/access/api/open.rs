@@ -38,15 +38,18 @@ impl ApiAccess {
     /// Uses direct connections with these certificates.
     pub fn direct(tls: TlsMaterial, settings: &Settings) -> Self {
         let has_certificate = tls.cert.is_some();
-        let access = Self {
+        note_missing_certificate(Self::new(tls), settings, has_certificate)
+    }
+
+    fn new(tls: TlsMaterial) -> Self {
+        Self {
             via: Via::Api,
             tls,
             streams: None,
             etcdctl: None,
             manifest_folders: Vec::new(),
             notes: Vec::new(),
-        };
-        note_missing_certificate(access, settings, has_certificate)
+        }
     }
 }
 
@@ -68,14 +71,7 @@ pub async fn open(
     if forced_method.is_some() && etcd.pods.is_empty() {
         return Err(no_pods_error(settings.via, etcd));
     }
-    let mut access = ApiAccess {
-        via: Via::Api,
-        tls: given_tls,
-        streams: None,
-        etcdctl: None,
-        manifest_folders: Vec::new(),
-        notes: Vec::new(),
-    };
+    let mut access = ApiAccess::new(given_tls);
     let etcdctl = PodEtcdctl::new(
         Arc::clone(target),
         &etcd.pods,
@@ -85,6 +81,7 @@ pub async fn open(
     if settings.via == Some(Via::ApiExec) {
         return with_etcdctl(settings, etcdctl, access);
     }
+    // Obtain a client certificate.
     let is_plain_http =
         etcd.endpoints.iter().all(|endpoint| !endpoint.tls) && !etcd.endpoints.is_empty();
     // Plain HTTP needs no certificate, so it counts as having one.
@@ -111,6 +108,7 @@ pub async fn open(
             Err(why) => read_error = Some(why),
         }
     }
+    // Use the method in `--via`, or else the first that can work.
     match settings.via {
         Some(Via::Api) => return Ok(note_missing_certificate(access, settings, has_certificate)),
         Some(Via::ApiPortforward) if !has_certificate => {
@@ -154,8 +152,8 @@ fn with_port_forward(
     discovery: &ApiDiscovery,
 ) -> ApiAccess {
     access.via = Via::ApiPortforward;
-    let streams = PodStreams::new(Arc::clone(target), &discovery.etcd.pods);
-    access.streams = Some(Arc::new(streams.with_expected_pods(&discovery.observation)));
+    let streams = PodStreams::new(target, discovery, /* helper */ None);
+    access.streams = Some(Arc::new(streams));
     access
 }
 
@@ -167,19 +165,15 @@ async fn with_helper_pod(
 ) -> Result<ApiAccess, ShownError> {
     let helper = helper::open(settings, target, discovery, &given_tls).await?;
     let has_certificate = helper.tls.cert.is_some();
-    let streams = PodStreams::new(Arc::clone(target), &discovery.etcd.pods);
-    let streams = streams.with_expected_pods(&discovery.observation);
-    let streams = streams.with_helper(helper.pod);
+    let streams = PodStreams::new(target, discovery, Some(helper.pod));
+    let note = format!("using a temporary helper pod on node {}", helper.node);
     let access = ApiAccess {
         via: Via::ApiHelper,
         tls: helper.tls,
         streams: Some(Arc::new(streams)),
         etcdctl: None,
         manifest_folders: helper.manifests.into_iter().collect(),
-        notes: vec![format!(
-            "using a temporary helper pod on node {}",
-            helper.node
-        )],
+        notes: vec![note],
     };
     Ok(note_missing_certificate(access, settings, has_certificate))
 }

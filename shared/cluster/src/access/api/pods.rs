@@ -55,17 +55,10 @@ pub async fn read_log(target: &KubeTarget, pod: &EtcdPod, deadline: Duration) ->
     } else {
         log_with_previous(target, &container, LOG_LINES, deadline).await
     };
+    let (namespace, name) = (&pod.namespace, &pod.name);
+    let source = format!("kubectl logs -n {namespace} {name} -c {}", pod.container);
     match lines {
-        Ok(lines) => Probe::answered(
-            LogTail {
-                source: format!(
-                    "kubectl logs -n {} {} -c {}",
-                    pod.namespace, pod.name, pod.container
-                ),
-                lines,
-            },
-            began.elapsed(),
-        ),
+        Ok(lines) => Probe::answered(LogTail { source, lines }, began.elapsed()),
         Err(error) => Probe::failed(ProbeErrorKind::Other, error.to_string()),
     }
 }

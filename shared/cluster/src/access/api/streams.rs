@@ -11,7 +11,7 @@ use diagnosis::model::{Distribution, KubernetesObservation};
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
 use kubernetes::helper_pod::HelperPod;
 use kubernetes::pods::port_forward;
-use kubernetes::{EtcdPod, KubeError, KubeTarget};
+use kubernetes::{ApiDiscovery, KubeTarget};
 
 /// The time that the API server and a busy kubelet need to open a session.
 const PORT_FORWARD_OVERHEAD: Duration = Duration::from_secs(4);
@@ -28,15 +28,20 @@ pub struct PodStreams {
     pods: BTreeMap<String, (String, String)>,
     /// Pods that do not exist yet, such as that of a member that is being replaced.
     expected_pods: BTreeMap<String, (String, String)>,
-    /// Connects to addresses that have no pod.
+    /// Connects to addresses that have no pod. A port-forward is tried first, because it costs much less
+    /// than an exec.
     helper: Option<HelperPod>,
 }
 
 impl PodStreams {
     /// Indexes the pods by all of their addresses.
-    pub fn new(target: Arc<KubeTarget>, pods: &[EtcdPod]) -> Self {
+    pub fn new(
+        target: &Arc<KubeTarget>,
+        discovery: &ApiDiscovery,
+        helper: Option<HelperPod>,
+    ) -> Self {
         let mut pods_by_host = BTreeMap::new();
-        for pod in pods {
+        for pod in &discovery.etcd.pods {
             for host in pod.hosts() {
                 pods_by_host
                     .entry(host)
@@ -44,34 +49,21 @@ impl PodStreams {
             }
         }
         Self {
-            target,
+            target: Arc::clone(target),
             pods: pods_by_host,
-            expected_pods: BTreeMap::new(),
-            helper: None,
+            expected_pods: expected_pods(&discovery.observation),
+            helper,
         }
-    }
-
-    /// Adds the pod that each kubeadm node has while its etcd runs. A static pod's name ends with that
-    /// of its node (kubernetes pkg/kubelet/config/common.go).
-    #[must_use]
-    pub fn with_expected_pods(mut self, observation: &KubernetesObservation) -> Self {
-        self.expected_pods = expected_pods(observation);
-        self
-    }
-
-    /// Adds a helper pod for members that have no pod. A port-forward is tried first, because it costs
-    /// much less than an exec.
-    #[must_use]
-    pub fn with_helper(mut self, helper: HelperPod) -> Self {
-        self.helper = Some(helper);
-        self
     }
 }
 
 #[async_trait]
 impl StreamFactory for PodStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
-        let name = endpoint.to_string();
+        let no_route = |why: String| EtcdError::NoRoute {
+            endpoint: endpoint.to_string(),
+            why,
+        };
         let existing_pod = self.pods.get(&endpoint.host);
         let Some((namespace, pod)) =
             existing_pod.or_else(|| self.expected_pods.get(&endpoint.host))
@@ -79,16 +71,14 @@ impl StreamFactory for PodStreams {
             if let Some(helper) = &self.helper {
                 return helper.connect(endpoint).await;
             }
-            return Err(EtcdError::NoRoute {
-                endpoint: name,
-                why: "no etcd pod has that address: there is nothing to forward to".to_owned(),
-            });
+            let why = "no etcd pod has that address: there is nothing to forward to";
+            return Err(no_route(why.to_owned()));
         };
         match port_forward(&self.target, namespace, pod, endpoint.port).await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => match &self.helper {
                 Some(helper) if existing_pod.is_none() => helper.connect(endpoint).await,
-                _ => Err(forward_error(name, &error)),
+                _ => Err(no_route(error.to_string())),
             },
         }
     }
@@ -101,11 +91,10 @@ impl StreamFactory for PodStreams {
     }
 }
 
+/// Returns the pod that each kubeadm node has while its etcd runs. A static pod's name ends with that
+/// of its node (kubernetes pkg/kubelet/config/common.go).
 fn expected_pods(observation: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
-    let deployment = observation.etcd.as_ref();
-    let is_kubeadm = deployment.is_some_and(|deployment| {
-        deployment.distribution == Some(Distribution::Kubeadm) && deployment.static_pods
-    });
+    let is_kubeadm = has_kubeadm_static_pods(observation);
     let nodes = observation.nodes.iter().filter(|_| is_kubeadm);
     let addresses = nodes.flat_map(|node| {
         let pod = (NAMESPACE.to_owned(), format!("etcd-{}", node.name));
@@ -115,11 +104,9 @@ fn expected_pods(observation: &KubernetesObservation) -> BTreeMap<String, (Strin
     addresses.collect()
 }
 
-fn forward_error(endpoint: String, error: &KubeError) -> EtcdError {
-    EtcdError::NoRoute {
-        endpoint,
-        why: error.to_string(),
-    }
+pub(super) fn has_kubeadm_static_pods(observation: &KubernetesObservation) -> bool {
+    let etcd = observation.etcd.as_ref();
+    etcd.is_some_and(|etcd| etcd.distribution == Some(Distribution::Kubeadm) && etcd.static_pods)
 }
 
 #[cfg(test)]

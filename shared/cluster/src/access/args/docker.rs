@@ -35,17 +35,19 @@ impl DockerHostArg {
         self.url.contains("{address}") || self.url.contains("{node}")
     }
 
-    /// Returns the URL for one node, with brackets around an IPv6 address.
     pub(crate) fn expand(&self, node: &str, address: &str) -> String {
-        let host = match address.contains(':') {
-            true => format!("[{address}]"),
-            false => address.to_owned(),
-        };
-        self.url
-            .replace("[{address}]", &host)
-            .replace("{address}", &host)
-            .replace("{node}", node)
+        expand_pattern(&self.url, node, address)
     }
+}
+
+/// Fills in `{node}` and `{address}`, with brackets around an IPv6 address.
+pub(super) fn expand_pattern(pattern: &str, node: &str, address: &str) -> String {
+    let host = match address.contains(':') {
+        true => format!("[{address}]"),
+        false => address.to_owned(),
+    };
+    let pattern = pattern.replace("[{address}]", "{address}");
+    pattern.replace("{address}", &host).replace("{node}", node)
 }
 
 impl FromStr for DockerHostArg {
@@ -63,22 +65,15 @@ impl FromStr for DockerHostArg {
         let schemes = [
             "unix://", "npipe://", "ssh://", "tcp://", "http://", "https://",
         ];
-        if schemes
-            .iter()
-            .any(|scheme| url.starts_with(scheme) && url.len() > scheme.len())
-        {
-            Ok(Self {
-                node,
-                url: url.to_owned(),
-            })
+        let has_scheme = |scheme: &str| url.starts_with(scheme) && url.len() > scheme.len();
+        let url = if schemes.into_iter().any(has_scheme) {
+            url.to_owned()
         } else if url.starts_with('/') {
-            Ok(Self {
-                node,
-                url: format!("unix://{url}"),
-            })
+            format!("unix://{url}")
         } else {
-            Err("it must be unix://PATH, ssh://[USER@]HOST or tcp://HOST:PORT".to_owned())
-        }
+            return Err("it must be unix://PATH, ssh://[USER@]HOST or tcp://HOST:PORT".to_owned());
+        };
+        Ok(Self { node, url })
     }
 }
 

@@ -7,6 +7,8 @@ use std::str::FromStr;
 
 use machine::ssh::Destination;
 
+use super::docker::expand_pattern;
+
 /// One `--ssh [NODE=]DESTINATION`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SshArg {
@@ -22,15 +24,7 @@ impl SshArg {
 
     /// Returns the destination for one node.
     pub(crate) fn expand(&self, node: &str, address: &str) -> Result<Destination, String> {
-        let host = match address.contains(':') {
-            true => format!("[{address}]"),
-            false => address.to_owned(),
-        };
-        let pattern = self.destination.replace("[{address}]", "{address}");
-        pattern
-            .replace("{address}", &host)
-            .replace("{node}", node)
-            .parse()
+        expand_pattern(&self.destination, node, address).parse()
     }
 }
 

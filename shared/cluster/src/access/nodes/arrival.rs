@@ -14,3 +14,11 @@ pub enum SourceResult<T> {
         error: ShownError,
     },
 }
+
+/// Returns the error's message, preceded by `place` unless it already names it.
+pub fn message_with_place(place: &str, error: &ShownError) -> String {
+    match error.message() {
+        message if message.contains(place) => message.to_owned(),
+        message => format!("{place}: {message}"),
+    }
+}

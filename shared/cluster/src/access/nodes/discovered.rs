@@ -51,10 +51,7 @@ pub struct DiscoveredNodes {
 impl DiscoveredNodes {
     /// Returns all nodes, including unreachable ones.
     pub fn all(&self) -> Vec<DiscoveredNode> {
-        self.nodes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        lock(&self.nodes).clone()
     }
 
     /// Returns the machine with this [`Machine::name`], which is also the `seen_on` of its processes.
@@ -76,31 +73,27 @@ impl DiscoveredNodes {
     }
 
     pub(crate) fn set(&self, nodes: Vec<DiscoveredNode>) {
-        *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) = nodes;
+        *lock(&self.nodes) = nodes;
     }
 
     pub(crate) fn record_dial_failure(&self, endpoint: Endpoint, error: EtcdError) {
-        self.dial_failures().push((endpoint, error));
+        lock(&self.dial_failures).push((endpoint, error));
     }
 
     /// Clears the dial failures and the early samples before a new discovery.
     pub(crate) fn clear_dial_results(&self) {
-        self.dial_failures().clear();
+        lock(&self.dial_failures).clear();
         self.early_samples().clear();
     }
 
     /// Locks the metrics that were read from the responding members before waiting for an unresponsive node.
     pub(crate) fn early_samples(&self) -> MutexGuard<'_, Vec<MetricSample>> {
-        self.early_samples
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.early_samples)
     }
+}
 
-    fn dial_failures(&self) -> MutexGuard<'_, Vec<(Endpoint, EtcdError)>> {
-        self.dial_failures
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl fmt::Debug for DiscoveredNodes {
@@ -115,8 +108,7 @@ impl fmt::Debug for DiscoveredNodes {
 #[async_trait]
 impl StreamFactory for DiscoveredNodes {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
-        if let Some((_, error)) = self
-            .dial_failures()
+        if let Some((_, error)) = lock(&self.dial_failures)
             .iter()
             .find(|(failed, _)| failed == endpoint)
         {
@@ -125,12 +117,9 @@ impl StreamFactory for DiscoveredNodes {
         let mut nodes = self.all();
         // The member's own node comes first, because false sorts before true.
         nodes.sort_by_key(|node| !node.has_name(&endpoint.host));
+        let socket = Socket::Tcp(&endpoint.host, endpoint.port);
         let stream = match nodes.iter().find_map(DiscoveredNode::connected_machine) {
-            Some(machine) => {
-                machine
-                    .connect(Socket::Tcp(&endpoint.host, endpoint.port))
-                    .await
-            }
+            Some(machine) => machine.connect(socket).await,
             None => Err(std::io::Error::other("all ssh connections were lost")),
         };
         stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))

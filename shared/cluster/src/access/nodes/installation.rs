@@ -63,11 +63,8 @@ impl Installation {
         if !configured.is_empty() {
             return configured;
         }
-        let mut urls = self
-            .config
-            .get("listen-client-urls")
-            .unwrap_or_default()
-            .split(',');
+        let urls = self.config.get("listen-client-urls").unwrap_or_default();
+        let mut urls = urls.split(',');
         let listener = urls.find_map(|url| Endpoint::parse(url, /* default_tls */ false).ok());
         let default = (self.certificates.is_some(), 2379);
         let (tls, port) = listener.map_or(default, |listener| (listener.tls, listener.port));

@@ -9,7 +9,7 @@ mod installation;
 pub mod mounts;
 pub mod silent_hosts;
 
-pub use arrival::SourceResult;
+pub use arrival::{SourceResult, message_with_place};
 pub(super) use discovered::advertised_names;
 pub use discovered::{DiscoveredNode, DiscoveredNodes};
 pub use installation::Installation;

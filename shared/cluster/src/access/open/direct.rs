@@ -3,13 +3,12 @@
 //! The access methods that connect directly to etcd: `--endpoints` and `--docker-host`.
 
 use base::error::ShownError;
-use diagnosis::model::Via;
 use tokio::sync::mpsc;
 
 use super::Access;
-use super::kube_api::KnownNodes;
-use super::opener::Opener;
-use crate::access::nodes::SourceResult;
+use super::kube_task::receiver_with;
+use super::opener::{Opener, ProcessReceiver};
+use crate::access::nodes::{SourceResult, message_with_place};
 use crate::access::settings::{Origin, endpoints, override_tls};
 use crate::access::source::docker;
 
@@ -39,16 +38,11 @@ impl Opener {
         // state. The configurations are discarded, and there are no nodes for a pattern like `{address}`.
         let (config_sender, _) = mpsc::unbounded_channel();
         let processes = self.query_engines(&config_sender, &[], &seeds)?;
-        let kubernetes = self.kubernetes_in_background();
-        self.build_access(
-            Via::Endpoints,
-            source,
-            seeds,
-            tls,
-            processes,
-            kubernetes,
-            /* cached */ None,
-        )
+        Ok(Access {
+            processes: processes.unwrap_or_else(|| receiver_with([])),
+            kubernetes: self.kubernetes_in_background(),
+            ..self.build_access(source, seeds, tls, /* cached */ None)
+        })
     }
 
     /// Finds the endpoints and certificates in the etcd containers of Docker engines.
@@ -58,65 +52,53 @@ impl Opener {
                 .with_hint("specify one with `--docker-host URL` or `--docker-context NAME`"));
         }
         let has_pattern = self.settings.has_docker_pattern();
-        let KnownNodes {
-            nodes,
-            kubernetes,
-            cached,
-        } = self.known_nodes(has_pattern).await?;
+        let known = self.known_nodes(has_pattern).await?;
         let (config_sender, mut config_receiver) = mpsc::unbounded_channel();
-        // If there is no engine to query, this is a closed, empty channel.
-        let mut processes = self
-            .query_engines(&config_sender, &nodes, /* seeds */ &[])?
-            .unwrap_or_else(|| mpsc::unbounded_channel().1);
+        let processes = self.query_engines(&config_sender, &known.nodes, /* seeds */ &[])?;
+        let processes = processes.unwrap_or_else(|| receiver_with([]));
         drop(config_sender);
         let (seeds, tls) =
             docker::collect_endpoints(&mut config_receiver, self.settings.dial_timeout).await;
-        if seeds.is_empty() && cached.is_none() {
+        if seeds.is_empty() && known.cached.is_none() {
             let mut error = ShownError::unknown("no etcd container was found on any Docker engine");
-            if has_pattern && nodes.is_empty() {
+            if has_pattern && known.nodes.is_empty() {
                 error = error.caused_by("Kubernetes lists no etcd node");
             }
-            while let Some(result) = processes.recv().await {
-                if let SourceResult::Missing { place, error: why } = result {
-                    let text = why.message();
-                    let text = if text.contains(&place) {
-                        text.to_owned()
-                    } else {
-                        format!("{place}: {text}")
-                    };
-                    error = error.caused_by(text);
-                }
-            }
-            let explicit_host = self.settings.docker_hosts.iter().find(|h| !h.is_pattern());
-            let engine = match (&self.settings.docker_context, explicit_host) {
-                (Some(context), _) => format!("--context {context}"),
-                (None, Some(host)) => format!("-H {}", host.url),
-                (None, None) => "-H URL".to_owned(),
-            };
-            return Err(error.with_hint(format!(
-                "check the engine with `docker {engine} ps -a`, or connect to etcd with \
-                 `--endpoints`"
-            )));
+            return Err(self.explain_engine_failures(error, processes).await);
         }
         let tls = override_tls(tls.unwrap_or_default(), &self.given_tls);
-        let hosts: Vec<String> = self
-            .settings
-            .docker_hosts
-            .iter()
-            .map(ToString::to_string)
-            .collect();
+        let hosts = Vec::from_iter(self.settings.docker_hosts.iter().map(ToString::to_string));
         let source = match &self.settings.docker_context {
             Some(context) => format!("the Docker context {context}"),
             None => format!("the Docker engines {}", hosts.join(", ")),
         };
-        self.build_access(
-            Via::Docker,
-            source,
-            seeds,
-            tls,
-            Some(processes),
-            kubernetes,
-            cached,
-        )
+        Ok(Access {
+            processes,
+            kubernetes: known.kubernetes,
+            ..self.build_access(source, seeds, tls, known.cached)
+        })
+    }
+
+    /// Adds each engine's failure to `error`, and a command with which to check an engine.
+    async fn explain_engine_failures(
+        &self,
+        mut error: ShownError,
+        mut processes: ProcessReceiver,
+    ) -> ShownError {
+        while let Some(result) = processes.recv().await {
+            if let SourceResult::Missing { place, error: why } = result {
+                error = error.caused_by(message_with_place(&place, &why));
+            }
+        }
+        let explicit_host = self.settings.docker_hosts.iter().find(|h| !h.is_pattern());
+        let engine = match (&self.settings.docker_context, explicit_host) {
+            (Some(context), _) => format!("--context {context}"),
+            (None, Some(host)) => format!("-H {}", host.url),
+            (None, None) => "-H URL".to_owned(),
+        };
+        error.with_hint(format!(
+            "check the engine with `docker {engine} ps -a`, or connect to etcd with \
+                 `--endpoints`"
+        ))
     }
 }

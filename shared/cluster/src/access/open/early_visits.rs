@@ -56,12 +56,8 @@ impl Opener {
         let nodes = cached.node_addresses();
         let visits = discovery.run(&nodes).await.ok()?;
         let stopped_count = visits.iter().filter(|visit| is_etcd_down(visit)).count();
-        let voter_count = cached
-            .members
-            .iter()
-            .filter(|member| !member.is_learner)
-            .count();
-        if cached.members.len().saturating_sub(stopped_count) < quorum_size(voter_count) {
+        let voters = cached.members.iter().filter(|member| !member.is_learner);
+        if cached.members.len().saturating_sub(stopped_count) < quorum_size(voters.count()) {
             task.max_wait = WAIT_WITHOUT_QUORUM;
         }
         Some(EarlyVisits { nodes, visits })
@@ -70,11 +66,8 @@ impl Opener {
 
 fn is_etcd_down(visit: &NodeVisit) -> bool {
     use ProcessState::{Exited, Restarting};
-    let mut processes = visit
-        .survey
-        .iter()
-        .flat_map(|survey| &survey.processes)
-        .peekable();
-    processes.peek().is_some()
-        && processes.all(|process| matches!(process.state, Exited | Restarting))
+    visit.survey.as_ref().is_some_and(|survey| {
+        let mut states = survey.processes.iter().map(|process| process.state);
+        !survey.processes.is_empty() && states.all(|state| matches!(state, Exited | Restarting))
+    })
 }

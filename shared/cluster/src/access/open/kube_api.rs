@@ -52,16 +52,11 @@ impl Opener {
         let api_access = ApiAccess::direct(tls, &self.settings);
         self.notes.extend(api_access.notes);
         let source = "the member list cached by an earlier run".to_owned();
-        let seeds = topology.endpoints();
-        self.build_access(
-            api_access.via,
-            source,
-            seeds,
-            api_access.tls,
-            /* processes */ None,
-            kube_receiver,
-            Some(topology),
-        )
+        self.via = api_access.via;
+        Ok(Access {
+            kubernetes: kube_receiver,
+            ..self.build_access(source, topology.endpoints(), api_access.tls, Some(topology))
+        })
     }
 
     async fn open_discovered(
@@ -87,20 +82,16 @@ impl Opener {
             "{}, found through the Kubernetes API at {}",
             discovery.etcd.description, discovery.observation.server
         );
-        let kubernetes = Some(receiver_with(SourceResult::Found(discovery.observation)));
-        let mut access = self.build_access(
-            api_access.via,
-            source,
-            seeds,
-            api_access.tls,
-            Some(processes),
+        let kubernetes = Some(receiver_with([SourceResult::Found(discovery.observation)]));
+        self.via = api_access.via;
+        Ok(Access {
+            processes,
             kubernetes,
-            /* cached */ None,
-        )?;
-        access.streams = api_access.streams;
-        access.etcdctl = api_access.etcdctl;
-        access.manifest_folders = api_access.manifest_folders;
-        Ok(access)
+            streams: api_access.streams,
+            etcdctl: api_access.etcdctl,
+            manifest_folders: api_access.manifest_folders,
+            ..self.build_access(source, seeds, api_access.tls, /* cached */ None)
+        })
     }
 
     /// Lists the nodes if there is a pattern to expand. Otherwise Kubernetes only adds to the report.
@@ -119,7 +110,7 @@ impl Opener {
                 let (_, discovery) = *response;
                 KnownNodes {
                     nodes: node_addresses(&discovery),
-                    kubernetes: Some(receiver_with(SourceResult::Found(discovery.observation))),
+                    kubernetes: Some(receiver_with([SourceResult::Found(discovery.observation)])),
                     cached: None,
                 }
             }
@@ -161,7 +152,7 @@ impl Opener {
             Some(Err(error @ KubeError::Managed { .. })) => return Err(error.into()),
             Some(Err(error)) => (
                 error.to_string(),
-                receiver_with(result_from_error(task.server, error)),
+                receiver_with([result_from_error(task.server, error)]),
             ),
             None => (
                 format!(

@@ -121,13 +121,11 @@ impl KubeTask {
                 Ok((_, found)) => SourceResult::Found(found.observation),
                 Err(error) => {
                     let why = error.to_string();
-                    match result_from_error(self.server, error) {
-                        SourceResult::Found(mut found) => {
-                            found.notes.push(why);
-                            SourceResult::Found(found)
-                        }
-                        missing => missing,
+                    let mut result = result_from_error(self.server, error);
+                    if let SourceResult::Found(found) = &mut result {
+                        found.notes.push(why);
                     }
+                    result
                 }
             });
         });
@@ -153,10 +151,12 @@ pub(super) fn result_from_error(
     }
 }
 
-/// Returns a channel that already holds the result.
-pub(super) fn receiver_with(result: SourceResult<KubernetesObservation>) -> KubeReceiver {
+/// Returns a closed channel that already holds the results.
+pub(super) fn receiver_with<T>(results: impl IntoIterator<Item = T>) -> mpsc::UnboundedReceiver<T> {
     let (sender, receiver) = mpsc::unbounded_channel();
-    let _ = sender.send(result);
+    for result in results {
+        let _ = sender.send(result);
+    }
     receiver
 }
 

@@ -12,12 +12,13 @@ use tokio::sync::mpsc;
 
 use super::access::Access;
 use super::kube_api::KnownNodes;
-use super::opener::{LOGIN_TIMEOUT_FACTOR, Opener, ProcessReceiver};
+use super::kube_task::receiver_with;
+use super::opener::{LOGIN_TIMEOUT_FACTOR, Opener};
 use crate::access::nodes::{DiscoveredNode, Installation, SourceResult, advertised_names};
 use crate::access::settings::named::{NamedNode, uses_endpoints};
 use crate::access::settings::{Origin, Settings, endpoints};
 use crate::access::source::machine::{InstallationSearch, find_installation, survey};
-use crate::access::source::ssh::{SshDiscovery, client_tls, rule_out_wrong_ca_keys};
+use crate::access::source::ssh::{NodeVisit, SshDiscovery, client_tls, rule_out_wrong_ca_keys};
 
 /// The etcd on this machine.
 pub(super) struct LocalEtcd {
@@ -50,12 +51,7 @@ impl Opener {
         mut self,
         local: Option<LocalEtcd>,
     ) -> Result<Access, ShownError> {
-        let Some(LocalEtcd {
-            machine,
-            installation,
-            tls,
-        }) = local
-        else {
+        let Some(local) = local else {
             let error = match cfg!(target_os = "linux") {
                 true => {
                     ShownError::unknown("no etcd files or processes were found on this machine")
@@ -66,29 +62,18 @@ impl Opener {
                 "run the command on an etcd node, or use `--ssh USER@HOST` or `--endpoints`",
             ));
         };
-        let (tls, kubernetes) = (tls?, self.kubernetes_in_background());
+        let (machine, installation) = (local.machine, local.installation);
+        let (tls, kubernetes) = (local.tls?, self.kubernetes_in_background());
         let limit = self.settings.command_timeout;
-        let node_survey = survey(
-            &machine,
-            Some(&installation),
-            &tls,
-            self.discovery_options(/* seeds */ &[]),
-            limit,
-        )
-        .await;
+        let options = self.discovery_options(/* seeds */ &[]);
+        let node_survey = survey(&machine, Some(&installation), &tls, options, limit).await;
         // Docker engines that the user named replace the local processes. Their configurations are not
         // needed.
-        let named_engines = self.query_engines(
-            &mpsc::unbounded_channel().0,
-            /* nodes */ &[],
-            &node_survey.endpoints,
-        )?;
-        let local_processes = node_survey
-            .processes
-            .into_iter()
-            .map(SourceResult::Found)
-            .chain(node_survey.engine_failure);
-        let processes = named_engines.or_else(|| Some(receiver_with_all(local_processes)));
+        let (config_sender, _) = mpsc::unbounded_channel();
+        let seeds = node_survey.endpoints;
+        let named_engines = self.query_engines(&config_sender, /* nodes */ &[], &seeds)?;
+        let found = node_survey.processes.into_iter().map(SourceResult::Found);
+        let local_processes = found.chain(node_survey.engine_failure);
         let distribution = installation.distribution;
         let what = distribution.map_or("the etcd process", Distribution::name);
         let source = format!("{what} on this machine ({})", installation.file);
@@ -98,15 +83,9 @@ impl Opener {
             installation: Some(installation),
             is_from_member_list: false,
         }]);
-        let mut access = self.build_access(
-            Via::Local,
-            source,
-            node_survey.endpoints,
-            tls,
-            processes,
-            kubernetes,
-            /* cached */ None,
-        )?;
+        let mut access = self.build_access(source, seeds, tls, /* cached */ None);
+        access.processes = named_engines.unwrap_or_else(|| receiver_with(local_processes));
+        access.kubernetes = kubernetes;
         access.manifest_folders.extend(node_survey.manifest_folder);
         access.report.distribution = distribution;
         Ok(access)
@@ -131,13 +110,21 @@ impl Opener {
             }
             known => known?,
         };
-        let mut visits = match early_visits
-            .and_then(|early_visits| early_visits.into_visits_for(&known.nodes))
-        {
+        let mut visits = match early_visits.and_then(|early| early.into_visits_for(&known.nodes)) {
             Some(visits) => visits,
             None => discovery.run(&known.nodes).await?,
         };
         rule_out_wrong_ca_keys(&mut visits).await;
+        self.combine_visits(visits, known)
+    }
+
+    /// Combines what was found on each node. The `seeds` are the endpoints to probe first.
+    fn combine_visits(
+        mut self,
+        visits: Vec<NodeVisit>,
+        known: KnownNodes,
+    ) -> Result<Access, ShownError> {
+        let settings = Arc::clone(&self.settings);
         let tls = client_tls(&visits, &self.given_tls)?;
         let (mut seeds, mut manifest_folders, mut process_results) =
             (Vec::new(), Vec::new(), Vec::new());
@@ -160,13 +147,8 @@ impl Opener {
                 distribution = distribution.or_else(|| visit.node.installation?.distribution);
                 seeds.extend(node_survey.endpoints);
                 manifest_folders.extend(node_survey.manifest_folder);
-                process_results.extend(
-                    node_survey
-                        .processes
-                        .into_iter()
-                        .map(SourceResult::Found)
-                        .chain(node_survey.engine_failure),
-                );
+                process_results.extend(node_survey.processes.into_iter().map(SourceResult::Found));
+                process_results.extend(node_survey.engine_failure);
             }
         }
         // `--endpoints` replaces the endpoints that were found. Those from a settings file go before them.
@@ -182,16 +164,9 @@ impl Opener {
         }
         let what = distribution.map_or("etcd", Distribution::name);
         let source = format!("{what} on {}", hosts.join(", "));
-        let processes = Some(receiver_with_all(process_results));
-        let mut access = self.build_access(
-            Via::Ssh,
-            source,
-            seeds,
-            tls,
-            processes,
-            known.kubernetes,
-            known.cached,
-        )?;
+        let mut access = self.build_access(source, seeds, tls, known.cached);
+        access.processes = receiver_with(process_results);
+        access.kubernetes = known.kubernetes;
         access.streams = Some(Arc::new(settings.nodes.clone()));
         access.manifest_folders = manifest_folders;
         access.report.distribution = distribution;
@@ -213,14 +188,4 @@ fn no_node_error(process_results: Vec<SourceResult<ProcessObservation>>) -> Show
             ShownError::usage("cannot find an etcd node to log in to")
                 .with_hint("specify one with `--ssh USER@HOST`")
         })
-}
-
-fn receiver_with_all(
-    process_results: impl IntoIterator<Item = SourceResult<ProcessObservation>>,
-) -> ProcessReceiver {
-    let (sender, receiver) = mpsc::unbounded_channel();
-    for result in process_results {
-        let _ = sender.send(result);
-    }
-    receiver
 }

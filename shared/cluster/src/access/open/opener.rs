@@ -11,7 +11,7 @@ use kubernetes::CurrentContext;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use super::kube_task::{KubeReceiver, KubeTask};
+use super::kube_task::{KubeTask, receiver_with};
 use super::{Access, CacheKeys, ExpectedCluster, Topology, TopologyCache};
 use crate::access::nodes::client_certificate::drop_unusable;
 use crate::access::settings::disposable::PublishedPortStreams;
@@ -65,41 +65,27 @@ impl Opener {
     ) -> Result<Option<ProcessReceiver>, ShownError> {
         let settings = &self.settings;
         let context = settings.docker_context.as_deref();
-        let (connect_timeout, call_timeout) = (
-            settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
-            settings.command_timeout,
-        );
-        let targets = docker::targets(
-            &settings.docker_hosts,
-            context,
-            nodes,
-            connect_timeout,
-            call_timeout,
-        )?;
+        let connect_timeout = settings.dial_timeout * LOGIN_TIMEOUT_FACTOR;
+        let (hosts, call_timeout) = (&settings.docker_hosts, settings.command_timeout);
+        let targets = docker::targets(hosts, context, nodes, connect_timeout, call_timeout)?;
         if targets.is_empty() {
             return Ok(None);
         }
         let named = targets.iter().filter_map(docker::EngineTarget::named_node);
         self.named.nodes.extend(named);
         let (sender, receiver) = mpsc::unbounded_channel();
-        docker::spawn(
-            targets,
-            &self.discovery_options(seeds),
-            config_sender,
-            &sender,
-        );
+        let options = self.discovery_options(seeds);
+        docker::spawn(targets, &options, config_sender, &sender);
         Ok(Some(receiver))
     }
 
     pub(super) fn discovery_options(&self, seeds: &[Endpoint]) -> docker::DiscoveryOptions {
         let settings = &self.settings;
+        let disposable = settings.disposable.as_ref();
         docker::DiscoveryOptions {
             read_certificates: settings.cert.is_none(),
             dial_timeout: settings.dial_timeout,
-            label: settings
-                .disposable
-                .as_ref()
-                .map(|cluster| cluster.label.clone()),
+            label: disposable.map(|cluster| cluster.label.clone()),
             ports: seeds.iter().map(|endpoint| endpoint.port).collect(),
             include_other_clusters: settings.include_other_clusters,
             silent_hosts: self.silent_hosts.clone(),
@@ -107,45 +93,33 @@ impl Opener {
     }
 
     /// Builds the `Access` from what an access method found and from the cached topology.
-    #[expect(
-        clippy::too_many_arguments,
-        reason = "the parts of one result, put together once"
-    )]
+    /// The caller adds its sources of processes and of Kubernetes results.
     pub(super) fn build_access(
         mut self,
-        via: Via,
         source: String,
         seeds: Vec<Endpoint>,
         mut tls: TlsMaterial,
-        processes: Option<ProcessReceiver>,
-        kubernetes: Option<KubeReceiver>,
         cached: Option<Topology>,
-    ) -> Result<Access, ShownError> {
+    ) -> Access {
         self.notes.extend(drop_unusable(&mut tls, &self.given_tls));
         let cache_keys = self.cache_keys(&seeds, &tls);
         let cached = cached.or_else(|| self.cached_topology(&cache_keys));
-        let cache_saved_at = cached
-            .as_ref()
-            .filter(|_| seeds.is_empty())
-            .map(|t| t.saved_at);
-        let seeds = match &cached {
-            Some(topology) if seeds.is_empty() => topology.endpoints(),
-            _ => seeds,
+        let (seeds, from_cache) = match &cached {
+            Some(topology) if seeds.is_empty() => (topology.endpoints(), Some(topology.saved_at)),
+            _ => (seeds, None),
         };
         let expected = ExpectedCluster {
             revision: cached.as_ref().map_or(0, |topology| topology.revision),
             members: cached.map(|topology| topology.members).unwrap_or_default(),
             named: self.named,
         };
-        // Without a source of processes, use a closed, empty channel.
-        let processes = processes.unwrap_or_else(|| mpsc::unbounded_channel().1);
-        Ok(Access {
+        Access {
             report: AccessReport {
-                via,
+                via: self.via,
                 distribution: None,
                 source,
                 flags: self.settings.flags.clone(),
-                from_cache: cache_saved_at,
+                from_cache,
                 notes: self.notes.clone(),
                 without_process: Vec::new(),
             },
@@ -156,12 +130,12 @@ impl Opener {
             etcdctl: None,
             manifest_folders: Vec::new(),
             login: self.settings.login.clone(),
-            processes,
-            kubernetes,
+            processes: receiver_with([]),
+            kubernetes: None,
             expected,
             silent_hosts: self.silent_hosts,
             settings: self.settings,
-        })
+        }
     }
 }
 

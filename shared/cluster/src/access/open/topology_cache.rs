@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use diagnosis::model::{ClusterId, ListedMember, Observation};
@@ -49,11 +48,8 @@ impl Topology {
             return self.nodes.clone();
         }
         let name_and_host = |member: &ListedMember| {
-            let peer = member.peer_urls.first()?;
-            Some((
-                member.label(),
-                Endpoint::parse(peer, /* default_tls */ true).ok()?.host,
-            ))
+            let peer = Endpoint::parse(member.peer_urls.first()?, /* default_tls */ true).ok()?;
+            Some((member.label(), peer.host))
         };
         self.members.iter().filter_map(name_and_host).collect()
     }
@@ -156,19 +152,18 @@ impl TopologyCache {
     pub fn find(&self, keys: &CacheKeys) -> Option<Topology> {
         // Reading every file for every context would make a check of all contexts quadratic.
         // With a context, the file name does not depend on the cluster id, so any id will do.
-        let file_name = keys
-            .context
-            .as_ref()
-            .and(keys.file_name(ClusterId::default()));
-        if let Some(topology) = file_name.and_then(|file| read(&self.directory.join(file))) {
+        if keys.context.is_some()
+            && let Some(file) = keys.file_name(ClusterId::default())
+            && let Some(topology) = read(&self.directory.join(file))
+        {
             return Some(topology);
         }
         let keys = keys.all();
-        let matching = self
-            .all()
+        let mut matching = self.all();
+        matching.retain(|topology| !topology.keys.is_disjoint(&keys));
+        matching
             .into_iter()
-            .filter(|t| !t.keys.is_disjoint(&keys));
-        matching.max_by_key(|topology| topology.saved_at)
+            .max_by_key(|topology| topology.saved_at)
     }
 
     /// Returns every readable topology.
@@ -201,14 +196,12 @@ impl TopologyCache {
         let headers = observation.members.iter().filter_map(|m| m.status.value());
         let headers = headers.map(|status| status.header);
         let cluster_headers = headers.filter(|header| header.cluster_id == cluster_id);
+        let revisions = cluster_headers.map(|header| header.revision);
         let topology = Topology {
             schema: SCHEMA.to_owned(),
             cluster_id,
             saved_at: observation.taken_at,
-            revision: cluster_headers
-                .map(|header| header.revision)
-                .max()
-                .unwrap_or(0),
+            revision: revisions.max().unwrap_or(0),
             keys: keys.all(),
             members,
             nodes: nodes
@@ -220,9 +213,7 @@ impl TopologyCache {
         let temporary = self
             .directory
             .join(format!(".{file}.{}", std::process::id()));
-        let mut out = fs::File::create(&temporary)?;
-        out.write_all(serde_json::to_string_pretty(&topology)?.as_bytes())?;
-        drop(out);
+        fs::write(&temporary, serde_json::to_string_pretty(&topology)?)?;
         fs::rename(&temporary, self.directory.join(file))
     }
 }

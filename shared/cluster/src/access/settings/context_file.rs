@@ -17,12 +17,7 @@ use crate::access::args::{DockerHostArg, SshArg};
 /// cacert: /home/me/prod/ca.pem
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(
-    rename_all = "kebab-case",
-    deny_unknown_fields,
-    default,
-    try_from = "Raw"
-)]
+#[serde(try_from = "Raw")]
 pub struct ContextFile {
     pub endpoints: Vec<String>,
     pub cacert: Option<PathBuf>,
@@ -72,11 +67,8 @@ impl TryFrom<Raw> for ContextFile {
     type Error = String;
 
     fn try_from(raw: Raw) -> Result<Self, String> {
-        let ssh = raw
-            .ssh
-            .into_vec()
-            .into_iter()
-            .map(|text| text.parse().map_err(|why| format!("ssh: {why}")));
+        let ssh = raw.ssh.into_vec().into_iter();
+        let ssh = ssh.map(|text| text.parse().map_err(|why| format!("ssh: {why}")));
         // An invalid host is kept, so that the Docker client reports it when it is used.
         let docker_hosts = raw.docker_host.into_vec().into_iter().map(|text| {
             text.parse().unwrap_or(DockerHostArg {
@@ -104,10 +96,7 @@ impl ContextFile {
     }
 
     pub fn load(context: &str) -> Result<Option<Self>, ShownError> {
-        match Self::path(context) {
-            Some(path) => Self::load_from(&path),
-            None => Ok(None),
-        }
+        Self::path(context).map_or(Ok(None), |path| Self::load_from(&path))
     }
 
     /// Returns `None` if the file does not exist.
@@ -128,26 +117,15 @@ impl ContextFile {
 
     pub fn path(context: &str) -> Option<PathBuf> {
         let base = etcetera::choose_base_strategy().ok()?;
-        Some(
-            base.config_dir()
-                .join("kubectl-etcd/contexts")
-                .join(file_name(context)),
-        )
+        let directory = base.config_dir().join("kubectl-etcd/contexts");
+        Some(directory.join(file_name(context)))
     }
 }
 
 /// Returns a file name that cannot escape the directory. Context names such as EKS ARNs have slashes.
 fn file_name(context: &str) -> String {
-    let safe: String = context
-        .chars()
-        .map(|c| {
-            if c.is_ascii_alphanumeric() || "-_.@".contains(c) {
-                c
-            } else {
-                '_'
-            }
-        })
-        .collect();
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
+    let safe = context.replace(|c: char| !is_safe(c), "_");
     format!("{}.yaml", safe.trim_start_matches('.'))
 }
 

@@ -105,14 +105,9 @@ impl Settings {
         let empty_file = ContextFile::default();
         let file = file.unwrap_or(&empty_file);
 
-        let env_endpoints: Vec<String> = etcd_env("ETCDCTL_ENDPOINTS")
-            .map(|list| {
-                list.split(',')
-                    .map(|e| e.trim().to_owned())
-                    .filter(|e| !e.is_empty())
-                    .collect()
-            })
-            .unwrap_or_default();
+        let exported = etcd_env("ETCDCTL_ENDPOINTS").unwrap_or_default().split(',');
+        let exported = exported.map(str::trim).filter(|url| !url.is_empty());
+        let env_endpoints: Vec<String> = exported.map(str::to_owned).collect();
         let (endpoints, endpoints_origin) = first_non_empty([
             (&etcd.endpoints, Origin::Flag),
             (&env_endpoints, Origin::Environment),
@@ -141,6 +136,7 @@ impl Settings {
         }
         let insecure = etcd.insecure_skip_tls_verify
             || etcd_env("ETCDCTL_INSECURE_SKIP_TLS_VERIFY").is_some_and(is_true);
+        let timeout = |flag, name: &str| duration_setting(flag, name, environment);
         Ok(Self {
             endpoints,
             endpoints_origin,
@@ -149,14 +145,10 @@ impl Settings {
             key: path(&etcd.key, "ETCDCTL_KEY", &file.key),
             login: login(args, environment)?,
             insecure,
-            dial_timeout: duration_setting(etcd.dial_timeout, "ETCDCTL_DIAL_TIMEOUT", environment)?
+            dial_timeout: timeout(etcd.dial_timeout, "ETCDCTL_DIAL_TIMEOUT")?
                 .unwrap_or(DIAL_TIMEOUT),
-            command_timeout: duration_setting(
-                etcd.command_timeout,
-                "ETCDCTL_COMMAND_TIMEOUT",
-                environment,
-            )?
-            .unwrap_or(COMMAND_TIMEOUT),
+            command_timeout: timeout(etcd.command_timeout, "ETCDCTL_COMMAND_TIMEOUT")?
+                .unwrap_or(COMMAND_TIMEOUT),
             docker_hosts,
             docker_context,
             docker_origin,
@@ -237,12 +229,8 @@ fn has_non_etcd_flag(args: &AccessArgs) -> bool {
 /// user named endpoints, an engine or a machine, and gave no kubectl flag.
 pub fn targets_kube_context(args: &AccessArgs, environment: &Environment) -> bool {
     // A pattern stands for the nodes of the context.
-    let names_engine = args.docker.docker_context.is_some()
-        || args
-            .docker
-            .docker_host
-            .iter()
-            .any(|host| !host.is_pattern());
+    let mut hosts = args.docker.docker_host.iter();
+    let names_engine = args.docker.docker_context.is_some() || hosts.any(|host| !host.is_pattern());
     let forced = args.via().map(Via::from);
     let is_exported = environment.get("ETCDCTL_ENDPOINTS").is_some();
     // Exported endpoints are ignored if a flag selects another access method.
@@ -284,12 +272,8 @@ fn credentials<'a>(
     environment: &'a Environment,
 ) -> Option<(&'a str, Option<&'a str>)> {
     let flag = args.etcd.user.as_deref();
-    let exported = || {
-        environment
-            .get("ETCDCTL_USER")
-            .filter(|_| !has_non_etcd_flag(args))
-    };
-    let user = flag.or_else(exported)?;
+    let exported = environment.get("ETCDCTL_USER");
+    let user = flag.or(exported.filter(|_| !has_non_etcd_flag(args)))?;
     let (name, inline) = match user.split_once(':') {
         Some((name, password)) => (name, Some(password)),
         None => (user, None),

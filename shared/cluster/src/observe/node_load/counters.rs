@@ -67,11 +67,8 @@ impl CounterInterval {
         let etcd_proc_path = |file: &str| format!("/proc/{}/{file}", paths.pid);
         // `total` is the stall time in microseconds.
         let pressure = |path| Some(self.rate(path, |text| number_after(text, "total="))? / 1e6);
-        let threads = self
-            .now
-            .0
-            .keys()
-            .filter(|path| path.ends_with("/schedstat"));
+        let files = self.now.0.keys();
+        let threads = files.filter(|path| path.ends_with("/schedstat"));
         // The second column of `schedstat` is the time spent waiting for a CPU, in nanoseconds.
         let waits = threads.filter_map(|path| Some(self.rate(path, |text| column(text, 1))? / 1e9));
         // The first eight numbers add up to all CPU time, and the eighth is the steal time.
@@ -80,11 +77,9 @@ impl CounterInterval {
         });
         let stolen = self.rate("/proc/stat", |text| column(text, 8));
         let groups = &paths.cpu_groups;
-        let can_read_cgroups = groups.iter().any(|group| {
-            self.now
-                .get(&format!("{}/cpu.stat", group.directory))
-                .is_some()
-        });
+        let stat_path = |group: &Cgroup| format!("{}/cpu.stat", group.directory);
+        let can_read_cgroups = groups.iter().any(|g| self.now.get(&stat_path(g)).is_some());
+        let cpu_limits = groups.iter().filter_map(|group| self.cpu_limit(group));
         NodeLoad {
             cpu_wait_share: waits.reduce(|a, b| a + b),
             steal_share: stolen.zip(ticks).map(|(stolen, all)| stolen / all.max(1.0)),
@@ -94,12 +89,7 @@ impl CounterInterval {
             major_faults_per_second: self.rate(&etcd_proc_path("stat"), |text| {
                 column(text.rsplit_once(')')?.1, 9)
             }),
-            cpu_limits: can_read_cgroups.then(|| {
-                groups
-                    .iter()
-                    .filter_map(|group| self.cpu_limit(group))
-                    .collect()
-            }),
+            cpu_limits: can_read_cgroups.then(|| cpu_limits.collect()),
             // A partition competes with the rest of its disk, so prefer the disk, which is its parent in
             // `/sys`.
             device: paths.device.as_ref().and_then(|directory| {
@@ -148,11 +138,8 @@ impl CounterInterval {
     /// Returns the program other than etcd that wrote the most, with the id of its busiest process.
     fn top_writer(&self, etcd_pid: u32) -> Option<DiskWriter> {
         let writers = self.now.0.iter().filter_map(|(path, io)| {
-            let pid: u32 = path
-                .strip_prefix("/proc/")?
-                .strip_suffix("/io")?
-                .parse()
-                .ok()?;
+            let pid = path.strip_prefix("/proc/")?.strip_suffix("/io")?;
+            let pid: u32 = pid.parse().ok()?;
             // A process that was not there before has written everything in the window.
             let bytes =
                 written_bytes(io)? - self.before.get(path).map_or(Some(0.0), written_bytes)?;

@@ -22,27 +22,16 @@ impl CounterPaths {
         let mut add = |directory: &str, files: &[&str]| {
             paths.extend(files.iter().map(|file| format!("{directory}/{file}")));
         };
-        add(
-            "/proc",
-            &["uptime", "stat", "pressure/io", "pressure/memory"],
-        );
-        add(
-            &format!("/proc/{}", self.pid),
-            &["stat", "task/*/schedstat"],
-        );
+        add("/proc", &["uptime", "stat"]);
+        add("/proc/pressure", &["io", "memory"]);
+        let process = format!("/proc/{}", self.pid);
+        add(&process, &["stat", "task/*/schedstat"]);
         if let Some(device) = &self.device {
             add(device, &["stat", "uevent", "../stat", "../uevent"]);
         }
         for group in &self.cpu_groups {
-            add(
-                &group.directory,
-                &[
-                    "cpu.stat",
-                    "cpu.max",
-                    "cpu.cfs_quota_us",
-                    "cpu.cfs_period_us",
-                ],
-            );
+            add(&group.directory, &["cpu.stat", "cpu.max"]);
+            add(&group.directory, &["cpu.cfs_quota_us", "cpu.cfs_period_us"]);
         }
         add("/proc", &["*/io", "*/comm"]);
         paths
@@ -107,14 +96,10 @@ pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
     let names = std::iter::successors(process_cgroup, |&name| Some(name.rsplit_once('/')?.0));
     let group = |name: &str| {
         let mount = mount.as_ref()?;
-        let directory = format!(
-            "{}{}",
-            mount.mount_point,
-            strip_directory(name, mount.root)?
-        );
+        let below_root = strip_directory(name, mount.root)?;
         Some(Cgroup {
             name: name.to_owned(),
-            directory,
+            directory: format!("{}{below_root}", mount.mount_point),
         })
     };
     names.filter_map(group).collect()

@@ -50,19 +50,15 @@ async fn find_counter_paths(
         let urls = server.config.urls("initial-advertise-peer-urls");
         urls.iter().any(|url| listed.peer_urls.contains(url))
     });
-    let by_name = || {
-        servers
-            .iter()
-            .find(|server| server.config.get("name") == Some(listed.name.as_str()))
-    };
-    let (pid, config) = match by_url.or_else(by_name) {
+    let by_name = servers
+        .iter()
+        .find(|server| server.config.get("name") == Some(listed.name.as_str()));
+    let (pid, config) = match by_url.or(by_name) {
         Some(server) => (server.pid, &server.config),
         // etcd is embedded in the k3s process, which rewrites its command line and so has several names.
         None => {
-            let ids = machine
-                .process_ids(&["k3s", "k3s server", "k3s-server"])
-                .await
-                .ok()?;
+            let names = ["k3s", "k3s server", "k3s-server"];
+            let ids = machine.process_ids(&names).await.ok()?;
             (*ids.first()?, &member.process.as_ref()?.config)
         }
     };
@@ -83,12 +79,10 @@ async fn find_counter_paths(
         text(format!("/proc/{pid}/cgroup")),
         text("/proc/self/mountinfo".to_owned()),
     );
+    let directory = real_directory.as_deref().unwrap_or(directory);
     Some(CounterPaths {
         pid,
-        device: block_device_directory(
-            real_directory.as_deref().unwrap_or(directory),
-            &etcd_mounts,
-        ),
+        device: block_device_directory(directory, &etcd_mounts),
         cpu_groups: cpu_groups(&cgroups, &mounts),
     })
 }

@@ -28,17 +28,11 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let is_on_control_plane = servers
         .iter()
         .all(|server| node_addresses.contains(&server.host));
-    let (what, placement) = if is_on_control_plane {
-        (
-            "a service on the control plane nodes, according to the API server's --etcd-servers",
-            Placement::Nodes,
-        )
-    } else {
-        (
-            "an external etcd, according to the API server's --etcd-servers",
-            Placement::External,
-        )
+    let (what, placement) = match is_on_control_plane {
+        true => ("a service on the control plane nodes", Placement::Nodes),
+        false => ("an external etcd", Placement::External),
     };
+    let what = format!("{what}, according to the API server's --etcd-servers");
     let mut deployment = EtcdDeployment::without_pods(what, placement);
     deployment.endpoints = servers;
     Some(match events_servers(objects) {
@@ -64,11 +58,7 @@ fn events_servers(objects: &ApiObjects) -> Option<String> {
 /// Returns each API server's node, with the members that it uses.
 pub(crate) fn api_servers(objects: &ApiObjects) -> Vec<diagnosis::model::ApiServer> {
     let describe = |pod: &Pod| diagnosis::model::ApiServer {
-        node: pod
-            .spec
-            .iter()
-            .flat_map(|spec| spec.node_name.clone())
-            .collect(),
+        node: String::from_iter(pod.spec.iter().flat_map(|spec| spec.node_name.clone())),
         etcd_servers: etcd_servers(pod).iter().map(Endpoint::to_string).collect(),
     };
     objects.api_servers().map(describe).collect()

@@ -28,21 +28,17 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     if pods.is_empty() {
         return None;
     }
-    let endpoints = pods
-        .iter()
-        .filter_map(|pod| pod.host_address.clone())
+    let hosts = pods.iter().filter_map(|pod| pod.host_address.clone());
+    let endpoints = hosts
         .map(|host| Endpoint {
             tls: true,
             host,
             port: MAIN_CLIENT_PORT,
         })
         .collect();
-    let mut deployment = EtcdDeployment::from_pods(
-        "the main cluster of kops etcd-manager",
-        Placement::StaticPods,
-        pods,
-        MAIN_CLIENT_PORT,
-    );
+    let what = "the main cluster of kops etcd-manager";
+    let mut deployment = EtcdDeployment::without_pods(what, Placement::StaticPods);
+    deployment.pods = pods;
     deployment.endpoints = endpoints;
     if let Some(pod) = deployment.pods.first() {
         // The command uses 127.0.0.1, because the certificates contain no node address

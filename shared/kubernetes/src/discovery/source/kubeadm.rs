@@ -35,16 +35,13 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         (false, true) => ("kubeadm static pods", Placement::StaticPods),
         (false, false) => ("pods labelled component=etcd", Placement::Pods),
     };
-    Some(EtcdDeployment::from_pods(what, placement, pods, 2379))
+    Some(EtcdDeployment::from_pods(what, placement, pods))
 }
 
 /// Whether a pod belongs to the main etcd. The manifest of a second etcd for events is usually a copy
 /// with the same label.
 fn is_main(pod: &EtcdPod, etcd_pods: &[EtcdPod]) -> bool {
-    let on_node: Vec<&EtcdPod> = etcd_pods
-        .iter()
-        .filter(|other| other.node == pod.node)
-        .collect();
+    let on_node = Vec::from_iter(etcd_pods.iter().filter(|other| other.node == pod.node));
     let configs: Vec<&EtcdConfig> = on_node.iter().map(|other| &other.process.config).collect();
     // No client ports are known, so the target is the etcd with the lowest port that is not for events.
     let is_in_target = in_target_cluster(&configs, &[]);

@@ -11,30 +11,19 @@ use crate::model::{ApiObjects, EtcdDeployment, Placement, host_addresses};
 
 /// Finds the nodes with the etcd role. RKE1 runs etcd there in a container, and k3s in its own process.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
-    let nodes: Vec<&Node> = objects
-        .nodes
-        .iter()
-        .filter(|node| has_etcd_role(node))
-        .collect();
+    let nodes = Vec::from_iter(objects.nodes.iter().filter(|node| has_etcd_role(node)));
     if nodes.is_empty() {
         return None;
     }
-    let (distribution, what) = if objects.any_version_contains("+k3s") {
-        (
-            Some(Distribution::K3s),
-            "embedded in k3s on the nodes with the etcd role",
-        )
-    } else if nodes
-        .iter()
-        .any(|node| annotation(node, "rke.cattle.io/internal-ip").is_some())
-    {
-        (
-            Some(Distribution::Rke1),
-            "RKE1 containers on the nodes with the etcd role",
-        )
+    let is_rke1 = |node: &&Node| annotation(node, "rke.cattle.io/internal-ip").is_some();
+    let (distribution, form) = if objects.any_version_contains("+k3s") {
+        (Some(Distribution::K3s), "embedded in k3s")
+    } else if nodes.iter().any(is_rke1) {
+        (Some(Distribution::Rke1), "RKE1 containers")
     } else {
-        (None, "services on the nodes with the etcd role")
+        (None, "services")
     };
+    let what = format!("{form} on the nodes with the etcd role");
     let mut deployment = EtcdDeployment::without_pods(what, Placement::Nodes);
     deployment.distribution = distribution;
     deployment.endpoints = default_endpoints(&nodes);

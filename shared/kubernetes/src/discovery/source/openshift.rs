@@ -18,12 +18,8 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     if pods.is_empty() {
         return None;
     }
-    let deployment = EtcdDeployment::from_pods(
-        "static pods of OpenShift's etcd operator",
-        Placement::StaticPods,
-        pods,
-        2379,
-    );
+    let what = "static pods of OpenShift's etcd operator";
+    let deployment = EtcdDeployment::from_pods(what, Placement::StaticPods, pods);
     Some(deployment.with_note(
         "the cluster-etcd-operator manages these members; check its conditions with `oc get etcd \
          cluster -o yaml`",

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
 
-use crate::model::objects::has_label;
+use crate::model::objects::is_api_server;
 use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement, etcd_pod};
 
 /// The label or annotation that identifies each controller of etcd pods.
@@ -64,11 +64,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         None => format!("pods of {owner} in namespace {namespace}"),
     };
     let etcd = pods.into_iter().map(|(_, etcd)| etcd).collect();
-    Some(EtcdDeployment::from_pods(what, Placement::Pods, etcd, 2379))
-}
-
-fn is_api_server(pod: &Pod) -> bool {
-    has_label(pod, "component", "kube-apiserver") || has_label(pod, "k8s-app", "kube-apiserver")
+    Some(EtcdDeployment::from_pods(what, Placement::Pods, etcd))
 }
 
 fn owner(pod: &Pod) -> String {

@@ -16,13 +16,6 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         })
         .filter_map(etcd_pod)
         .collect();
-    if pods.is_empty() {
-        return None;
-    }
-    Some(EtcdDeployment::from_pods(
-        "RKE2 static pods",
-        Placement::StaticPods,
-        pods,
-        2379,
-    ))
+    let what = "RKE2 static pods";
+    (!pods.is_empty()).then(|| EtcdDeployment::from_pods(what, Placement::StaticPods, pods))
 }

@@ -8,11 +8,8 @@ use crate::model::{ApiObjects, EtcdDeployment, Placement};
 
 /// Recognises Talos, which runs etcd as a service on the control-plane machines.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
-    if !objects
-        .nodes
-        .iter()
-        .any(|node| os_image(node).starts_with("Talos"))
-    {
+    let mut images = objects.nodes.iter().map(os_image);
+    if !images.any(|image| image.starts_with("Talos")) {
         return None;
     }
     let mut deployment =

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use etcd_api::Endpoint;
+use kubernetes::EtcdPod;
 
 /// How etcdctl is called in one pod.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,6 +20,15 @@ pub struct Etcdctl {
 }
 
 impl Etcdctl {
+    pub fn in_pod(pod: &EtcdPod, dial_timeout: Duration, command_timeout: Duration) -> Self {
+        Self {
+            certificate_paths: pod.certificate_paths().into_iter().next(),
+            environment: pod.environment.clone(),
+            dial_timeout,
+            command_timeout,
+        }
+    }
+
     /// Builds the command line that runs `command` against one endpoint.
     pub fn command_line(&self, endpoint: &str, command: &[&str]) -> Vec<String> {
         let mut command_line = vec!["etcdctl".to_owned()];

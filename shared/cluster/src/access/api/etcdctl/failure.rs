@@ -17,12 +17,10 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
         .unwrap_or(&output.message);
     let summary = last_line.trim_start_matches("Error: ").to_owned();
     if output.code.is_none() {
+        let why = &output.message;
         return ProbeError {
             kind: ProbeErrorKind::Other,
-            message: format!(
-                "etcdctl could not be run for {endpoint}: {}",
-                output.message
-            ),
+            message: format!("etcdctl could not be run for {endpoint}: {why}"),
         };
     }
     // The first match wins. The deadline comes last, because etcdctl reports it after any connection error.

@@ -5,7 +5,7 @@
 use diagnosis::model::{
     Alarm, AlarmKind, ClusterId, HashKv, ListedMember, MemberId, ReadProbe, ResponseHeader, Status,
 };
-use serde::de::{Error as _, Visitor};
+use serde::de::Visitor;
 use serde::{Deserialize, Deserializer};
 
 /// An integer in etcdctl's JSON, which is quoted if protobuf's JSON encoding is used. Ids can exceed
@@ -113,10 +113,7 @@ fn parse_json<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, String> {
     match stream.next() {
         Some(Ok(value)) => Ok(value),
         Some(Err(error)) => Err(format!("etcdctl's JSON cannot be read: {error}")),
-        None => Err(format!(
-            "etcdctl's JSON cannot be read: {}",
-            serde_json::Error::custom("it is empty")
-        )),
+        None => Err("etcdctl's JSON cannot be read: it is empty".to_owned()),
     }
 }
 

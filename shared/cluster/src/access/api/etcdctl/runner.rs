@@ -74,13 +74,10 @@ impl PodEtcdctl {
         dial_timeout: Duration,
         command_timeout: Duration,
     ) -> Self {
+        let running = pods.iter().filter(|pod| pod.is_running());
         Self {
             target,
-            pods: pods
-                .iter()
-                .filter(|pod| pod.is_running())
-                .cloned()
-                .collect(),
+            pods: running.cloned().collect(),
             dial_timeout,
             command_timeout,
             batch: Arc::default(),
@@ -129,17 +126,10 @@ impl PodEtcdctl {
         let Ok(mut started) = self.batch.started.lock() else {
             return;
         };
-        for pod in &self.pods {
-            if let Some(endpoint) = endpoints_from_config(&pod.process.config)
-                .into_iter()
-                .next()
-            {
-                let (etcdctl, key) = (self.clone(), endpoint.clone());
-                started.insert(
-                    key,
-                    tokio::spawn(async move { etcdctl.query_all(&endpoint).await }),
-                );
-            }
+        for endpoint in self.pods.iter().filter_map(first_endpoint) {
+            let (etcdctl, key) = (self.clone(), endpoint.clone());
+            let probe = tokio::spawn(async move { etcdctl.query_all(&endpoint).await });
+            started.insert(key, probe);
         }
     }
 
@@ -166,24 +156,15 @@ impl PodEtcdctl {
     }
 
     async fn query_all(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
+        use ProbeErrorKind::{NoRoute, Refused};
         let list = self.query(endpoint, &["member", "list"], json::parse_member_list);
         let ((status, linearizable_read, alarms), member_list) =
             tokio::join!(self.query_status_read_and_alarms(endpoint), list);
         // A member that serves a linearizable read also serves a serializable one.
         let serializable_read = match &linearizable_read {
-            Probe::Answered { value, took_ms } => Probe::Answered {
-                value: *value,
-                took_ms: *took_ms,
-            },
-            Probe::Failed { error }
-                if matches!(
-                    error.kind,
-                    ProbeErrorKind::Refused | ProbeErrorKind::NoRoute
-                ) =>
-            {
-                Probe::Failed {
-                    error: error.clone(),
-                }
+            Probe::Answered { .. } => linearizable_read.clone(),
+            Probe::Failed { error } if matches!(error.kind, Refused | NoRoute) => {
+                linearizable_read.clone()
             }
             _ => {
                 // `s` means serializable. The key "health" need not exist.
@@ -218,12 +199,9 @@ impl PodEtcdctl {
                 Probe::answered(alarms, took),
             );
         }
+        let parse_status = |text: &str| json::parse_status(text, &name);
         tokio::join!(
-            self.query(
-                endpoint,
-                &["endpoint", "status"],
-                |text| json::parse_status(text, &name)
-            ),
+            self.query(endpoint, &["endpoint", "status"], parse_status),
             self.query(endpoint, &["get", "health"], json::parse_read),
             self.query(endpoint, &["alarm", "list"], json::parse_alarms),
         )
@@ -273,12 +251,8 @@ impl PodEtcdctl {
     }
 
     fn batch_endpoints(&self) -> Vec<String> {
-        let first_endpoint = |pod: &EtcdPod| {
-            endpoints_from_config(&pod.process.config)
-                .first()
-                .map(Endpoint::to_string)
-        };
-        self.pods.iter().filter_map(first_endpoint).collect()
+        let endpoints = self.pods.iter().filter_map(first_endpoint);
+        endpoints.map(|endpoint| endpoint.to_string()).collect()
     }
 
     /// Runs a command for several endpoints. The output is empty if it could not be run.
@@ -288,12 +262,7 @@ impl PodEtcdctl {
         let Some(pod) = pods.find(|pod| !pod.environment.contains_key("ETCDCTL_ENDPOINTS")) else {
             return String::new();
         };
-        let etcdctl = Etcdctl {
-            certificate_paths: pod.certificate_paths().into_iter().next(),
-            environment: pod.environment.clone(),
-            dial_timeout: BATCH_TIMEOUT,
-            command_timeout: BATCH_TIMEOUT,
-        };
+        let etcdctl = Etcdctl::in_pod(pod, BATCH_TIMEOUT, BATCH_TIMEOUT);
         let command_line = etcdctl.command_line(&endpoints.join(","), command);
         match tokio::time::timeout(BATCH_EXEC_TIMEOUT, self.run(pod, &command_line)).await {
             Ok(Ok(output)) => String::from_utf8_lossy(&output.stdout).into_owned(),
@@ -339,18 +308,14 @@ impl PodEtcdctl {
             );
         }
         let began = Instant::now();
-        let etcdctl = Etcdctl {
-            certificate_paths: pod.certificate_paths().into_iter().next(),
-            environment: pod.environment.clone(),
-            dial_timeout: self.dial_timeout,
-            // etcdctl retries until its deadline even if nothing listens, and a member whose pod is not
-            // running is unlikely to respond.
-            command_timeout: if is_pod_endpoint {
-                self.command_timeout
-            } else {
-                self.command_timeout.min(self.dial_timeout)
-            },
+        // etcdctl retries until its deadline even if nothing listens, and a member whose pod is not
+        // running is unlikely to respond.
+        let command_timeout = if is_pod_endpoint {
+            self.command_timeout
+        } else {
+            self.command_timeout.min(self.dial_timeout)
         };
+        let etcdctl = Etcdctl::in_pod(pod, self.dial_timeout, command_timeout);
         match self.run(pod, &etcdctl.command_line(&name, command)).await {
             // The node may be off, so the state of its member is unknown.
             Err(error) if is_kubelet_unreachable(&error) => {
@@ -386,6 +351,10 @@ impl PodEtcdctl {
             .iter()
             .find(|pod| pod.hosts().contains(&endpoint.host))
     }
+}
+
+fn first_endpoint(pod: &EtcdPod) -> Option<Endpoint> {
+    endpoints_from_config(&pod.process.config).first().cloned()
 }
 
 /// Whether the API server could not reach the pod's kubelet.

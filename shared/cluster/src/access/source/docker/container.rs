@@ -23,22 +23,14 @@ pub fn may_be_etcd(list_entry: &Value) -> bool {
     if let Some(name) = label("io.rancher.rke.container.name") {
         return name == "etcd";
     }
-    let program = command
-        .split_whitespace()
-        .next()
-        .unwrap_or_default()
-        .trim_matches(['"', '\'']);
+    let program = command.split_whitespace().next().unwrap_or_default();
+    let program = program.trim_matches(['"', '\'']);
     if program.rsplit('/').next() == Some("etcd") {
         return true;
     }
     // etcd may be started by a shell (`sh -c "exec etcd …"`) or by an entrypoint script.
-    let names = list_entry["Names"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str);
     let image = list_entry["Image"].as_str().unwrap_or_default();
-    let mut bare_names = names.map(|name| name.trim_start_matches('/'));
+    let mut bare_names = strings(&list_entry["Names"]).map(|name| name.trim_start_matches('/'));
     let is_etcd_name = |name: &str| {
         name.strip_prefix("etcd")
             .is_some_and(|rest| rest.chars().all(|c| c.is_ascii_digit()))
@@ -56,41 +48,32 @@ pub(crate) fn is_proxy(command: &str) -> bool {
 
 /// Extracts etcd's configuration from a container's inspect data.
 pub fn config_from_inspect(inspect: &Value) -> EtcdConfig {
-    let words = |value: &Value| -> Vec<String> {
-        let list = value.as_array().into_iter().flatten();
-        list.filter_map(Value::as_str).map(str::to_owned).collect()
-    };
-    let mut command = words(&inspect["Config"]["Entrypoint"]);
-    command.extend(words(&inspect["Config"]["Cmd"]));
+    let mut command: Vec<&str> = strings(&inspect["Config"]["Entrypoint"]).collect();
+    command.extend(strings(&inspect["Config"]["Cmd"]));
     if command.is_empty() {
-        command = words(&inspect["Args"]);
+        command.extend(strings(&inspect["Args"]));
     }
-    // With `sh -c "etcd --name …"`, the flags are inside one argument.
-    let arguments: Vec<String> = command
-        .iter()
-        .flat_map(|word| {
-            if word.contains("etcd ") && word.contains("--") {
-                word.split_whitespace().map(str::to_owned).collect()
-            } else {
-                vec![word.clone()]
-            }
-        })
-        .collect();
-    let environment = words(&inspect["Config"]["Env"]);
-    EtcdConfig::from_command(
-        arguments.iter().map(String::as_str),
-        environment.iter().map(String::as_str),
-    )
+    let mut arguments: Vec<&str> = Vec::new();
+    for word in command {
+        // With `sh -c "etcd --name …"`, the flags are inside one argument.
+        if word.contains("etcd ") && word.contains("--") {
+            arguments.extend(word.split_whitespace());
+        } else {
+            arguments.push(word);
+        }
+    }
+    EtcdConfig::from_command(arguments, strings(&inspect["Config"]["Env"]))
+}
+
+fn strings(array: &Value) -> impl Iterator<Item = &str> {
+    let items = array.as_array().into_iter().flatten();
+    items.filter_map(Value::as_str)
 }
 
 /// Returns a variable from a container's environment.
 pub(crate) fn environment_value(inspect: &Value, name: &str) -> Option<String> {
-    let list = inspect["Config"]["Env"].as_array()?;
-    list.iter().filter_map(Value::as_str).find_map(|pair| {
-        pair.strip_prefix(name)?
-            .strip_prefix('=')
-            .map(str::to_owned)
-    })
+    let mut pairs = strings(&inspect["Config"]["Env"]);
+    pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
 }
 
 /// Converts a container's inspect data to an observation. The caller adds the log.
@@ -108,10 +91,7 @@ pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservatio
         "created" => ProcessState::Created,
         _ => ProcessState::Unknown,
     };
-    let has_exited = matches!(
-        process_state,
-        ProcessState::Restarting | ProcessState::Exited
-    );
+    let has_exited = [ProcessState::Restarting, ProcessState::Exited].contains(&process_state);
     let state_text = match (process_state, exit_code) {
         (ProcessState::Restarting, Some(code)) => format!("Restarting ({code})"),
         (ProcessState::Exited, Some(code)) => format!("Exited ({code})"),
@@ -126,13 +106,10 @@ pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservatio
         let text = value.as_str().filter(|t| !t.starts_with("0001-"))?;
         text.parse::<Timestamp>().ok()
     };
+    let name = inspect["Name"].as_str().unwrap_or_default();
     ProcessObservation {
         kind: ProcessKind::DockerContainer,
-        name: inspect["Name"]
-            .as_str()
-            .unwrap_or_default()
-            .trim_start_matches('/')
-            .to_owned(),
+        name: name.trim_start_matches('/').to_owned(),
         id: text(&inspect["Id"]),
         seen_on: seen_on.to_owned(),
         node: None,

@@ -50,15 +50,12 @@ pub struct EngineTarget {
 impl EngineTarget {
     /// Describes the engine as a node, if the user named it.
     pub(crate) fn named_node(&self) -> Option<NamedNode> {
-        let place = self.engine.host().to_owned();
-        let url = url::Url::parse(&place).ok();
+        let address = self.engine.host().to_owned();
+        let url = url::Url::parse(&address).ok();
         let host = url.as_ref().and_then(url::Url::host_str);
         let host = host.map(|host| host.trim_matches(['[', ']']).to_owned());
         let names = self.node.clone().into_iter().chain(host).collect();
-        self.is_named.then_some(NamedNode {
-            address: place,
-            names,
-        })
+        self.is_named.then_some(NamedNode { address, names })
     }
 }
 
@@ -78,20 +75,36 @@ pub fn targets(
     connect_timeout: Duration,
     call_timeout: Duration,
 ) -> Result<Vec<EngineTarget>, ShownError> {
-    // Each entry has the node name, the options, and whether the user named the engine.
-    let mut engine_options: Vec<(Option<String>, EngineOptions, bool)> = Vec::new();
+    // DOCKER_HOST and DOCKER_CONTEXT must not override an explicit flag.
+    let environment = Environment {
+        docker_host: None,
+        docker_context: None,
+        ..Environment::from_process()
+    };
+    let target = |node, options: EngineOptions, is_named| -> Result<EngineTarget, ShownError> {
+        let resolved = resolve(&options, &environment)?;
+        let engine = Engine::with_connect_timeout(&resolved.endpoint, connect_timeout)?;
+        Ok(EngineTarget {
+            node,
+            engine: engine.with_call_timeout(call_timeout),
+            is_named,
+        })
+    };
     let options_for = |url: String| EngineOptions {
         host: Some(url),
         ..Default::default()
     };
+    let mut targets = Vec::new();
     for host in hosts {
-        if host.is_pattern() {
+        let is_named = !host.is_pattern();
+        if is_named {
+            let options = options_for(host.url.clone());
+            targets.push(target(host.node.clone(), options, is_named)?);
+        } else {
             for (node, address) in nodes {
                 let options = options_for(host.expand(node, address));
-                engine_options.push((Some(node.clone()), options, false));
+                targets.push(target(Some(node.clone()), options, is_named)?);
             }
-        } else {
-            engine_options.push((host.node.clone(), options_for(host.url.clone()), true));
         }
     }
     if let Some(name) = context {
@@ -99,25 +112,7 @@ pub fn targets(
             context: Some(name.to_owned()),
             ..Default::default()
         };
-        engine_options.push((None, options, true));
-    }
-    let environment = Environment::from_process();
-    let mut targets = Vec::new();
-    for (node, options, is_named) in engine_options {
-        // DOCKER_HOST and DOCKER_CONTEXT must not override an explicit flag.
-        let environment = Environment {
-            docker_host: None,
-            docker_context: None,
-            ..environment.clone()
-        };
-        let resolved = resolve(&options, &environment)?;
-        let engine = Engine::with_connect_timeout(&resolved.endpoint, connect_timeout)?;
-        let engine = engine.with_call_timeout(call_timeout);
-        targets.push(EngineTarget {
-            node,
-            engine,
-            is_named,
-        });
+        targets.push(target(None, options, /* is_named */ true)?);
     }
     Ok(targets)
 }
@@ -160,11 +155,8 @@ fn newest_of_each_member(mut containers: Vec<Value>) -> Vec<Value> {
         let config = config_from_inspect(inspect);
         let key = (
             config.get("name").unwrap_or("default").to_owned(),
-            config.get("data-dir").unwrap_or_default().to_owned(),
-            config
-                .get("listen-client-urls")
-                .unwrap_or_default()
-                .to_owned(),
+            ["data-dir", "listen-client-urls"]
+                .map(|flag| config.get(flag).unwrap_or_default().to_owned()),
             // If the settings are in a file, the mounts distinguish the members.
             match &config.config_file {
                 Some(file) => format!("{file} {}", inspect["Mounts"]),
@@ -244,14 +236,13 @@ pub fn spawn(
                 true => (containers, Vec::new()),
                 false => split_by_cluster(containers, &options.ports),
             });
-            match containers {
+            let error = match containers {
                 Ok((containers, others)) if containers.is_empty() => {
                     let mut why = format!("{place} has no etcd container");
                     if !others.is_empty() {
                         why += &format!(" except for another etcd cluster ({})", others.join(", "));
                     }
-                    let error = ShownError::unknown(why);
-                    let _ = processes.send(SourceResult::Missing { place, error });
+                    ShownError::unknown(why)
                 }
                 Ok((containers, _)) => {
                     for inspect in containers {
@@ -259,14 +250,11 @@ pub fn spawn(
                         observe_container(&target, inspect, certificates, &configs, &processes)
                             .await;
                     }
+                    return;
                 }
-                Err(error) => {
-                    let _ = processes.send(SourceResult::Missing {
-                        place,
-                        error: error.into(),
-                    });
-                }
-            }
+                Err(error) => ShownError::from(error),
+            };
+            let _ = processes.send(SourceResult::Missing { place, error });
         });
     }
 }
@@ -322,25 +310,16 @@ async fn observe_container(
     process.node.clone_from(&target.node);
     let id = process.id.clone().unwrap_or_default();
     process.config = resolve_config_file(&target.engine, &id, process.config).await;
-    let certificates = async {
-        if read_certificates {
-            read_client_certificate(&target.engine, &id, &inspect, &process.config).await
-        } else {
-            None
-        }
+    // The members can be probed while the log is still being read.
+    let send_config = async {
+        let config = process.config.clone();
+        let tls = match read_certificates {
+            true => read_client_certificate(&target.engine, &id, &inspect, &config).await,
+            false => None,
+        };
+        let _ = configs.send(ContainerConfig { config, tls });
     };
-    let log = read_log(&target.engine, &id, &process.name);
-    let ((), log) = tokio::join!(
-        async {
-            let tls = certificates.await;
-            // The members can be probed while the log is still being read.
-            let _ = configs.send(ContainerConfig {
-                config: process.config.clone(),
-                tls,
-            });
-        },
-        log
-    );
+    let ((), log) = tokio::join!(send_config, read_log(&target.engine, &id, &process.name));
     process.log = log;
     let _ = processes.send(SourceResult::Found(process));
 }
@@ -351,16 +330,9 @@ async fn resolve_config_file(engine: &Engine, container: &str, config: EtcdConfi
     let Some(path) = config.config_file.clone() else {
         return config;
     };
-    match read_text(engine, container, &path).await {
-        Some(text) => parse_config_file(&path, &text).unwrap_or(config),
-        None => config,
-    }
-}
-
-/// Reads a small text file from a running or stopped container.
-async fn read_text(engine: &Engine, container: &str, path: &str) -> Option<String> {
-    let pem = read_pem(engine, container, path).await?;
-    String::from_utf8(pem.text).ok()
+    let file = read_file(engine, container, &path).await;
+    file.and_then(|file| parse_config_file(&path, std::str::from_utf8(&file.text).ok()?))
+        .unwrap_or(config)
 }
 
 /// Reads the end of a container's log.
@@ -387,9 +359,9 @@ async fn read_client_certificate(
 ) -> Option<TlsMaterial> {
     for [ca, cert, key] in client_certificate_paths(inspect, config) {
         let (ca, cert, key) = tokio::join!(
-            read_pem(engine, id, &ca),
-            read_pem(engine, id, &cert),
-            read_pem(engine, id, &key)
+            read_file(engine, id, &ca),
+            read_file(engine, id, &cert),
+            read_file(engine, id, &key)
         );
         if let (Some(ca), Some(cert), Some(key)) = (ca, cert, key) {
             return Some(TlsMaterial {
@@ -403,14 +375,12 @@ async fn read_client_certificate(
     None
 }
 
-async fn read_pem(engine: &Engine, id: &str, path: &str) -> Option<Pem> {
+/// Reads a small file from a running or stopped container, following symbolic links.
+async fn read_file(engine: &Engine, id: &str, path: &str) -> Option<Pem> {
     let mut path = path.to_owned();
     for _ in 0..MAX_PATH_LOOKUPS {
-        let entries = engine
-            .read_archive(id, &path, CERTIFICATE_LIMIT_BYTES)
-            .await
-            .ok()?;
-        let entry = entries.into_iter().next()?;
+        let read = engine.read_archive(id, &path, CERTIFICATE_LIMIT_BYTES);
+        let entry = read.await.ok()?.into_iter().next()?;
         match entry.kind {
             EntryKind::File => {
                 let origin = format!("{path} in the etcd container on {}", engine.host());

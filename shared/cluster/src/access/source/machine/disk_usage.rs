@@ -22,13 +22,8 @@ pub(super) async fn read(
     let data_dir = machine.real_path(data_dir).await.ok()?;
     let mut file_systems = Vec::new();
     for path in [&data_dir].into_iter().chain(etcd_dirs) {
-        let command = [
-            "df",
-            "-B1",
-            "--output=size,avail,itotal,iavail,target",
-            path,
-        ];
-        let output = machine.run(&command).await.ok()?;
+        let columns = "--output=size,avail,itotal,iavail,target";
+        let output = machine.run(&["df", "-B1", columns, path]).await.ok()?;
         file_systems.push((parse_df(&String::from_utf8_lossy(&output.stdout))?, path));
     }
     // A file system without free inodes counts as the fullest.
@@ -51,11 +46,10 @@ pub(super) async fn read(
             .chain([path])
             .any(|data_path| ancestors(data_path, "/").contains(&entry.path.as_str()))
     };
-    file_system.largest = entries.filter(|entry| !holds_data(entry)).collect();
-    file_system
-        .largest
-        .sort_by_key(|entry| Reverse(entry.bytes));
-    file_system.largest.truncate(MAX_ENTRIES);
+    let mut largest: Vec<DiskEntry> = entries.filter(|entry| !holds_data(entry)).collect();
+    largest.sort_by_key(|entry| Reverse(entry.bytes));
+    largest.truncate(MAX_ENTRIES);
+    file_system.largest = largest;
     Some(file_system)
 }
 
@@ -81,20 +75,12 @@ async fn measure(
 ) -> (Vec<DiskEntry>, bool) {
     // `du` stays on one file system (-x), includes files (-a), ends entries with NUL (-0), counts bytes
     // (-B1) and lists one level (-d1).
-    let mut command = vec![
-        "timeout",
-        DU_TIMEOUT_SECONDS,
-        "du",
-        "-xa0",
-        "-B1",
-        "-d1",
-        "-t1M",
-    ];
-    for subdirectory in measured_dirs
-        .iter()
-        .filter(|other| other.len() > directory.len())
-    {
-        command.extend(["--exclude", subdirectory]);
+    let mut command = vec!["timeout", DU_TIMEOUT_SECONDS];
+    command.extend(["du", "-xa0", "-B1", "-d1", "-t1M"]);
+    for other in measured_dirs {
+        if other.len() > directory.len() {
+            command.extend(["--exclude", other]);
+        }
     }
     command.push(directory);
     let output = machine.run(&command).await.unwrap_or_default();

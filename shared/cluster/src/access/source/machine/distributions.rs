@@ -81,10 +81,7 @@ async fn with_systemd_unit(
     });
     // Running units come first, and then enabled ones.
     services.sort_by_key(|(unit, _)| (unit.is_down(), unit.get("UnitFileState") != "enabled"));
-    let configs: Vec<_> = services
-        .iter()
-        .map(|(_, service)| &service.config)
-        .collect();
+    let configs = Vec::from_iter(services.iter().map(|(_, service)| &service.config));
     let Some(index) = first_in_main_cluster(&configs) else {
         // The state and the log of a unit are useful even if it cannot be interpreted.
         let mut installation = installation?;
@@ -104,13 +101,7 @@ async fn with_systemd_unit(
         distribution: installation.and_then(|installation| installation.distribution),
         file: unit.get("FragmentPath").to_owned(),
         unit: Some(unit.name().to_owned()),
-        certificates: find_client_certificate_paths(
-            machine,
-            "",
-            &service.environment,
-            &service.config,
-        )
-        .await,
+        certificates: find_client_files(machine, "", &service.environment, &service.config).await,
         config: service.config,
     })
 }
@@ -150,10 +141,8 @@ async fn detect_rancher(
     units: &[&str],
 ) -> Option<Installation> {
     let defaults = RancherServer::with_defaults(distribution);
-    let mut units = match machine
-        .exists(&format!("/etc/rancher/{}", defaults.program()))
-        .await
-    {
+    let config_directory = format!("/etc/rancher/{}", defaults.program());
+    let mut units = match machine.exists(&config_directory).await {
         true => Unit::list(machine, units).await.unwrap_or_default(),
         false => Vec::new(),
     };
@@ -166,17 +155,16 @@ async fn detect_rancher(
             .unwrap_or(defaults),
     };
     let certificates = server.data_path("server/tls/etcd");
+    let sqlite_file = server.data_path("server/db/state.db");
+    let is_etcd_enabled =
+        server.get("datastore-endpoint").is_none() && server.get("disable-etcd").is_none();
     let config = match server.etcd_config(machine).await {
         Some(config) => config,
         // Certificates without etcd's data mean that the data was deleted or moved, unless the server uses
         // SQLite (`state.db`) or an external datastore, or has etcd disabled.
         None if machine.exists(&certificates).await
-            && !machine
-                .exists(&server.data_path("server/db/state.db"))
-                .await
-            && ["datastore-endpoint", "disable-etcd"]
-                .iter()
-                .all(|key| server.get(key).is_none()) =>
+            && !machine.exists(&sqlite_file).await
+            && is_etcd_enabled =>
         {
             server.etcd_config_without_data(machine).await
         }
@@ -203,7 +191,7 @@ async fn environment_file(
     if let Some(path) = &config.config_file {
         config = read_config_file(machine, "", path).await?;
     }
-    let certificates = find_client_certificate_paths(machine, "", &environment, &config).await;
+    let certificates = find_client_files(machine, "", &environment, &config).await;
     (!config.flags.is_empty()).then(|| Installation {
         unit_files: Vec::new(),
         distribution,
@@ -223,10 +211,8 @@ async fn detect_rke1(machine: &dyn Machine) -> Option<Installation> {
         .iter()
         .filter_map(|name| name.strip_prefix("kube-etcd-")?.strip_suffix("-key.pem"))
         .find(|dashed| names.contains(&format!("kube-etcd-{dashed}.pem")))?;
-    let url = format!(
-        "--advertise-client-urls=https://{}:2379",
-        dashed.replace('-', ".")
-    );
+    let address = dashed.replace('-', ".");
+    let url = format!("--advertise-client-urls=https://{address}:2379");
     let file = format!("{directory}/kube-etcd-{dashed}.pem");
     let key = format!("{directory}/kube-etcd-{dashed}-key.pem");
     Some(Installation {
@@ -244,7 +230,7 @@ async fn detect_canonical(machine: &dyn Machine) -> Option<Installation> {
     let file = "/var/snap/k8s/common/args/etcd";
     let flags = read_assignments(machine, file).await;
     let config = EtcdConfig::from_command(flags.iter().map(String::as_str), []);
-    let certificates = find_client_certificate_paths(machine, "", &[], &config).await;
+    let certificates = find_client_files(machine, "", &[], &config).await;
     (!flags.is_empty()).then(|| Installation {
         unit_files: Vec::new(),
         distribution: Some(Distribution::Canonical),
@@ -259,30 +245,17 @@ async fn detect_canonical(machine: &dyn Machine) -> Option<Installation> {
 async fn detect_k0s(machine: &dyn Machine) -> Option<Installation> {
     let data = "/var/lib/k0s/etcd";
     machine.metadata(data).await.ok()?;
-    let host = machine
-        .read_text("/proc/sys/kernel/hostname")
-        .await
-        .unwrap_or_default();
+    let host = machine.read_text("/proc/sys/kernel/hostname").await;
+    let host = host.unwrap_or_default();
+    let listener = "--listen-client-urls=https://127.0.0.1:2379";
+    let certificates = client_files("/var/lib/k0s/pki", "etcd/ca.crt", "apiserver-etcd-client");
     Some(Installation {
         unit_files: Vec::new(),
         distribution: Some(Distribution::K0s),
         unit: Some("k0scontroller.service".to_owned()),
         file: data.to_owned(),
-        config: EtcdConfig::from_command(
-            [
-                "--name",
-                host.trim(),
-                "--data-dir",
-                data,
-                "--listen-client-urls=https://127.0.0.1:2379",
-            ],
-            [],
-        ),
-        certificates: Some(client_files(
-            "/var/lib/k0s/pki",
-            "etcd/ca.crt",
-            "apiserver-etcd-client",
-        )),
+        config: EtcdConfig::from_command(["--name", host.trim(), "--data-dir", data, listener], []),
+        certificates: Some(certificates),
     })
 }
 
@@ -297,10 +270,9 @@ async fn from_running_process(
     let index = first_in_main_cluster(&configs)?;
     let server = servers.swap_remove(index);
     let root = format!("/proc/{}/root", server.pid);
-    let manifests = machine
-        .list("/etc/kubernetes/manifests")
-        .await
-        .unwrap_or_default();
+    let manifests = machine.list("/etc/kubernetes/manifests").await;
+    let manifests = manifests.unwrap_or_default();
+    let unit = server.unit.as_ref().filter(|_| is_service(&server));
     Some(Installation {
         unit_files: Vec::new(),
         distribution: manifests.iter().find_map(|name| match name.as_str() {
@@ -308,19 +280,9 @@ async fn from_running_process(
             name => (name.starts_with("etcd-main") && name.ends_with(".manifest"))
                 .then_some(Distribution::Kops),
         }),
-        unit: server
-            .unit
-            .as_ref()
-            .filter(|_| is_service(&server))
-            .map(|unit| format!("{unit}.service")),
+        unit: unit.map(|unit| format!("{unit}.service")),
         file: format!("/proc/{}", server.pid),
-        certificates: find_client_certificate_paths(
-            machine,
-            &root,
-            &server.environment,
-            &server.config,
-        )
-        .await,
+        certificates: find_client_files(machine, &root, &server.environment, &server.config).await,
         config: server.config,
     })
 }
@@ -338,7 +300,7 @@ fn client_files(directory: &str, ca: &str, pair: &str) -> [String; 3] {
 
 /// Returns the first candidate whose key exists, or else the last, so that an error names a configured
 /// file. `root` is put before each path, and is empty unless the files are read through `/proc`.
-async fn find_client_certificate_paths(
+async fn find_client_files(
     machine: &dyn Machine,
     root: &str,
     environment: &[String],

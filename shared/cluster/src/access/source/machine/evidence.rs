@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The state and log of a machine's etcd, without the help of a container engine or an API server.
+//! Finds the state and log of a machine's etcd when no container engine or API server reports them.
+//!
+//! The [`Installation`] says how etcd is set up on the machine, and `running` always holds its live
+//! processes from `/proc`. A "service" is the installation's systemd unit. With RKE2, k3s and k0s,
+//! that unit runs the distribution's own program, which in turn runs etcd.
 
 use std::time::Duration;
 
@@ -13,7 +17,7 @@ use machine::Machine;
 use machine::systemd::{GUARD_DROP_IN, RancherServer, Unit};
 use serde_json::{Value, json};
 
-use super::logs::{file_tail, journal_tail, pod_logs};
+use super::logs::{PodLog, file_tail, journal_tail, pod_logs};
 use super::process::{RunningServer, running_servers};
 use crate::access::nodes::Installation;
 use crate::access::source::docker::container::{may_be_etcd, process_from_inspect};
@@ -34,29 +38,24 @@ pub async fn processes(
         pod_logs(machine),
         observe_service(machine, installation)
     );
-    let (mut running, container_ids) = (
-        running.unwrap_or_default(),
-        container_ids.unwrap_or_default(),
-    );
+    let mut running = running.unwrap_or_default();
     running.retain(|server| is_same_cluster(&server.config));
 
-    let containers = join_all(
-        container_ids
-            .iter()
-            .map(|id| observe_container(machine, id, &running)),
-    )
-    .await;
-    let mut observations: Vec<_> = containers.into_iter().flatten().collect();
-    observations.retain(|container| is_same_cluster(&container.config));
-    if !observations.is_empty() {
-        return observations;
+    let mut reads = Vec::new();
+    for id in container_ids.as_deref().unwrap_or_default() {
+        reads.push(observe_container(machine, id, &running));
+    }
+    let mut containers: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
+    containers.retain(|container| is_same_cluster(&container.config));
+    if !containers.is_empty() {
+        return containers;
     }
 
     let is_static_pod = installation.manifest_directory().is_some()
         || installation.distribution == Some(Distribution::Rke2);
+    let is_pod_down = is_static_pod && running.is_empty();
     // With RKE2 stopped there is no kubelet, so it is the service that has to be started.
-    if is_static_pod
-        && running.is_empty()
+    if is_pod_down
         && let Some(mut service) = service.take_if(|service| service.state == ProcessState::Exited)
     {
         if let Some(log) = pod_logs.last() {
@@ -65,62 +64,79 @@ pub async fn processes(
         return vec![service];
     }
     if is_static_pod && let Some(log) = pod_logs.last() {
-        let restarting_state = (
-            ProcessState::Restarting,
-            "Not running; the kubelet restarts it".to_owned(),
-        );
-        let (state, mut state_text) = running.first().map_or(restarting_state, state_of);
-        if let Some(service) = &service {
-            state_text += &format!("; {} is {}", service.name, service.state_text);
-        }
-        let state = (state, state_text);
-        let tail = file_tail(machine, &log.path).await;
-        return vec![ProcessObservation {
-            kind: ProcessKind::Pod,
-            restart_count: Some(log.restarts),
-            ..local_process(machine, &log.pod, state, &installation.config, tail)
-        }];
+        return vec![observe_static_pod(machine, installation, log, &running, service).await];
     }
 
-    for server in &running {
-        // A server that the unit runs updates the unit's observation. Any other gets its own.
-        let Some(mut unit_process) =
-            service.take_if(|service| server.unit.as_ref() == Some(&service.name))
-        else {
+    if !running.is_empty() {
+        return observe_running(machine, &running, service).await;
+    }
+    // Only the service can be reported if etcd is down, about to restart, or embedded in k3s.
+    if let Some(mut service) = service {
+        let is_k0s = installation.distribution == Some(Distribution::K0s);
+        if is_k0s && service.state == ProcessState::Running {
+            service.state = ProcessState::Restarting;
+            service.state_text = "Not running; k0s restarts it".to_owned();
+        }
+        return vec![service];
+    }
+    if is_static_pod {
+        return Vec::new();
+    }
+    Vec::from_iter(observe_from_journal(machine, installation).await)
+}
+
+/// Observes a static pod through the log of its latest run.
+async fn observe_static_pod(
+    machine: &dyn Machine,
+    installation: &Installation,
+    log: &PodLog,
+    running: &[RunningServer],
+    service: Option<ProcessObservation>,
+) -> ProcessObservation {
+    let tail = file_tail(machine, &log.path).await;
+    let mut pod = ProcessObservation {
+        kind: ProcessKind::Pod,
+        state: ProcessState::Restarting,
+        state_text: "Not running; the kubelet restarts it".to_owned(),
+        restart_count: Some(log.restarts),
+        ..new_process(machine, &log.pod, &installation.config, tail)
+    };
+    if let Some(server) = running.first() {
+        set_live_state(&mut pod, server);
+    }
+    if let Some(service) = service {
+        pod.state_text += &format!("; {} is {}", service.name, service.state_text);
+    }
+    pod
+}
+
+/// Observes each running server. The first one that the service runs is reported as that service.
+async fn observe_running(
+    machine: &dyn Machine,
+    running: &[RunningServer],
+    mut service: Option<ProcessObservation>,
+) -> Vec<ProcessObservation> {
+    let mut observations = Vec::new();
+    for server in running {
+        let own_service = service.take_if(|service| server.unit.as_ref() == Some(&service.name));
+        let mut process = if let Some(mut process) = own_service {
+            if server.is_suspended {
+                set_live_state(&mut process, server);
+            }
+            // Prefer the server's settings. If they still include `config-file`, that file could not be read.
+            if server.config.get("config-file").is_none() {
+                process.config = server.config.clone();
+            }
+            process
+        } else {
             let name = server.unit.as_deref().unwrap_or("etcd");
             let log = journal_tail(machine, name).await;
-            observations.push(ProcessObservation {
-                id: Some(server.pid.to_string()),
-                ..local_process(machine, name, state_of(server), &server.config, log)
-            });
-            continue;
+            let mut process = new_process(machine, name, &server.config, log);
+            set_live_state(&mut process, server);
+            process
         };
-        if server.is_suspended {
-            (unit_process.state, unit_process.state_text) = state_of(server);
-        }
-        // Prefer the process's settings. If they still include `config-file`, that file could not be read.
-        if server.config.get("config-file").is_none() {
-            unit_process.config = server.config.clone();
-        }
-        unit_process.id = Some(server.pid.to_string());
-        observations.push(unit_process);
-    }
-    // Only the unit can be reported if etcd is down, about to restart, or embedded in k3s.
-    if running.is_empty()
-        && let Some(mut service) = service
-    {
-        if installation.distribution == Some(Distribution::K0s)
-            && service.state == ProcessState::Running
-        {
-            (service.state, service.state_text) = (
-                ProcessState::Restarting,
-                "Not running; k0s restarts it".to_owned(),
-            );
-        }
-        observations.push(service);
-    }
-    if observations.is_empty() && !is_static_pod {
-        observations.extend(observe_from_journal(machine, installation).await);
+        process.id = Some(server.pid.to_string());
+        observations.push(process);
     }
     observations
 }
@@ -140,17 +156,10 @@ async fn observe_from_journal(
     if Unit::list(machine, &[name]).await.is_ok() {
         return None;
     }
-    let state = (
-        ProcessState::Unknown,
-        "Unknown, because systemd is not responding".to_owned(),
-    );
-    Some(local_process(
-        machine,
-        name,
-        state,
-        &installation.config,
-        Some(log),
-    ))
+    Some(ProcessObservation {
+        state_text: "Unknown, because systemd is not responding".to_owned(),
+        ..new_process(machine, name, &installation.config, Some(log))
+    })
 }
 
 /// Observes the installation's systemd unit, with its journal.
@@ -180,9 +189,11 @@ async fn start_hazard(
     if !unit.is_down() {
         return None;
     }
+    // A repair installs this drop-in to keep the unit from starting.
     if unit.has_drop_in(GUARD_DROP_IN) {
         return Some("a drop-in blocks it, because its data may have been moved");
     }
+    // The remaining hazard concerns only RKE2 and k3s, which join or create a cluster by themselves.
     let distribution = installation
         .distribution
         .filter(|distribution| distribution.joins_automatically())?;
@@ -190,12 +201,9 @@ async fn start_hazard(
         .await
         .ok()?;
     // RKE2 and k3s set the data aside at the next start if it has a tombstone file.
-    let keeps_data = machine
-        .exists(&server.data_path("server/db/etcd/member/wal"))
-        .await
-        && !machine
-            .exists(&server.data_path("server/db/etcd/tombstone"))
-            .await;
+    let wal = server.data_path("server/db/etcd/member/wal");
+    let tombstone = server.data_path("server/db/etcd/tombstone");
+    let keeps_data = machine.exists(&wal).await && !machine.exists(&tombstone).await;
     (!keeps_data && server.get("server").is_none()).then_some(
         "it has no usable data and no `server` setting, so it would create a new, empty cluster",
     )
@@ -212,10 +220,29 @@ async fn observe_container(
     let text = machine
         .read_text(&format!("{directory}/config.v2.json"))
         .await;
-    let mut stored: Value = serde_json::from_str(&text.ok()?).ok()?;
+    let inspect = etcd_inspect_data(&text.ok()?)?;
+    let mut container = process_from_inspect(&inspect, machine.name());
+    container.id = Some(id.to_owned());
+    container.log = log_probe(file_tail(machine, &format!("{directory}/{id}-json.log")).await);
+    let name = container.config.get("name");
+    if let Some(server) = running
+        .iter()
+        .find(|server| server.config.get("name") == name)
+    {
+        set_live_state(&mut container, server);
+    } else if container.state == ProcessState::Running {
+        container.state = ProcessState::Exited;
+        container.state_text = "Not running, and Docker is not responding".to_owned();
+    }
+    Some(container)
+}
+
+/// Converts `config.v2.json` to the shape of `docker inspect`. Returns `None` unless it runs etcd.
+fn etcd_inspect_data(text: &str) -> Option<Value> {
+    let mut stored: Value = serde_json::from_str(text).ok()?;
     let mut command = vec![stored["Path"].as_str().unwrap_or_default()];
     command.extend(stored["Args"].as_array()?.iter().filter_map(Value::as_str));
-    // Convert the stored JSON to the shape of Docker's API, so that its parsers apply.
+    // `may_be_etcd` expects an entry of Docker's container list.
     let list_entry = json!({
         "Names": [stored["Name"]],
         "Labels": stored["Config"]["Labels"],
@@ -236,26 +263,13 @@ async fn observe_container(
         .unwrap_or(if has_started { "Exited" } else { "Created" });
     state["Status"] = json!(status.to_lowercase());
 
-    let mut container = process_from_inspect(&stored, machine.name());
-    container.id = Some(id.to_owned());
-    container.log = log_probe(file_tail(machine, &format!("{directory}/{id}-json.log")).await);
-    let name = container.config.get("name");
-    if let Some(server) = running
-        .iter()
-        .find(|server| server.config.get("name") == name)
-    {
-        (container.state, container.state_text) = state_of(server);
-    } else if container.state == ProcessState::Running {
-        container.state = ProcessState::Exited;
-        container.state_text = "Not running, and Docker is not responding".to_owned();
-    }
-    Some(container)
+    Some(stored)
 }
 
-fn local_process(
+/// Creates the observation of a process whose state is not known yet.
+fn new_process(
     machine: &dyn Machine,
     name: &str,
-    (state, state_text): (ProcessState, String),
     config: &EtcdConfig,
     log: Option<LogTail>,
 ) -> ProcessObservation {
@@ -266,8 +280,8 @@ fn local_process(
         seen_on: machine.name().to_owned(),
         node: None,
         image: None,
-        state,
-        state_text,
+        state: ProcessState::Unknown,
+        state_text: String::new(),
         exit_code: None,
         oom_killed: false,
         restart_count: None,
@@ -282,14 +296,12 @@ fn local_process(
     }
 }
 
-fn state_of(server: &RunningServer) -> (ProcessState, String) {
-    match server.is_suspended {
+fn set_live_state(process: &mut ProcessObservation, server: &RunningServer) {
+    let pid = server.pid;
+    (process.state, process.state_text) = match server.is_suspended {
         true => (ProcessState::Paused, "Stopped by a signal".to_owned()),
-        false => (
-            ProcessState::Running,
-            format!("Running (pid {})", server.pid),
-        ),
-    }
+        false => (ProcessState::Running, format!("Running (pid {pid})")),
+    };
 }
 
 fn log_probe(log: Option<LogTail>) -> Probe<LogTail> {

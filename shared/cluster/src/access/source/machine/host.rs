@@ -58,10 +58,7 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
         empty_certificates,
         settings_files,
         unit: installation.unit.clone(),
-        kubelet: None,
-        storage: None,
-        displaced_database: None,
-        recovery_run: None,
+        ..HostFacts::default()
     })
 }
 
@@ -118,23 +115,14 @@ async fn certificates(
 ) -> (Vec<CertificateFile>, Vec<String>) {
     use CertificateRole::{ApiServer, Ca, Client, Peer, Server};
     let (etcd, api_server) = (&installation.config, &api_server_flags(machine).await);
+    let peer_flags = ["peer-cert-file", "peer-key-file", "peer-trusted-ca-file"];
+    let client_flags = ["etcd-certfile", "etcd-keyfile", "etcd-cafile"];
+    let serving_flags = ["tls-cert-file", "tls-private-key-file", "client-ca-file"];
     let configured = [
         (etcd, Server, ["cert-file", "key-file", "trusted-ca-file"]),
-        (
-            etcd,
-            Peer,
-            ["peer-cert-file", "peer-key-file", "peer-trusted-ca-file"],
-        ),
-        (
-            api_server,
-            Client,
-            ["etcd-certfile", "etcd-keyfile", "etcd-cafile"],
-        ),
-        (
-            api_server,
-            ApiServer,
-            ["tls-cert-file", "tls-private-key-file", "client-ca-file"],
-        ),
+        (etcd, Peer, peer_flags),
+        (api_server, Client, client_flags),
+        (api_server, ApiServer, serving_flags),
     ];
     let configured = configured.into_iter().filter_map(|(config, role, flags)| {
         let [path, key, ca] = flags.map(|flag| config.get(flag));

@@ -43,15 +43,11 @@ pub(super) async fn read(machine: &dyn Machine, pod: &str, manifest: &str) -> Op
 }
 
 async fn kubelet_is_older_than(machine: &dyn Machine, release: Version) -> bool {
-    let output = machine
-        .run(&["kubelet", "--version"])
-        .await
-        .unwrap_or_default();
-    let text = String::from_utf8_lossy(&output.stdout);
-    let version = text
-        .split_whitespace()
-        .last()
-        .and_then(|word| word.parse().ok());
+    let output = machine.run(&["kubelet", "--version"]).await;
+    let stdout = output.unwrap_or_default().stdout;
+    let text = String::from_utf8_lossy(&stdout);
+    let last_word = text.split_whitespace().last();
+    let version = last_word.and_then(|word| word.parse().ok());
     version.is_some_and(|version: Version| version < release)
 }
 
@@ -73,10 +69,8 @@ fn probe_ports(manifest: &str) -> Vec<u16> {
     let ports = containers
         .filter(|container| container.name == "etcd")
         .flat_map(|container| {
-            let probes = container
-                .liveness_probe
-                .iter()
-                .chain(&container.startup_probe);
+            let probes = [&container.liveness_probe, &container.startup_probe];
+            let probes = probes.into_iter().flatten();
             probes.filter_map(|probe| match &probe.http_get.as_ref()?.port {
                 IntOrString::Int(number) => Some(*number),
                 IntOrString::String(name) => {

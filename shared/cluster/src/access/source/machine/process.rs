@@ -72,10 +72,8 @@ pub(super) async fn read_config_file(
     root: &str,
     path: &str,
 ) -> Option<EtcdConfig> {
-    parse_config_file(
-        path,
-        &machine.read_text(&format!("{root}{path}")).await.ok()?,
-    )
+    let text = machine.read_text(&format!("{root}{path}")).await.ok()?;
+    parse_config_file(path, &text)
 }
 
 /// Returns `NAME` if a cgroup path ends in `NAME.service`. A deeper path belongs to a container.

@@ -27,6 +27,7 @@ const SANDBOX_SETTINGS: [&str; 5] = [
 ];
 
 /// The user and the mounts with which the etcd process runs.
+#[derive(Default)]
 struct ProcessContext {
     user: Option<String>,
     /// The mounts, in Docker's format. `None` if the process uses the node's paths.
@@ -71,22 +72,16 @@ pub(super) async fn read(
         .filter_map(|(end, _)| context.host_path(data_dir.get(..end)?))
         .collect();
     let (machine, data_dir) = (machine.as_ref(), context.host_path(data_dir)?);
-    let wal_dir = match process
-        .config
-        .get("wal-dir")
-        .filter(|path| !path.is_empty())
-    {
+    let wal_flag = process.config.get("wal-dir");
+    let wal_dir = match wal_flag.filter(|path| !path.is_empty()) {
         Some(path) => Some(context.host_path(path)?),
         None => None,
     };
     let member_dir = format!("{data_dir}/member");
+    let default_wal_dir = format!("{member_dir}/wal");
     let mut facts = StorageFacts {
         is_empty: is_absent(machine, &format!("{member_dir}/snap/db")).await
-            && is_absent(
-                machine,
-                wal_dir.as_ref().unwrap_or(&format!("{member_dir}/wal")),
-            )
-            .await,
+            && is_absent(machine, wal_dir.as_ref().unwrap_or(&default_wal_dir)).await,
         data_dir,
         wal_dir,
         ..StorageFacts::default()
@@ -127,10 +122,8 @@ pub(super) async fn recovery_run(
 }
 
 async fn is_absent(machine: &dyn Machine, path: &str) -> bool {
-    machine
-        .metadata(path)
-        .await
-        .is_err_and(|error| error.kind() == ErrorKind::NotFound)
+    let metadata = machine.metadata(path).await;
+    metadata.is_err_and(|error| error.kind() == ErrorKind::NotFound)
 }
 
 async fn unit_context(machine: &dyn Machine, name: &str, data_dir: &str) -> Option<ProcessContext> {
@@ -157,10 +150,8 @@ async fn container_context(
     let container = engine.inspect_container(process.id.as_ref()?).await.ok()?;
     // A user name only has a meaning inside the image. With `userns-remap`, the same holds for an
     // id, and the engine keeps its files in a directory named `UID.GID`, such as `100000.100000`.
-    let mut directories = container["HostnamePath"]
-        .as_str()
-        .unwrap_or_default()
-        .split('/');
+    let engine_file = container["HostnamePath"].as_str().unwrap_or_default();
+    let mut directories = engine_file.split('/');
     let is_non_root_id = |text: &str| text.parse::<u32>().is_ok_and(|id| id != 0);
     let is_remapped =
         directories.any(|name| name.contains('.') && name.split('.').all(is_non_root_id));
@@ -178,10 +169,7 @@ async fn container_context(
 async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Option<ProcessContext> {
     if installation.manifest_directory().is_none() {
         // RKE2 mounts the directory at the same path.
-        return Some(ProcessContext {
-            user: None,
-            mounts: None,
-        });
+        return Some(ProcessContext::default());
     }
     let spec = pod_from_yaml(&machine.read_text(&installation.file).await.ok()?)?.spec?;
     let container = spec
@@ -193,10 +181,8 @@ async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Opti
         let source = volume.host_path.as_ref().filter(|_| mount.sub_path.is_none())?;
         Some(json!({ "Source": source.path.trim_end_matches('/'), "Destination": mount.mount_path }))
     });
-    let container_user = container
-        .security_context
-        .as_ref()
-        .and_then(|context| context.run_as_user);
+    let security = container.security_context.as_ref();
+    let container_user = security.and_then(|context| context.run_as_user);
     let user = container_user.or_else(|| spec.security_context.as_ref()?.run_as_user);
     Some(ProcessContext {
         user: user.map(|id| id.to_string()),
@@ -250,11 +236,8 @@ async fn find_inaccessible(
     command.extend(["-maxdepth", depth, "(", "!", "-user", user]);
     command.extend(condition.split(' '));
     command.extend([")", "-printf", "%u:%m:%p", "-quit"]);
-    let output = machine
-        .run(&command)
-        .await
-        .ok()
-        .filter(|output| output.code == Some(0))?;
+    let output = machine.run(&command).await.ok();
+    let output = output.filter(|output| output.code == Some(0))?;
     let text = String::from_utf8_lossy(&output.stdout);
     let [owner, mode, path] = text.splitn(3, ':').collect::<Vec<_>>()[..] else {
         return Some(None);

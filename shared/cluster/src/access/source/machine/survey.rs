@@ -81,12 +81,9 @@ async fn attach_host_facts(
         if process.kind == ProcessKind::Pod && process.restart_count > Some(0) {
             host.kubelet = kubelet::read(machine.as_ref(), &process.name, &installation.file).await;
         }
-        let termination = host
-            .kubelet
-            .as_ref()
-            .and_then(|facts| facts.last_termination.as_ref());
-        if let Some(termination) =
-            termination.filter(|termination| termination.reason.as_deref() == Some("OOMKilled"))
+        if let Some(kubelet) = &host.kubelet
+            && let Some(termination) = &kubelet.last_termination
+            && termination.reason.as_deref() == Some("OOMKilled")
         {
             (process.oom_killed, process.finished_at) = (true, termination.finished_at);
         }
@@ -111,16 +108,14 @@ async fn find_processes(
     let (engine, tls, manifest_folder) = tokio::join!(
         machine.docker_engine(),
         async {
-            Some(
-                installation?
-                    .read_client_tls(machine.as_ref(), given_tls)
-                    .await,
-            )
+            let read = installation?.read_client_tls(machine.as_ref(), given_tls);
+            Some(read.await)
         },
         async {
             manifest_folder::load(machine.as_ref(), installation?.manifest_directory()?).await
         },
     );
+    // Ask the Docker engine.
     let target = engine.map(|engine| EngineTarget {
         node: None,
         is_named: false,
@@ -152,22 +147,21 @@ async fn find_processes(
             engine_failure = None;
         }
     }
+    // Prefer the endpoints that the processes use to those in the installation's files.
     let configs: Vec<_> = processes.iter().map(|process| &process.config).collect();
     let is_target = in_target_cluster(&configs, &options.ports);
-    let target_configs = configs
-        .iter()
-        .zip(is_target)
-        .filter(|(_, is_target)| *is_target);
-    let endpoints: Vec<Endpoint> = target_configs
-        .flat_map(|(config, _)| endpoints_from_config(config))
-        .collect();
+    let mut endpoints = Vec::new();
+    for (config, is_target) in configs.into_iter().zip(is_target) {
+        if is_target {
+            endpoints.extend(endpoints_from_config(config));
+        }
+    }
+    if endpoints.is_empty() {
+        endpoints = configured;
+    }
     Survey {
         tls: tls.unwrap_or_else(|| Ok(container_tls.unwrap_or_default())),
-        endpoints: if endpoints.is_empty() {
-            configured
-        } else {
-            endpoints
-        },
+        endpoints,
         processes,
         engine_failure,
         manifest_folder,

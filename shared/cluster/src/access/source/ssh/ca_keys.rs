@@ -28,11 +28,10 @@ pub async fn rule_out_wrong_ca_keys(visits: &mut [NodeVisit]) {
     let is_needed = hosts.iter().any(|(_, host)| host.may_need_certificate(now));
     hosts.retain(|(_, host)| host.certificates.iter().any(|file| file.signing.is_some()));
     if is_needed && hosts.len() > 1 {
-        let checks = Vec::from_iter(
-            hosts
-                .into_iter()
-                .map(|(machine, host)| drop_mismatched_keys(machine, host)),
-        );
+        let mut checks = Vec::new();
+        for (machine, host) in hosts {
+            checks.push(drop_mismatched_keys(machine, host));
+        }
         join_all(checks).await;
     }
 }

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use super::port_probe::PortProbe;
 use crate::access::args::SshArg;
 use crate::access::nodes::{DiscoveredNode, DiscoveredNodes, advertised_names, client_certificate};
-use crate::access::settings::Settings;
+use crate::access::settings::{Settings, override_tls};
 use crate::access::source::docker::DiscoveryOptions;
 use crate::access::source::machine::{InstallationSearch, Survey, find_installation, survey};
 
@@ -70,10 +70,8 @@ impl SshDiscovery<'_> {
         let port_probe = PortProbe::default();
         let mut visits = self.visit_all(targets, &port_probe).await;
         if known_nodes.is_empty() {
-            let targets = self
-                .other_nodes(&visits)
-                .await
-                .map_err(invalid_destination_error)?;
+            let targets = self.other_nodes(&visits).await;
+            let targets = targets.map_err(invalid_destination_error)?;
             for mut visit in self.visit_all(targets, &port_probe).await {
                 visit.node.is_from_member_list = true;
                 visits.push(visit);
@@ -93,12 +91,8 @@ impl SshDiscovery<'_> {
     }
 
     async fn visit_all(&self, targets: Vec<SshTarget>, port_probe: &PortProbe) -> Vec<NodeVisit> {
-        join_all(
-            targets
-                .into_iter()
-                .map(|target| self.visit(target, port_probe)),
-        )
-        .await
+        let visit = |target| self.visit(target, port_probe);
+        join_all(targets.into_iter().map(visit)).await
     }
 
     async fn visit(&self, target: SshTarget, port_probe: &PortProbe) -> NodeVisit {
@@ -112,18 +106,12 @@ impl SshDiscovery<'_> {
         {
             Some(machine) => Ok(machine),
             None => {
-                let ports_time_out = port_probe.wait_until_unreachable(
-                    self.settings,
-                    address.as_deref().unwrap_or(&destination.host),
-                );
+                let host = address.as_deref().unwrap_or(&destination.host);
+                let ports_time_out = port_probe.wait_until_unreachable(self.settings, host);
                 let wait = announce_wait(&destination, self.settings.progress);
-                log_in(
-                    &destination,
-                    &self.settings.helper,
-                    self.connect_timeout,
-                    async { tokio::join!(ports_time_out, wait).0 },
-                )
-                .await
+                let give_up = async { tokio::join!(ports_time_out, wait).0 };
+                let helper = &self.settings.helper;
+                log_in(&destination, helper, self.connect_timeout, give_up).await
             }
         };
         let names = [node_name.clone(), address, Some(destination.host.clone())];
@@ -181,10 +169,8 @@ impl SshDiscovery<'_> {
             visit.node.names.extend(advertised_names(&process.config));
         }
         if let Some(installation) = &installation {
-            visit
-                .node
-                .names
-                .extend(advertised_names(&installation.config));
+            let names = advertised_names(&installation.config);
+            visit.node.names.extend(names);
         }
         if let Some(folder) = &mut survey.manifest_folder {
             folder.node =
@@ -306,20 +292,14 @@ impl SshDiscovery<'_> {
 
 /// Chooses the certificates for all members. Those that the user gave override those of the nodes.
 pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMaterial, ShownError> {
-    let results = || {
-        visits
-            .iter()
-            .filter_map(|visit| Some(&visit.survey.as_ref()?.tls))
-    };
-    let mut found: Vec<TlsMaterial> = results().flatten().cloned().collect();
+    let surveys = visits.iter().filter_map(|visit| visit.survey.as_ref());
+    let mut results = surveys.map(|survey| &survey.tls);
+    let mut found: Vec<TlsMaterial> = results.clone().flatten().cloned().collect();
     let best = client_certificate::best_index(&found).map(|index| found.swap_remove(index));
-    let error = results().find_map(|result| result.clone().err());
+    let error = results.find_map(|result| result.clone().err());
     match (best, error) {
         (None, Some(error)) => Err(error),
-        (best, _) => Ok(crate::access::settings::override_tls(
-            best.unwrap_or_default(),
-            given,
-        )),
+        (best, _) => Ok(override_tls(best.unwrap_or_default(), given)),
     }
 }
 
@@ -330,25 +310,16 @@ pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMateri
 /// never as an ssh destination.
 async fn peers_from_database(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
     let survey = visit.survey.as_ref()?;
-    let is_verified = survey
-        .tls
-        .as_ref()
-        .is_ok_and(|tls| tls.ca.is_some() && !tls.insecure);
-    let own_endpoint = survey
-        .endpoints
-        .first()
-        .filter(|own_endpoint| own_endpoint.tls && is_verified)?;
+    let (tls, own_endpoint) = (survey.tls.as_ref().ok()?, survey.endpoints.first()?);
+    let is_verified = own_endpoint.tls && tls.ca.is_some() && !tls.insecure;
+    if !is_verified {
+        return None;
+    }
     let directory = visit.node.installation.as_ref()?.config.get("data-dir")?;
     let database = format!("{directory}/member/snap/db");
     // Print only the matches (-o) in the first 100 matching NUL-separated records (-z) of the binary file.
-    let command = [
-        "grep",
-        "-aoEz",
-        "-m100",
-        r#""peerURLs":\["[^"]{1,300}"#,
-        "--",
-        &database,
-    ];
+    let pattern = r#""peerURLs":\["[^"]{1,300}"#;
+    let command = ["grep", "-aoEz", "-m100", pattern, "--", &database];
     let output = visit.node.machine.as_ref().ok()?.run(&command).await.ok()?;
     let endpoints: BTreeSet<Endpoint> = String::from_utf8_lossy(&output.stdout)
         .split(['\0', '\n'])
@@ -374,11 +345,8 @@ async fn connected_peers(visit: &NodeVisit) -> Option<Vec<String>> {
     let lines = text.lines().filter(|line| line.contains("((\"etcd\","));
     // The fourth column of `ss` is the remote address.
     let peers = lines.filter_map(|line| line.split_whitespace().nth(3)?.parse().ok());
-    Some(
-        peers
-            .map(|peer: SocketAddr| peer.ip().to_canonical().to_string())
-            .collect(),
-    )
+    let addresses = peers.map(|peer: SocketAddr| peer.ip().to_canonical().to_string());
+    Some(addresses.collect())
 }
 
 /// Without Kubernetes, a node is called by its host name, as the kubelet does by default, unless
@@ -394,17 +362,13 @@ fn use_host_names(visits: &mut [NodeVisit]) {
         .iter()
         .map(|visit| !visit.host_name.is_empty() && count_nodes_named(&visit.host_name) == 1)
         .collect();
-    for (visit, _) in visits
-        .iter_mut()
-        .zip(is_unique)
-        .filter(|(_, is_unique)| *is_unique)
-    {
+    for (visit, is_unique) in visits.iter_mut().zip(is_unique) {
+        if !is_unique {
+            continue;
+        }
         visit.node.names.push(visit.host_name.clone());
-        for process in visit
-            .survey
-            .iter_mut()
-            .flat_map(|survey| &mut survey.processes)
-        {
+        let surveys = visit.survey.iter_mut();
+        for process in surveys.flat_map(|survey| &mut survey.processes) {
             process.node.get_or_insert_with(|| visit.host_name.clone());
         }
     }
@@ -419,10 +383,7 @@ fn targets(args: &[SshArg], known_nodes: &[(String, String)]) -> Result<Vec<SshT
     let mut targets: Vec<SshTarget> = Vec::new();
     for arg in args.iter().filter(|arg| !arg.is_pattern()) {
         let destination = arg.expand("", "")?;
-        if targets
-            .iter()
-            .all(|target| target.destination != destination)
-        {
+        if targets.iter().all(|known| known.destination != destination) {
             targets.push(SshTarget {
                 destination,
                 node_name: arg.node.clone(),
@@ -432,11 +393,8 @@ fn targets(args: &[SshArg], known_nodes: &[(String, String)]) -> Result<Vec<SshT
     }
     for (name, address) in known_nodes {
         let explicit_target = targets.iter_mut().find(|target| {
-            let target_name = target
-                .node_name
-                .as_ref()
-                .unwrap_or(&target.destination.host);
-            target_name == name || target.destination.host == *address
+            let host = &target.destination.host;
+            target.node_name.as_ref().unwrap_or(host) == name || host == address
         });
         if let Some(explicit_target) = explicit_target {
             (explicit_target.node_name, explicit_target.address) =

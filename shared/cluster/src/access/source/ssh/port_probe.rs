@@ -116,13 +116,8 @@ impl PortProbe {
     /// Dials `host` on the reached node's etcd port numbers. If both dials time out, this records the
     /// failures and returns a message.
     async fn dial(&self, settings: &Settings, host: &str) -> Option<String> {
-        let origin = self
-            .first
-            .subscribe()
-            .wait_for(Option::is_some)
-            .await
-            .ok()?
-            .clone()?;
+        let mut first = self.first.subscribe();
+        let origin = first.wait_for(Option::is_some).await.ok()?.clone()?;
         let (machine, address) = (origin.node.machine.clone().ok()?, origin.address_of(host)?);
         let limit = settings.dial_timeout;
         let templates = [origin.client_endpoint.clone(), origin.peer_endpoint.clone()];

@@ -46,12 +46,7 @@ impl PodEtcdctl {
         let pod = self
             .pod_for(endpoint)
             .ok_or_else(|| ShownError::unknown("no etcd pod is running"))?;
-        let etcdctl = Etcdctl {
-            certificate_paths: pod.certificate_paths().into_iter().next(),
-            environment: pod.environment.clone(),
-            dial_timeout: self.dial_timeout,
-            command_timeout: self.command_timeout,
-        };
+        let etcdctl = Etcdctl::in_pod(pod, self.dial_timeout, self.command_timeout);
         // This overrides the `--write-out=json` of `command_line`, because the last occurrence applies.
         let command = [&["--write-out=protobuf"], command].concat();
         Ok((pod, etcdctl.command_line(&endpoint.to_string(), &command)))
