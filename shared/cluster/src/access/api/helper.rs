@@ -109,10 +109,7 @@ pub async fn open(
     }
     let run = run_id();
     let name = format!("kubectl-etcd-{}", safe_name(&run));
-    let architecture = discovery.architectures.get(&node.name);
-    let architecture = architecture.map_or("amd64", String::as_str);
-    let program = settings.helper.load_binary(architecture);
-    let program = program.map_err(ShownError::failed)?;
+    let program = helper_binary(settings, discovery.architectures.get(&node.name))?;
     let mut spec = HelperPodSpec {
         namespace: NAMESPACE.to_owned(),
         config_map: name.clone(),
@@ -200,6 +197,17 @@ fn choose_node<'a>(
             .any(|pod| pod.is_running() && pod.node.as_ref() == Some(&node.name))
     };
     ready().find(has_running_pod).or_else(|| ready().next())
+}
+
+fn helper_binary(
+    settings: &Settings,
+    architecture: Option<&String>,
+) -> Result<Vec<u8>, ShownError> {
+    let architecture = architecture.map_or("amd64", String::as_str);
+    settings
+        .helper
+        .load_binary(architecture)
+        .map_err(ShownError::failed)
 }
 
 /// Reads the first complete set of CA, certificate and key.
