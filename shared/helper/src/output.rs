@@ -233,14 +233,11 @@ fn parse_line(line: &str) -> Result<Outcome, UnexpectedLine> {
         return Ok(Outcome::Usage);
     }
     if envelope.ok == Some(false) {
+        // Only some commands name the path at fault. For the others, use their first argument.
+        let path = envelope.fault.or(envelope.path).or(envelope.from);
         return Ok(Outcome::Failed {
             command: envelope.did,
-            // Only some commands name the path at fault. For the others, use their first argument.
-            path: envelope
-                .fault
-                .or(envelope.path)
-                .or(envelope.from)
-                .unwrap_or_default(),
+            path: path.unwrap_or_default(),
             tried: envelope.tried,
             errno: envelope.errno,
             held_by_another: envelope.held_by_another,
@@ -249,32 +246,28 @@ fn parse_line(line: &str) -> Result<Outcome, UnexpectedLine> {
     serde_json::from_str(line).map_err(|_| unexpected())
 }
 
-/// Joins the chunks that `read` or `head` printed for `path`. Returns `None` if the file is absent
+/// Joins the chunks that `read` or `head` printed for `file`. Returns `None` if the file is absent
 /// or the output is incomplete.
-pub fn read_content(outcomes: &[Outcome], path: &str) -> Option<Vec<u8>> {
+pub fn read_content(outcomes: &[Outcome], file: &str) -> Option<Vec<u8>> {
     let mut content = Vec::new();
     for outcome in outcomes {
         match outcome {
-            Outcome::Part {
-                path: chunk_path,
-                hex,
-            } if chunk_path == path => {
-                let digits = hex.as_bytes();
-                for pair in digits.chunks(2) {
+            Outcome::Part { path, hex } if path == file => {
+                for pair in hex.as_bytes().chunks(2) {
                     let text = std::str::from_utf8(pair).ok()?;
                     content.push(u8::from_str_radix(text, 16).ok()?);
                 }
             }
             Outcome::Read {
-                path: chunk_path,
+                path,
                 bytes,
                 absent: false,
             }
             | Outcome::Head {
-                path: chunk_path,
+                path,
                 bytes,
                 absent: false,
-            } if chunk_path == path => {
+            } if path == file => {
                 return (u64::try_from(content.len()) == Ok(*bytes)).then_some(content);
             }
             _ => {}

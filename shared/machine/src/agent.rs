@@ -95,14 +95,11 @@ impl Agent {
         let mut open = self.channels.lock_open();
         let id = (0..=u8::MAX).find(|id| !open.contains_key(id));
         let id = id.filter(|_| self.is_connected())?;
-        let input_window = Arc::clone(&window);
-        open.insert(
-            id,
-            Channel {
-                incoming,
-                input_window,
-            },
-        );
+        let channel = Channel {
+            incoming,
+            input_window: Arc::clone(&window),
+        };
+        open.insert(id, channel);
 
         let (outgoing, channels) = (self.outgoing.clone(), Arc::clone(&self.channels));
         let send = move |kind, number, payload: &[u8]| {

@@ -51,10 +51,8 @@ impl RemoteMachine {
     async fn start(&self, arguments: &[&str]) -> io::Result<RemoteProcess> {
         let encoded =
             node_helper::encode_arguments(arguments).ok_or(ErrorKind::ArgumentListTooLong)?;
-        self.agent
-            .start(&encoded)
-            .await
-            .ok_or_else(|| self.connection_lost_error())
+        let process = self.agent.start(&encoded).await;
+        process.ok_or_else(|| self.connection_lost_error())
     }
 
     async fn output(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
@@ -66,10 +64,8 @@ impl RemoteMachine {
         while let Some(bytes) = process.stderr.recv().await {
             output.stderr.extend(bytes);
         }
-        let code = process
-            .exit
-            .await?
-            .ok_or_else(|| self.connection_lost_error())?;
+        let exit = process.exit.await?;
+        let code = exit.ok_or_else(|| self.connection_lost_error())?;
         output.code = i32::try_from(code).ok().filter(|_| code != frames::KILLED);
         Ok(output)
     }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use diagnosis::model::EtcdConfig;
 
 use super::JoinSettings;
+use crate::paths::file_name;
 
 /// Settings that must be removed before a member joins. `force-new-cluster` would create a single-member
 /// cluster at the next restart, and discovery would bootstrap again.
@@ -104,10 +105,8 @@ impl CommandLine {
 /// Returns the script of `sh -c` if it does not pass its arguments on, so that etcd would miss added flags.
 fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
     const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ash", "ksh"];
-    let shell = words.iter().position(|word| {
-        let program = word.rsplit('/').next();
-        program.is_some_and(|program| SHELLS.contains(&program))
-    })?;
+    let is_shell = |word: &&String| SHELLS.contains(&file_name(word));
+    let shell = words.iter().position(is_shell)?;
     let is_option = |word: &str| word.starts_with('-') && !word.starts_with("--");
     let options = words.iter().skip(shell + 1);
     // `-c` can be combined with other options, as in `-ec`.
@@ -126,13 +125,11 @@ pub fn has_join_settings(settings: &BTreeMap<String, String>, join: &JoinSetting
         list.sort();
         list
     };
+    let members = settings.get("initial-cluster");
+    let mut forbidden = FORBIDDEN_FLAGS.iter();
     settings.get("initial-cluster-state").map(String::as_str) == Some("existing")
-        && settings
-            .get("initial-cluster")
-            .is_some_and(|list| sorted_members(list) == sorted_members(&join.initial_cluster))
-        && !FORBIDDEN_FLAGS
-            .iter()
-            .any(|flag| is_in_effect(settings, flag))
+        && members.is_some_and(|list| sorted_members(list) == sorted_members(&join.initial_cluster))
+        && !forbidden.any(|flag| is_in_effect(settings, flag))
 }
 
 /// The current settings that must be removed before a member joins.
@@ -236,21 +233,10 @@ mod tests {
         assert!(is_editable(&["etcd", "--name=a"]));
         assert!(!is_editable(&["/bin/sh", "-c", "exec etcd --name=a"]));
         assert!(!is_editable(&["/bin/sh", "-ec", "/start-etcd"]));
-        assert!(!is_editable(&[
-            "tini",
-            "sh",
-            "-e",
-            "-c",
-            "/start-etcd",
-            "--name=a"
-        ]));
-        assert!(is_editable(&[
-            "sh",
-            "-c",
-            "exec etcd \"$@\"",
-            "etcd",
-            "--name=a"
-        ]));
+        let behind_init = ["tini", "sh", "-e", "-c", "/start-etcd", "--name=a"];
+        assert!(!is_editable(&behind_init));
+        let forwarding = ["sh", "-c", "exec etcd \"$@\"", "etcd", "--name=a"];
+        assert!(is_editable(&forwarding));
         assert!(is_editable(&["sh", "/start-etcd", "--name=a"]));
     }
 
@@ -263,17 +249,13 @@ mod tests {
             ])
         };
         let list = "b=https://2:2380,a=https://1:2380";
-        assert!(has_join_settings(
-            &settings(list, "existing"),
-            &join_settings()
-        ));
-        assert!(!has_join_settings(&settings(list, "new"), &join_settings()));
-        assert!(!has_join_settings(
-            &settings("a=https://1:2380", "existing"),
-            &join_settings()
-        ));
+        let join = join_settings();
+        assert!(has_join_settings(&settings(list, "existing"), &join));
+        assert!(!has_join_settings(&settings(list, "new"), &join));
+        let incomplete = settings("a=https://1:2380", "existing");
+        assert!(!has_join_settings(&incomplete, &join));
         let mut forced = settings(list, "existing");
         forced.insert("force-new-cluster".to_owned(), "true".to_owned());
-        assert!(!has_join_settings(&forced, &join_settings()));
+        assert!(!has_join_settings(&forced, &join));
     }
 }

@@ -56,7 +56,20 @@ impl Explain for NodeError {
     }
 }
 
+impl From<Refusal> for NodeError {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(Box::new(refusal))
+    }
+}
+
 impl NodeError {
+    pub(crate) fn unexpected(place: &str, why: impl std::fmt::Display) -> Self {
+        Self::Unexpected {
+            place: place.to_owned(),
+            why: why.to_string(),
+        }
+    }
+
     /// A call to a machine failed. Whether it took effect is unknown.
     pub(super) fn from_machine(error: std::io::Error) -> Self {
         Self::Access(Box::new(ShownError::unknown(error.to_string())))

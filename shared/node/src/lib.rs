@@ -22,6 +22,7 @@ mod fatal_line;
 mod kind;
 mod kinds;
 mod manager;
+mod paths;
 pub mod quota;
 mod runtime;
 mod service;

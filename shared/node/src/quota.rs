@@ -73,26 +73,20 @@ impl FileEdit {
     ) -> Result<Option<&str>, NodeError> {
         let (before, after) = (self.before.as_deref(), Some(self.after.as_str()));
         if current != before && current != after {
-            return Err(quota_refusal(
-                place,
-                format!("someone else has changed \"{}\" during this run", self.path),
-            ));
+            let why = format!("someone else has changed \"{}\" during this run", self.path);
+            return Err(quota_refusal(place, why));
         }
-        Ok(if direction == Direction::Apply {
-            after
-        } else {
-            before
+        Ok(match direction {
+            Direction::Apply => after,
+            Direction::Undo => before,
         })
     }
 }
 
 pub(crate) fn quota_refusal(place: &str, why: impl std::fmt::Display) -> NodeError {
-    let refusal = Refusal::new(
-        RefusalId::CannotRaiseQuota,
-        format!("{place}: {why}"),
-        "Set its quota by hand and restart it. Then repeat this command.",
-    );
-    NodeError::Refused(Box::new(refusal))
+    let sentence = format!("{place}: {why}");
+    let remedy = "Set its quota by hand and restart it. Then repeat this command.";
+    Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy).into()
 }
 
 /// Replaces the number `old` wherever a line assigns it to the flag or the variable. `None` if no line does.

@@ -79,15 +79,12 @@ pub fn with_join_settings(text: &str, join: &JoinSettings) -> Result<String, Not
 }
 
 fn parse_mapping(text: &str) -> Result<Map<String, Value>, NotEditable> {
-    match base::yaml::parse(text) {
-        Ok(Value::Object(map)) => Ok(map),
-        Ok(_) => Err(NotEditable::NotAMapping {
-            why: "there is something else in it".to_owned(),
-        }),
-        Err(error) => Err(NotEditable::NotAMapping {
-            why: error.to_string(),
-        }),
-    }
+    let why = match base::yaml::parse(text) {
+        Ok(Value::Object(map)) => return Ok(map),
+        Ok(_) => "there is something else in it".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(NotEditable::NotAMapping { why })
 }
 
 /// `name` in a line such as `name: value` or `"name": value`.
@@ -121,14 +118,11 @@ mod tests {
         );
         let text = "discovery-config:\n  token: t\n  client:\n    endpoints: [d]\nname: a\n";
         let removed = flags_to_remove(&etcd_api::config::parse_config_file("/c", text).unwrap());
-        let edited = with_join_settings(
-            text,
-            &JoinSettings {
-                removed,
-                ..join_settings()
-            },
-        )
-        .unwrap();
+        let join = JoinSettings {
+            removed,
+            ..join_settings()
+        };
+        let edited = with_join_settings(text, &join).unwrap();
         assert!(edited.starts_with("name: a\n"), "{edited}");
     }
 
@@ -144,22 +138,16 @@ mod tests {
              initial-cluster-state: \"existing\"\n\n\
              client-transport-security:\n  # TLS\n  cert-file: /c\n"
         );
-        assert_eq!(
-            with_join_settings(&edited, &join_settings()).unwrap(),
-            edited,
-            "once is enough"
-        );
+        let again = with_join_settings(&edited, &join_settings()).unwrap();
+        assert_eq!(again, edited, "once is enough");
     }
 
     #[test]
     fn missing_settings_are_added_and_json_stays_json() {
         let edited = with_join_settings("name: a", &join_settings()).unwrap();
         assert!(edited.starts_with("name: a\ninitial-cluster: "), "{edited}");
-        let edited = with_join_settings(
-            "{\"name\": \"a\", \"discovery\": \"http://d\"}",
-            &join_settings(),
-        )
-        .unwrap();
+        let json = "{\"name\": \"a\", \"discovery\": \"http://d\"}";
+        let edited = with_join_settings(json, &join_settings()).unwrap();
         let value: Value = serde_json::from_str(&edited).unwrap();
         assert_eq!(value["initial-cluster-state"], "existing");
         assert_eq!(value.get("discovery"), None);

@@ -10,10 +10,8 @@ use super::NodeRequest;
 
 /// Explains why the member cannot be changed. Returns `None` if nothing shows what runs the member.
 pub fn refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
-    let candidate = Candidate::new(
-        ClusterView::new(request.observation),
-        request.target.clone(),
-    );
+    let view = ClusterView::new(request.observation);
+    let candidate = Candidate::new(view, request.target.clone());
     let has_node_access = request
         .discovered_node()
         .is_some_and(|node| node.machine.is_ok());
@@ -26,29 +24,20 @@ fn refusal_for_candidate(
     has_node_access: bool,
 ) -> Option<Refusal> {
     let refusal = |what: &str, remedy: &str| {
-        Refusal::new(
-            RefusalId::NotOursToChange,
-            format!("member {name} {what}"),
-            remedy,
-        )
+        let sentence = format!("member {name} {what}");
+        Refusal::new(RefusalId::NotOursToChange, sentence, remedy)
     };
     let procedure = candidate.distribution_procedure();
     if let Some((distribution, procedure)) = candidate.managed_by().zip(procedure) {
-        let what = format!(
-            "is managed by {}, so this tool does not change it",
-            distribution.name()
-        );
-        return Some(match candidate.blockers().into_iter().next() {
-            None => refusal(&what, &procedure.text).with_commands(procedure.commands),
-            Some(blocker) => refusal(
-                &what,
-                &format!(
-                    "Do not replace it by hand either: {}. {}",
-                    blocker.sentence, blocker.remedy
-                ),
-            )
-            .with_commands(blocker.commands),
-        });
+        let owner = distribution.name();
+        let what = format!("is managed by {owner}, so this tool does not change it");
+        // A blocker is a reason why the cluster cannot safely replace the member now, by any means.
+        let Some(blocker) = candidate.blockers().into_iter().next() else {
+            return Some(refusal(&what, &procedure.text).with_commands(procedure.commands));
+        };
+        let (why, advice) = (&blocker.sentence, &blocker.remedy);
+        let remedy = format!("Do not replace it by hand either: {why}. {advice}");
+        return Some(refusal(&what, &remedy).with_commands(blocker.commands));
     }
     let is_rancher = matches!(
         candidate.view.observation.distribution(),
@@ -71,12 +60,8 @@ fn refusal_for_candidate(
             "If kubeadm created it, pass the kubeconfig of its cluster, or use `--ssh USER@ADDRESS`."
         }
     };
-    process?.is_kubelet_managed().then(|| {
-        refusal(
-            "is a pod that cannot be changed with the access in use",
-            remedy,
-        )
-    })
+    let what = "is a pod that cannot be changed with the access in use";
+    process?.is_kubelet_managed().then(|| refusal(what, remedy))
 }
 
 #[cfg(test)]
@@ -90,32 +75,19 @@ mod tests {
     fn advice(distribution: Distribution, broken: &[usize]) -> (Refusal, Vec<String>) {
         let mut observation = cluster(3);
         observation.access.distribution = Some(distribution);
+        let panic =
+            "panic: freepages: failed to get all reachable pages (page 5: multiple references)";
         for index in broken {
-            crash_loop(
-                member_mut(&mut observation, *index),
-                &[
-                    "panic: freepages: failed to get all reachable pages (page 5: multiple references)",
-                ],
-            );
+            crash_loop(member_mut(&mut observation, *index), &[panic]);
         }
-        member_mut(&mut observation, 2)
-            .process
-            .as_mut()
-            .unwrap()
-            .kind = ProcessKind::LocalProcess;
-        let candidate = Candidate::new(
-            ClusterView::new(&observation),
-            Target::new(Some(&listed(2)), None),
-        );
+        let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
+        process.kind = ProcessKind::LocalProcess;
+        let target = Target::new(Some(&listed(2)), None);
+        let candidate = Candidate::new(ClusterView::new(&observation), target);
         let refusal = refusal_for_candidate(&candidate, "n2", true).unwrap();
-        (
-            refusal,
-            findings(observation.clone())
-                .into_iter()
-                .take(1)
-                .flat_map(|finding| finding.remedy.commands)
-                .collect(),
-        )
+        let first = findings(observation.clone()).into_iter().take(1);
+        let commands = first.flat_map(|finding| finding.remedy.commands);
+        (refusal, commands.collect())
     }
 
     #[test]

@@ -179,6 +179,20 @@ pub struct Obstacle {
     pub remedy: String,
 }
 
+impl Obstacle {
+    pub(crate) fn new(refusal: RefusalId, sentence: String, remedy: &str) -> Self {
+        Self {
+            refusal,
+            sentence,
+            remedy: remedy.to_owned(),
+        }
+    }
+
+    pub(crate) fn into_refusal(self) -> Refusal {
+        Refusal::new(self.refusal, self.sentence, self.remedy)
+    }
+}
+
 /// Something that an earlier run set aside.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leftover {
@@ -198,6 +212,18 @@ pub enum LeftoverKind {
     Definition,
     /// A directory with a member's data.
     Data,
+}
+
+impl Leftover {
+    /// A leftover whose path is the same for the helper and on the node.
+    pub(crate) fn at_path(kind: LeftoverKind, what: &str, path: String) -> Self {
+        Self {
+            kind,
+            what: what.to_owned(),
+            name: path.clone(),
+            inner_path: path,
+        }
+    }
 }
 
 /// A progress callback, given the bytes done and the total. Returning false interrupts the work, which

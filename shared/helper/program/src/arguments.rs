@@ -53,6 +53,11 @@ impl Command {
         self.words.get(index).map(|word| as_c_str(*word))
     }
 
+    /// The word at `index` as a decimal number.
+    pub fn number(self, index: usize) -> Option<u64> {
+        crate::files::parse_number(self.get(index)?, 10)
+    }
+
     /// Returns the number of words, including the name.
     pub fn len(self) -> usize {
         self.words.len()

@@ -79,6 +79,11 @@ pub fn parent(path: &[u8]) -> &[u8] {
     }
 }
 
+/// Returns what follows the last slash.
+pub fn file_name(path: &[u8]) -> &[u8] {
+    path.rsplit(|byte| *byte == b'/').next().unwrap_or(path)
+}
+
 /// Removes trailing slashes, except for the one that names the root.
 pub fn trim_trailing_slashes(path: &[u8]) -> &[u8] {
     let end = path
@@ -89,22 +94,15 @@ pub fn trim_trailing_slashes(path: &[u8]) -> &[u8] {
 }
 
 pub fn open_directory(base_dir: impl AsFd, path: &CStr) -> Result<OwnedFd> {
-    rustix::fs::openat(
-        base_dir,
-        path,
-        OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
-        Mode::empty(),
-    )
+    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    rustix::fs::openat(base_dir, path, flags, Mode::empty())
 }
 
 /// Syncs the parent directory, so that a rename survives a crash.
 pub fn sync_parent(path: &[u8]) -> Result<()> {
     let directory = Path::new(parent(path))?;
-    let opened = rustix::fs::open(
-        directory.as_c_str(),
-        OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC,
-        Mode::empty(),
-    )?;
+    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let opened = rustix::fs::open(directory.as_c_str(), flags, Mode::empty())?;
     sync(opened)
 }
 
@@ -119,11 +117,8 @@ pub fn sync(file: impl AsFd) -> Result<()> {
 
 /// Opens a file or directory for reading, and fails if it is a symbolic link.
 pub fn open_no_follow(path: &CStr) -> Result<OwnedFd> {
-    rustix::fs::open(
-        path,
-        OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
-        Mode::empty(),
-    )
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    rustix::fs::open(path, flags, Mode::empty())
 }
 
 /// Fills `chunk` from `offset`. Reads fewer bytes only at the end of the file.

@@ -73,6 +73,18 @@ impl Line {
         self.flush();
     }
 
+    /// Prints the line, and returns the exit code for success.
+    pub fn succeed(self) -> i32 {
+        self.print();
+        crate::SUCCESS
+    }
+
+    /// Prints the line as a failure, and returns the exit code for that.
+    pub fn fail(self, tried: &str, error: Errno) -> i32 {
+        self.failure(tried, error).print();
+        crate::FAILED
+    }
+
     /// Prints to stderr, for commands whose stdout carries data. The line must fit in the buffer.
     pub fn print_to_stderr(mut self) {
         self.push_bytes(b"}\n");

@@ -71,11 +71,8 @@ pub(super) async fn connect(machine: &dyn Machine, socket: &str) -> Option<Chann
     // The connector hands tonic this one stream, so a reconnection fails and the URL is a placeholder.
     let mut stream = Some(TokioIo::new(stream));
     let connector = tower::service_fn(move |_: http::Uri| {
-        std::future::ready(
-            stream
-                .take()
-                .ok_or(io::Error::from(io::ErrorKind::NotConnected)),
-        )
+        let not_connected = io::Error::from(io::ErrorKind::NotConnected);
+        std::future::ready(stream.take().ok_or(not_connected))
     });
     let target = Endpoint::from_static("http://localhost");
     target.connect_with_connector(connector).await.ok()
@@ -105,10 +102,8 @@ where
             .parse()
             .ok()?;
         grpc.ready().await.ok()?;
-        match grpc
-            .unary(Request::new(request.clone()), path, ProstCodec::default())
-            .await
-        {
+        let request = Request::new(request.clone());
+        match grpc.unary(request, path, ProstCodec::default()).await {
             Err(status) if status.code() == Code::Unimplemented => {}
             answer => return answer.ok().map(tonic::Response::into_inner),
         }

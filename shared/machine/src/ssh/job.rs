@@ -35,10 +35,8 @@ impl Job {
             command.env("SSH_ASKPASS", path);
             command.env("SSH_ASKPASS_REQUIRE", "force");
             // Before OpenSSH 8.4, the program is only used if there is a display.
-            command.env(
-                "DISPLAY",
-                std::env::var_os("DISPLAY").unwrap_or("none".into()),
-            );
+            let display = std::env::var_os("DISPLAY").unwrap_or("none".into());
+            command.env("DISPLAY", display);
         } else if !has_askpass {
             command.env("SSH_ASKPASS_REQUIRE", "never");
         }

@@ -113,11 +113,8 @@ async fn try_log_in(
     shell.become_root(destination).await?;
     shell.start_agent(helper).await?;
     let agent = Agent::new(shell.stdout, shell.stdin);
-    Ok(RemoteMachine::new(
-        destination.to_string(),
-        agent,
-        Some(ssh),
-    ))
+    let name = destination.to_string();
+    Ok(RemoteMachine::new(name, agent, Some(ssh)))
 }
 
 /// Starts ssh and waits until our script runs on the node.
@@ -225,10 +222,8 @@ impl RemoteShell {
     async fn become_root(&mut self, destination: &Destination) -> Result<(), LoginError> {
         let mut has_answered = false;
         loop {
-            match self
-                .read_until(&[IS_ROOT, PASSWORD_PROMPT, HAS_TERMINAL])
-                .await?
-            {
+            let markers = [IS_ROOT, PASSWORD_PROMPT, HAS_TERMINAL];
+            match self.read_until(&markers).await? {
                 Ok(text) if text.ends_with(IS_ROOT) => return Ok(()),
                 // sudo starts again, so its earlier complaint no longer applies.
                 Ok(text) if text.ends_with(HAS_TERMINAL) => {}
@@ -277,10 +272,8 @@ impl RemoteShell {
                 && let Ok(byte) = self.stdout.read_u8().await
             {
                 bytes.push(byte);
-                if markers
-                    .iter()
-                    .any(|marker| bytes.ends_with(marker.as_bytes()))
-                {
+                let has_arrived = |marker: &&str| bytes.ends_with(marker.as_bytes());
+                if markers.iter().any(has_arrived) {
                     return Ok(String::from_utf8_lossy(&bytes).into_owned());
                 }
             }

@@ -55,6 +55,7 @@ impl SshOptions {
 
     /// Builds the ssh command, up to and including the destination.
     pub fn command(&self, destination: &Destination) -> Command {
+        let timeout_seconds = self.connect_timeout.as_secs().max(1);
         let mut command = Command::new("ssh");
         command
             // Request no terminal (`-T`), and forward neither X11 (`-x`) nor ports.
@@ -65,10 +66,7 @@ impl SshOptions {
             .args(["-oControlMaster=no", "-oControlPersist=no"])
             // `LogLevel QUIET` would hide why a login failed.
             .arg("-oLogLevel=ERROR")
-            .arg(format!(
-                "-oConnectTimeout={}",
-                self.connect_timeout.as_secs().max(1)
-            ))
+            .arg(format!("-oConnectTimeout={timeout_seconds}"))
             .args((!self.is_interactive).then_some("-oBatchMode=yes"))
             .args((!self.may_share_connection).then_some("-oControlPath=none"))
             .args(self.clears_remote_command.then_some("-oRemoteCommand=none"))
@@ -103,16 +101,10 @@ mod tests {
             let first = SshOptions::new(Duration::from_secs(6));
             assert_eq!(first.for_retry(&error, false), None, "{stderr}");
             let second = first.for_retry(&error, true);
-            assert_eq!(
-                second.is_some_and(|o| o.is_interactive),
-                prompts,
-                "{stderr}"
-            );
-            assert_eq!(
-                second.and_then(|o| o.for_retry(&error, true)),
-                None,
-                "{stderr}"
-            );
+            let is_interactive = second.is_some_and(|o| o.is_interactive);
+            assert_eq!(is_interactive, prompts, "{stderr}");
+            let third = second.and_then(|o| o.for_retry(&error, true));
+            assert_eq!(third, None, "{stderr}");
         }
     }
 }

@@ -19,17 +19,13 @@ pub(super) struct UnitCommand {
 
 impl UnitCommand {
     pub async fn load(machine: &dyn Machine, unit: &Unit) -> Result<Self, UnitError> {
-        if unit.get("LoadState") != "loaded" {
-            return Err(UnitError::new(
-                "LoadState",
-                format!("is {}", unit.get("LoadState")),
-            ));
+        let state = unit.get("LoadState");
+        if state != "loaded" {
+            return Err(UnitError::new("LoadState", format!("is {state}")));
         }
         let files = try_join_all(unit.files().map(|path| async move {
-            machine
-                .read_text(path)
-                .await
-                .map_err(|error| UnitError::unreadable(path, &error))
+            let text = machine.read_text(path).await;
+            text.map_err(|error| UnitError::unreadable(path, &error))
         }));
         let (files, environment) = tokio::try_join!(files, environment(machine, unit))?;
         let words = exec_start(unit, &files)?;
@@ -96,11 +92,8 @@ fn exec_start(unit: &Unit, files: &[String]) -> Result<Vec<String>, UnitError> {
     let mut parts = argv.split(' ');
     let mut words = Vec::new();
     for word in written {
-        let loaded = parts
-            .by_ref()
-            .take(word.split(' ').count())
-            .collect::<Vec<_>>()
-            .join(" ");
+        let part_count = word.split(' ').count();
+        let loaded = Vec::from_iter(parts.by_ref().take(part_count)).join(" ");
         let (has_specifier, has_changed) = (word.contains('%'), loaded != word);
         if has_specifier != has_changed {
             return Err(differs());

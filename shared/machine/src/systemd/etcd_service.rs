@@ -42,10 +42,8 @@ impl EtcdService {
         let output = machine.run(&search).await.unwrap_or_default();
         let files = String::from_utf8_lossy(&output.stdout);
         // A template such as `etcd@.service` becomes a pattern for its instances.
-        let names: Vec<_> = files
-            .lines()
-            .map(|path| file_name(path).replace("@.", "@*."))
-            .collect();
+        let to_pattern = |path: &str| file_name(path).replace("@.", "@*.");
+        let names = Vec::from_iter(files.lines().map(to_pattern));
         let mut patterns = vec!["etcd.service", "*etcd*.service"];
         patterns.extend(names.iter().map(String::as_str));
         Unit::list(machine, &patterns).await.unwrap_or_default()
@@ -62,26 +60,20 @@ impl EtcdService {
             position.map(|index| words.split_at(index))
         else {
             let program = unit.programs("ExecStart").next().unwrap_or_default();
-            return Err(UnitError::new(
-                "ExecStart=",
-                format!("runs {program} instead of etcd"),
-            ));
+            let problem = format!("runs {program} instead of etcd");
+            return Err(UnitError::new("ExecStart=", problem));
         };
         if arguments.first().is_some_and(|word| !word.starts_with('-')) {
-            return Err(UnitError::new(
-                "ExecStart=",
-                "runs a subcommand instead of an etcd server",
-            ));
+            let problem = "runs a subcommand instead of an etcd server";
+            return Err(UnitError::new("ExecStart=", problem));
         }
         // When kubespray runs etcd in Docker, /usr/local/bin/etcd is a script.
         let setting = format!("ExecStart={binary}");
         match machine.read_range(binary, 0, ELF_MAGIC.len() as u64).await {
             Ok(magic) if magic == ELF_MAGIC => {}
             Ok(_) => {
-                return Err(UnitError::new(
-                    setting,
-                    "is a script instead of the etcd binary",
-                ));
+                let problem = "is a script instead of the etcd binary";
+                return Err(UnitError::new(setting, problem));
             }
             Err(error) => return Err(UnitError::unreadable(setting, &error)),
         }
@@ -92,20 +84,15 @@ impl EtcdService {
         // etcd ignores empty variables.
         config.flags.retain(|_, value| !value.is_empty());
         // A leading `!` or `-` means that the directory may be missing.
-        let working_directory = unit
-            .get("WorkingDirectory")
-            .trim_start_matches(['!', '-'])
-            .to_owned();
+        let working_directory = unit.get("WorkingDirectory").trim_start_matches(['!', '-']);
         let mut config_text = None;
         if let Some(mut path) = config.config_file.take().filter(|path| !path.is_empty()) {
             if !path.starts_with('/') {
                 path = format!("{working_directory}/{path}");
             }
             let setting = format!("--config-file={path}");
-            let text = machine
-                .read_text(&path)
-                .await
-                .map_err(|error| UnitError::unreadable(&setting, &error))?;
+            let read = machine.read_text(&path).await;
+            let text = read.map_err(|error| UnitError::unreadable(&setting, &error))?;
             config = parse_config_file(&path, &text)
                 .ok_or_else(|| UnitError::new(setting, "is not a YAML mapping"))?;
             config_text = Some(text);
@@ -115,7 +102,7 @@ impl EtcdService {
             binary: binary.clone(),
             arguments: arguments.to_vec(),
             environment,
-            working_directory,
+            working_directory: working_directory.to_owned(),
             config,
             config_text,
         })

@@ -75,75 +75,78 @@ impl RancherServer {
         let mut server = Self::with_defaults(distribution);
         let program = server.program();
         if let Some(unit) = unit {
-            let UnitCommand { words, environment } = UnitCommand::load(machine, unit).await?;
-            if !matches!(&words[..], [binary, role, ..] if file_name(binary) == program && role == "server")
-            {
-                return Err(UnitError::new(
-                    "ExecStart=",
-                    format!("does not run `{program} server`"),
-                ));
-            }
-            server.binary = words.first().cloned().unwrap_or_default();
-            let prefix = format!("{}_", program.to_uppercase());
-            let prefixed = environment.iter().filter(|pair| pair.starts_with(&prefix));
-            server.variables = prefixed.cloned().collect();
-            for (key, name) in VARIABLES {
-                if let Some(value) = variable_value(&environment, &format!("{prefix}{name}")) {
-                    server.set(key, value, SettingSource::Environment);
-                }
-            }
-            // Read `--key=value`, `--key value` and a boolean `--key`.
-            let mut words = words.iter().map(String::as_str).peekable();
-            while let Some(flag) = words.find(|word| word.starts_with('-')) {
-                let (key, value) = flag.split_once('=').unwrap_or_else(|| {
-                    // These values can begin with a dash, and a token must never be read as a flag.
-                    let has_value = flag.ends_with("-arg") || is_credential(flag);
-                    let value = words.next_if(|next| has_value || !next.starts_with('-'));
-                    (flag, value.unwrap_or("true"))
-                });
-                server.set(key.trim_start_matches('-'), value, SettingSource::Flag);
-            }
+            server.read_command(UnitCommand::load(machine, unit).await?)?;
         }
-        let main_file = server.get("config").map_or_else(
-            || format!("/etc/rancher/{program}/config.yaml"),
-            str::to_owned,
-        );
-        server.drop_in_directory = format!("{main_file}.d");
-        let mut names = default_if_missing(
-            &server.drop_in_directory,
-            machine.list(&server.drop_in_directory).await,
-        )?;
+        let default_file = format!("/etc/rancher/{program}/config.yaml");
+        let main_file = server.get("config").map_or(default_file, str::to_owned);
+        let directory = format!("{main_file}.d");
+        let mut names = default_if_missing(&directory, machine.list(&directory).await)?;
         server.is_provisioned_by_rancher = names.iter().any(|name| name == RANCHER_CONFIG);
         names.retain(|name| {
-            [".yaml", ".yml"]
-                .iter()
-                .any(|end| name.to_lowercase().ends_with(end))
+            let name = name.to_lowercase();
+            name.ends_with(".yaml") || name.ends_with(".yml")
         });
-        for path in std::iter::once(main_file.clone())
-            .chain(names.iter().map(|name| format!("{main_file}.d/{name}")))
-        {
+        let mut paths = vec![main_file];
+        paths.extend(names.iter().map(|name| format!("{directory}/{name}")));
+        for path in paths {
             let text = default_if_missing(&path, machine.read_text(&path).await)?;
-            for (key, value) in parse_settings(&path, &text)? {
-                let mut value = match value {
-                    Value::String(text) => text,
-                    Value::Null => String::new(),
-                    other => other.to_string(),
-                };
-                // `key+` appends to the list from the earlier files.
-                if let Some(earlier) = key
-                    .strip_suffix('+')
-                    .and_then(|key| server.value_from_files(key))
-                {
-                    value = format!("{earlier},{value}");
-                }
-                server.set(
-                    key.trim_end_matches('+'),
-                    &value,
-                    SettingSource::File(path.clone()),
-                );
+            server.read_config_file(&path, &text)?;
+        }
+        server.drop_in_directory = directory;
+        Ok(server)
+    }
+
+    /// Adds the settings in the unit's variables and flags.
+    fn read_command(&mut self, command: UnitCommand) -> Result<(), UnitError> {
+        let UnitCommand { words, environment } = command;
+        let program = self.program();
+        self.binary = match &words[..] {
+            [binary, role, ..] if file_name(binary) == program && role == "server" => {
+                binary.clone()
+            }
+            _ => {
+                let problem = format!("does not run `{program} server`");
+                return Err(UnitError::new("ExecStart=", problem));
+            }
+        };
+        let prefix = format!("{}_", program.to_uppercase());
+        let prefixed = environment.iter().filter(|pair| pair.starts_with(&prefix));
+        self.variables = prefixed.cloned().collect();
+        for (key, name) in VARIABLES {
+            if let Some(value) = variable_value(&environment, &format!("{prefix}{name}")) {
+                self.set(key, value, SettingSource::Environment);
             }
         }
-        Ok(server)
+        // Read `--key=value`, `--key value` and a boolean `--key`.
+        let mut words = words.iter().map(String::as_str).peekable();
+        while let Some(flag) = words.find(|word| word.starts_with('-')) {
+            let (key, value) = flag.split_once('=').unwrap_or_else(|| {
+                // These values can begin with a dash, and a token must never be read as a flag.
+                let has_value = flag.ends_with("-arg") || is_credential(flag);
+                let value = words.next_if(|next| has_value || !next.starts_with('-'));
+                (flag, value.unwrap_or("true"))
+            });
+            self.set(key.trim_start_matches('-'), value, SettingSource::Flag);
+        }
+        Ok(())
+    }
+
+    fn read_config_file(&mut self, path: &str, text: &str) -> Result<(), UnitError> {
+        for (key, value) in parse_settings(path, text)? {
+            let mut value = match value {
+                Value::String(text) => text,
+                Value::Null => String::new(),
+                other => other.to_string(),
+            };
+            // `key+` appends to the list from the earlier files.
+            let list_key = key.strip_suffix('+');
+            if let Some(earlier) = list_key.and_then(|key| self.value_from_files(key)) {
+                value = format!("{earlier},{value}");
+            }
+            let source = SettingSource::File(path.to_owned());
+            self.set(key.trim_end_matches('+'), &value, source);
+        }
+        Ok(())
     }
 
     /// A server without any settings.
@@ -232,27 +235,20 @@ impl RancherServer {
         // The names are sorted and are tried from the end, so the current directory comes first.
         names.push("etcd".to_owned());
         while let Some(name) = names.pop() {
-            let text = machine
-                .read_text(&format!("{directory}/{name}/config"))
-                .await
-                .unwrap_or_default();
+            let path = format!("{directory}/{name}/config");
+            let text = machine.read_text(&path).await.unwrap_or_default();
             let Some(mut config) = parse_config_file(&format!("{directory}/etcd/config"), &text)
             else {
                 continue;
             };
             // The advertised peer URL is written only for the first start. Otherwise, use a listener.
-            let mut listeners = config
-                .get("listen-peer-urls")
-                .unwrap_or_default()
-                .split(',');
+            let listeners = config.get("listen-peer-urls").unwrap_or_default();
             let is_external = |url: &&str| {
                 url.contains("//") && !url.contains("//127.") && !url.contains("[::1]")
             };
-            if let Some(url) = listeners.find(is_external).map(str::to_owned) {
-                config
-                    .flags
-                    .entry("initial-advertise-peer-urls".to_owned())
-                    .or_insert(url);
+            if let Some(url) = listeners.split(',').find(is_external).map(str::to_owned) {
+                let flag = "initial-advertise-peer-urls".to_owned();
+                config.flags.entry(flag).or_insert(url);
             }
             return Some(config);
         }
@@ -262,14 +258,9 @@ impl RancherServer {
     /// Derives the member's identity if no generated configuration is left: the node's name and its
     /// address, which by default is that of the default route.
     pub async fn etcd_config_without_data(&self, machine: &dyn Machine) -> EtcdConfig {
-        let host = machine
-            .read_text("/proc/sys/kernel/hostname")
-            .await
-            .unwrap_or_default();
-        let mut flags = vec![format!(
-            "--name={}",
-            self.get("node-name").unwrap_or(host.trim())
-        )];
+        let host = machine.read_text("/proc/sys/kernel/hostname").await;
+        let host = host.as_deref().unwrap_or_default().trim();
+        let mut flags = vec![format!("--name={}", self.get("node-name").unwrap_or(host))];
         let addresses = match self.get("node-ip") {
             Some(configured) => configured.to_owned(),
             None => {
@@ -285,10 +276,8 @@ impl RancherServer {
                 ("advertise-client-urls", 2379),
                 ("initial-advertise-peer-urls", 2380),
             ] {
-                flags.push(format!(
-                    "--{flag}=https://{}",
-                    std::net::SocketAddr::new(address, port)
-                ));
+                let socket = std::net::SocketAddr::new(address, port);
+                flags.push(format!("--{flag}=https://{socket}"));
             }
         }
         EtcdConfig::from_command(flags.iter().map(String::as_str), [])

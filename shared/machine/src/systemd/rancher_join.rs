@@ -44,11 +44,7 @@ pub struct Mismatch {
 impl RancherServer {
     /// Returns the settings that would prevent this server from joining through `peer`.
     pub fn mismatches(&self, peer: &Self) -> Vec<Mismatch> {
-        let pairs = self
-            .critical_settings()
-            .into_iter()
-            .zip(peer.critical_settings());
-        pairs
+        std::iter::zip(self.critical_settings(), peer.critical_settings())
             .filter(|(own, peer)| own != peer)
             .map(|((setting, own), (_, peer))| Mismatch { setting, own, peer })
             .collect()
@@ -62,12 +58,10 @@ impl RancherServer {
             false => ("10.42.0.0/16", "10.43.0.0/16"),
         };
         let addresses = |key, default: &str| {
-            let list = self.list(key);
-            let list = if list.is_empty() {
-                default.split(',').collect()
-            } else {
-                list
-            };
+            let mut list = self.list(key);
+            if list.is_empty() {
+                list = default.split(',').collect();
+            }
             Vec::from_iter(list.into_iter().map(|text| normalize(text, None))).join(",")
         };
         let services = addresses("service-cidr", default_services);
@@ -81,10 +75,8 @@ impl RancherServer {
         let is_k3s = self.distribution == Distribution::K3s;
         let provider = self.get("cloud-provider-name").filter(|_| !is_k3s);
         let has_provider = provider.is_some_and(|name| RKE2_CLOUD_PROVIDERS.contains(&name));
-        for (key, default) in COMMON_SETTINGS
-            .into_iter()
-            .chain(K3S_SETTINGS.into_iter().filter(|_| is_k3s))
-        {
+        let k3s_only = K3S_SETTINGS.into_iter().filter(|_| is_k3s);
+        for (key, default) in COMMON_SETTINGS.into_iter().chain(k3s_only) {
             let value = self.get(key).unwrap_or(default);
             let value = match (key, default) {
                 ("disable-cloud-controller", _) if has_provider => "true".to_owned(),
@@ -101,10 +93,8 @@ impl RancherServer {
         let flags = self
             .occurrences(key)
             .filter(|(_, source)| **source == SettingSource::Flag);
-        let values = self
-            .value_from_files(key)
-            .into_iter()
-            .chain(flags.map(|(value, _)| value));
+        let from_files = self.value_from_files(key).into_iter();
+        let values = from_files.chain(flags.map(|(value, _)| value));
         // A value is either separated by commas or a JSON array.
         let entries = values.flat_map(|value| value.split(['[', ']', '"', ',', ' ']));
         entries.filter(|entry| !entry.is_empty()).collect()

@@ -23,10 +23,8 @@ pub(super) fn exec_start_lines(files: &[String]) -> Vec<String> {
             if line.trim().starts_with('[') {
                 in_service = line.trim() == "[Service]";
             }
-            match line
-                .split_once('=')
-                .map(|(key, value)| (key.trim(), value.trim()))
-            {
+            let assignment = line.split_once('=');
+            match assignment.map(|(key, value)| (key.trim(), value.trim())) {
                 // An empty value discards the earlier ones.
                 Some(("ExecStart", "")) if in_service => found.clear(),
                 Some(("ExecStart", value)) if in_service => found.push(value.to_owned()),
@@ -133,9 +131,8 @@ pub(super) fn expand_variables(words: &[String], environment: &[String]) -> Opti
     };
     let mut expanded = Vec::new();
     for word in words {
-        if let Some(name) = word
-            .strip_prefix('$')
-            .filter(|rest| !rest.starts_with(['{', '$']))
+        if let Some(name) = word.strip_prefix('$')
+            && !name.starts_with(['{', '$'])
         {
             expanded.extend(split_words(value(name)?)?);
             continue;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use diagnosis::model::{EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessState};
 use jiff::Timestamp;
 
+use super::command::file_name;
 use crate::Machine;
 
 /// The drop-in that keeps a unit from starting during a replacement.
@@ -57,10 +58,7 @@ impl Unit {
             ));
         }
         let text = String::from_utf8_lossy(&output.stdout);
-        let mut units: Vec<_> = text
-            .split("\n\n")
-            .map(|text| Self(text.to_owned()))
-            .collect();
+        let mut units = Vec::from_iter(text.split("\n\n").map(|text| Self(text.to_owned())));
         units.retain(|unit| !matches!(unit.get("LoadState"), "" | "not-found"));
         units.sort_by(|a, b| a.name().cmp(b.name()));
         units.dedup_by(|a, b| a.name() == b.name());
@@ -69,10 +67,8 @@ impl Unit {
 
     /// The values of a property that can occur more than once.
     pub(super) fn values<'a>(&'a self, property: &'a str) -> impl Iterator<Item = &'a str> {
-        let values = self
-            .0
-            .lines()
-            .filter_map(move |line| line.strip_prefix(property)?.strip_prefix('='));
+        let lines = self.0.lines();
+        let values = lines.filter_map(move |line| line.strip_prefix(property)?.strip_prefix('='));
         values.filter(|value| !value.is_empty())
     }
 
@@ -107,8 +103,7 @@ impl Unit {
 
     /// Whether systemd has loaded a drop-in with this file name.
     pub fn has_drop_in(&self, name: &str) -> bool {
-        self.files()
-            .any(|path| path.rsplit('/').next() == Some(name))
+        self.files().any(|path| file_name(path) == name)
     }
 
     /// The binaries that a property such as `ExecStartPre` runs.
@@ -155,13 +150,11 @@ impl Unit {
         // systemd forgets when a run ended once it starts the next, which it does within seconds.
         // While it retries, the latest start therefore serves as the end of the previous run.
         let is_retrying = active == "activating" && restart_count > Some(0);
+        let pid = self.values("MainPID").find(|pid| *pid != "0");
         ProcessObservation {
             kind: ProcessKind::LocalProcess,
             name: self.name().trim_end_matches(".service").to_owned(),
-            id: self
-                .values("MainPID")
-                .find(|pid| *pid != "0")
-                .map(str::to_owned),
+            id: pid.map(str::to_owned),
             seen_on: seen_on.to_owned(),
             node: None,
             image: None,

@@ -18,7 +18,8 @@ use super::aside_dir::uncopyable_reason;
 use super::db_lock::lock_aside_database;
 use super::names;
 use super::places::DataPaths;
-use crate::transport::{HelperRunner, ensure_success};
+use crate::paths::file_name;
+use crate::transport::{HelperRunner, ensure_success, reports_absent};
 use crate::{Leftover, LeftoverKind, NodeError, ProgressCallback};
 
 /// The bytes that one request copies or compares. A slow disk must finish them within the timeout.
@@ -51,6 +52,12 @@ impl Task {
     }
 }
 
+#[derive(Default)]
+struct CopyPlan {
+    copy: Vec<Task>,
+    verify: Vec<Task>,
+}
+
 /// Copies what was set aside under `since` or later, and verifies the copies by reading them back from
 /// disk. Only an unfinished copy of an interrupted run is removed. Returns the path of each original and
 /// the node's path of its copy.
@@ -73,53 +80,36 @@ pub async fn copy_to_aside_dir(
             lock_aside_database(runner, &paths.in_member_dir(&member.from, "snap/db")).await?;
         }
         let final_path = aside.copy_path(&stamp);
-        let stat = ensure_success(
-            runner.description(),
-            runner.run(&["stat", &final_path], None).await?,
-        )?;
-        let is_absent =
-            |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
-        let is_new = stat.iter().any(is_absent);
+        let is_new = reports_absent(&runner.query(&["stat", &final_path]).await?);
         let target = if is_new {
             format!("{final_path}{}", names::PARTIAL_SUFFIX)
         } else {
             final_path.clone()
         };
-        let (mut copy_tasks, mut verify_tasks) = (Vec::new(), Vec::new());
+        let mut plan = CopyPlan::default();
         for source in &sources {
             let to = format!("{target}/{}", source.name);
             let entries = list_entries(runner, source).await?;
-            plan_copy(
-                &source.from,
-                &to,
-                &entries,
-                &mut copy_tasks,
-                &mut verify_tasks,
-            );
-            copied.push((
-                source.from.clone(),
-                aside.to_node_path(&format!("{final_path}/{}", source.name)),
-            ));
-        }
-        if is_new {
-            // A partial copy from an interrupted run is not trusted.
-            let args = ["remove-aside", &target, "--", "mkdir", &target];
-            ensure_success(runner.description(), runner.run(&args, None).await?)?;
-            let origin_file = format!("{target}/{ORIGIN_FILE}");
-            let args = ["write", &origin_file, "--from", HELPER_INPUT];
-            let text = format!("{}\n", aside.source_data_dir);
-            let lines = runner.run(&args, Some(text.as_bytes())).await?;
-            ensure_success(runner.description(), lines)?;
-            copy_tasks.append(&mut verify_tasks);
+            plan_copy(&source.from, &to, &entries, &mut plan);
+            let on_node = aside.to_node_path(&format!("{final_path}/{}", source.name));
+            copied.push((source.from.clone(), on_node));
         }
         // A copy gets its final name only after it was verified. If it already has that name, verify it
         // again, because either side may have changed.
-        let tasks = if is_new { copy_tasks } else { verify_tasks };
-        run_tasks(runner, &tasks, progress).await?;
-        if is_new {
-            let lines = runner.run(&["rename", &target, &final_path], None).await?;
-            ensure_success(runner.description(), lines)?;
+        if !is_new {
+            run_tasks(runner, &plan.verify, progress).await?;
+            continue;
         }
+        // A partial copy from an interrupted run is not trusted.
+        let args = ["remove-aside", &target, "--", "mkdir", &target];
+        runner.execute(&args).await?;
+        let origin_file = format!("{target}/{ORIGIN_FILE}");
+        let args = ["write", &origin_file, "--from", HELPER_INPUT];
+        let text = format!("{}\n", aside.source_data_dir);
+        runner.execute_with_input(&args, &text).await?;
+        let tasks = Vec::from_iter(plan.copy.into_iter().chain(plan.verify));
+        run_tasks(runner, &tasks, progress).await?;
+        runner.execute(&["rename", &target, &final_path]).await?;
     }
     Ok(copied)
 }
@@ -170,19 +160,18 @@ pub async fn list_copies(
         return Ok(Vec::new());
     };
     let args = ["tree", &aside.helper_path, "--flat"];
-    let lines = ensure_success(runner.description(), runner.run(&args, None).await?)?;
+    let lines = runner.query(&args).await?;
     let mut found = Vec::new();
     for line in &lines {
         let Outcome::Entry(stat) = line else {
             continue;
         };
-        if !names::is_copy_dir_name(stat.path.rsplit('/').next().unwrap_or_default()) {
+        if !names::is_copy_dir_name(file_name(&stat.path)) {
             continue;
         }
         // The directory may also hold copies of another member on the same node.
         let origin_file = format!("{}/{ORIGIN_FILE}", stat.path);
-        let args = ["read", &origin_file, "--if-there"];
-        let output = ensure_success(runner.description(), runner.run(&args, None).await?)?;
+        let output = runner.query(&["read", &origin_file, "--if-there"]).await?;
         let text = node_helper::read_content(&output, &origin_file).unwrap_or_default();
         if text.trim_ascii_end() == aside.source_data_dir.as_bytes() {
             found.push(Leftover {
@@ -207,25 +196,18 @@ async fn find_sources(
     if let Some(parent) = parent.as_deref().filter(|p| *p != paths.data_dir) {
         args.extend(["--", "tree", parent, "--flat"]);
     }
-    let lines = ensure_success(runner.description(), runner.run(&args, None).await?)?;
+    let lines = runner.query(&args).await?;
     let mut found: BTreeMap<String, Vec<SourceDirectory>> = BTreeMap::new();
-    for (path, name) in paths
-        .dirs_to_set_aside()
-        .iter()
-        .zip(names::COPY_SUBDIRECTORIES)
-    {
+    let directories = paths.dirs_to_set_aside();
+    for (path, name) in directories.iter().zip(names::COPY_SUBDIRECTORIES) {
         for line in &lines {
             if let Outcome::Entry(stat) = line
                 && let Some(stamp) = names::set_aside_stamp(&stat.path, path)
                 && stamp >= since
             {
-                found
-                    .entry(stamp.to_owned())
-                    .or_default()
-                    .push(SourceDirectory {
-                        from: stat.path.clone(),
-                        name,
-                    });
+                let from = stat.path.clone();
+                let sources = found.entry(stamp.to_owned()).or_default();
+                sources.push(SourceDirectory { from, name });
             }
         }
     }
@@ -237,14 +219,13 @@ async fn list_entries(
     runner: &dyn HelperRunner,
     source: &SourceDirectory,
 ) -> Result<Vec<Stat>, NodeError> {
-    let args = ["tree", &source.from];
-    let lines = ensure_success(runner.description(), runner.run(&args, None).await?)?;
     let mut found = Vec::new();
-    for line in lines {
+    for line in runner.query(&["tree", &source.from]).await? {
         match line {
             Outcome::Entry(stat) => {
                 if let Some(why) = uncopyable_reason(&stat) {
-                    return Err(unexpected(runner, format!("{why}: it is not copied")));
+                    let why = format!("{why}: it is not copied");
+                    return Err(NodeError::unexpected(runner.description(), why));
                 }
                 found.push(stat);
             }
@@ -253,7 +234,7 @@ async fn list_entries(
                 ..
             } => {
                 let why = format!("another file system is mounted in \"{}\"", source.from);
-                return Err(unexpected(runner, why));
+                return Err(NodeError::unexpected(runner.description(), why));
             }
             _ => {}
         }
@@ -261,32 +242,23 @@ async fn list_entries(
     Ok(found)
 }
 
-/// Appends the tasks that copy a directory to `copy_tasks`, and those that verify it to `verify_tasks`.
+/// Appends the tasks that copy and verify a directory.
 /// The helper's `like` copies a file's attributes, and `same` compares a byte range.
-fn plan_copy(
-    from: &str,
-    to: &str,
-    entries: &[Stat],
-    copy_tasks: &mut Vec<Task>,
-    verify_tasks: &mut Vec<Task>,
-) {
-    copy_tasks.push(Task::new(["mkdir", to]));
+fn plan_copy(from: &str, to: &str, entries: &[Stat], plan: &mut CopyPlan) {
+    plan.copy.push(Task::new(["mkdir", to]));
     let mut attribute_tasks = vec![Task::new(["like", from, to])];
     for stat in entries {
         let path = stat.path.as_str();
         let copy = format!("{to}{}", path.strip_prefix(from).unwrap_or_default());
         attribute_tasks.push(Task::new(["like", path, &copy]));
         if stat.kind == Kind::Folder {
-            copy_tasks.push(Task::new(["mkdir", &copy]));
+            plan.copy.push(Task::new(["mkdir", &copy]));
             continue;
         }
         let mut offset = 0;
         loop {
             let length = PART_BYTES.min(stat.size_bytes - offset);
-            for (verb, tasks) in [
-                ("copy-part", &mut *copy_tasks),
-                ("same", &mut *verify_tasks),
-            ] {
+            for (verb, tasks) in [("copy-part", &mut plan.copy), ("same", &mut plan.verify)] {
                 let args = [verb, path, &copy, &offset.to_string(), &length.to_string()];
                 tasks.push(Task {
                     bytes: length,
@@ -301,7 +273,7 @@ fn plan_copy(
         }
     }
     // Set attributes last, because creating a file changes its directory's times.
-    copy_tasks.extend(attribute_tasks.into_iter().rev());
+    plan.copy.extend(attribute_tasks.into_iter().rev());
 }
 
 /// Splits the tasks into requests.
@@ -349,19 +321,12 @@ async fn run_tasks(
             let why = format!(
                 "the copy \"{path}\" differs from its original, which is kept: the destination disk may be faulty, or someone has changed one of them"
             );
-            return Err(unexpected(runner, why));
+            return Err(NodeError::unexpected(runner.description(), why));
         }
         ensure_success(runner.description(), lines)?;
         done_bytes += batch.iter().map(|task| task.bytes).sum::<u64>();
     }
     Ok(())
-}
-
-fn unexpected(runner: &dyn HelperRunner, why: String) -> NodeError {
-    NodeError::Unexpected {
-        place: runner.description().to_owned(),
-        why,
-    }
 }
 
 #[cfg(test)]
@@ -381,9 +346,9 @@ mod tests {
         };
         let mut entries = vec![entry("db", 2 * PART_BYTES + 5)];
         entries.extend((0..200).map(|number| entry(&format!("{number}.snap"), 1000)));
-        let (mut copy_tasks, mut verify_tasks) = (Vec::new(), Vec::new());
-        plan_copy("/d/a", "/c/a", &entries, &mut copy_tasks, &mut verify_tasks);
-        let parts: Vec<String> = verify_tasks[..3].iter().map(|t| t.args.join(" ")).collect();
+        let mut plan = CopyPlan::default();
+        plan_copy("/d/a", "/c/a", &entries, &mut plan);
+        let parts: Vec<String> = plan.verify[..3].iter().map(|t| t.args.join(" ")).collect();
         assert_eq!(
             parts[1],
             format!("same /d/a/db /c/a/db {PART_BYTES} {PART_BYTES}")
@@ -392,7 +357,7 @@ mod tests {
             parts[2],
             format!("same /d/a/db /c/a/db {} 5", 2 * PART_BYTES)
         );
-        for tasks in [&copy_tasks, &verify_tasks] {
+        for tasks in [&plan.copy, &plan.verify] {
             let batches = batches(tasks);
             let count: usize = batches.iter().map(|batch| batch.len()).sum();
             assert_eq!(count, tasks.len());

@@ -59,10 +59,7 @@ struct TestRunner {
 
 impl TestRunner {
     fn killed_error() -> NodeError {
-        NodeError::Unexpected {
-            place: "here".to_owned(),
-            why: "dead".to_owned(),
-        }
+        NodeError::unexpected("here", "dead")
     }
 
     fn kill_lock_holder(&self) {
@@ -152,25 +149,19 @@ impl Fixture {
             fs::write(&file, bytes).unwrap();
             fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
             let long_ago = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1_000_000_007);
-            File::options()
-                .write(true)
-                .open(&file)
-                .unwrap()
-                .set_modified(long_ago)
-                .unwrap();
+            let opened = File::options().write(true).open(&file).unwrap();
+            opened.set_modified(long_ago).unwrap();
         }
         fs::create_dir(path("there")).unwrap();
         let paths = DataPaths {
-            is_nested: false,
             data_dir: path("data"),
             wal_dir: Some(path("data/wal")),
-            certificates: Vec::new(),
-            tls_files: Vec::new(),
             aside_dir: Some(AsideDir {
                 helper_path: path("there"),
                 node_path: "/mnt/b".to_owned(),
                 source_data_dir: "/var/lib/etcd".to_owned(),
             }),
+            ..DataPaths::default()
         };
         Self {
             folder,
@@ -305,15 +296,13 @@ async fn a_move_killed_at_any_request_loses_nothing_and_resumes() {
         for kill_point in [KillPoint::Before(number), KillPoint::After(number)] {
             let context = format!("{kill_point:?}");
             let fixture = Fixture::new();
-            was_killed = fixture
-                .move_data(&fixture.runner(kill_point))
-                .await
-                .is_err();
+            let move_until = async |point: KillPoint| {
+                let runner = fixture.runner(point);
+                fixture.move_data(&runner).await
+            };
+            was_killed = move_until(kill_point).await.is_err();
             fixture.assert_nothing_is_lost(&context);
-            fixture
-                .move_data(&fixture.runner(KillPoint::Never))
-                .await
-                .unwrap();
+            move_until(KillPoint::Never).await.unwrap();
             fixture.assert_moved(&context);
         }
         if !was_killed {

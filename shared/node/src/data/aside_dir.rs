@@ -8,6 +8,7 @@ use node_helper::{Kind, Outcome, Stat};
 
 use super::names;
 use super::places::{AsideDir, DataPaths};
+use crate::transport::find_stat;
 use crate::view::{AsideView, Obstacle};
 
 /// Space for directories and file system metadata, in addition to the data.
@@ -60,17 +61,17 @@ impl AsideDir {
         device: Option<u64>,
         copy_size: u64,
     ) -> Option<Problem> {
+        let needs_other_disk = |what: &str| Some((what.to_owned(), OTHER_DISK_REMEDY));
         if self.is_inside_data() {
-            return Some((
-                "is in the data directory itself".to_owned(),
-                OTHER_DISK_REMEDY,
-            ));
+            return needs_other_disk("is in the data directory itself");
         }
+        let needed_bytes = copy_size.saturating_add(MARGIN_BYTES);
         directory_lines.iter().find_map(|line| match line {
             Outcome::Stat(stat) => match stat.kind {
                 Kind::Folder if Some(stat.device) == device => Some((
                     "is on the same file system as the data".to_owned(),
-                    "omit `--aside-dir` to rename the data in place, which needs no space, or choose a directory on another disk",
+                    "omit `--aside-dir` to rename the data in place, which needs no space, or \
+                     choose a directory on another disk",
                 )),
                 Kind::Folder => None,
                 Kind::Absent => Some(("is not there".to_owned(), MISSING_REMEDY)),
@@ -78,36 +79,29 @@ impl AsideDir {
                     "is a symbolic link".to_owned(),
                     "name the directory that it leads to",
                 )),
-                Kind::File | Kind::Other => Some(("is not a directory".to_owned(), OTHER_DISK_REMEDY)),
+                Kind::File | Kind::Other => needs_other_disk("is not a directory"),
             },
             Outcome::Space {
                 read_only: true, ..
-            } => Some(("is on a file system that is mounted read-only".to_owned(), OTHER_DISK_REMEDY)),
+            } => needs_other_disk("is on a file system that is mounted read-only"),
             // Nothing is left to copy, or the copy has begun and already uses its space.
             Outcome::Space { .. } | Outcome::Probe { .. } if copy_size == 0 => None,
             Outcome::Space {
                 in_memory: true, ..
-            } => Some((
-                "is in memory: a restart of the node would delete the data".to_owned(),
-                OTHER_DISK_REMEDY,
-            )),
-            Outcome::Space { free_bytes, .. } if *free_bytes < copy_size.saturating_add(MARGIN_BYTES) => {
-                Some((
-                    format!(
-                        "has {} MB free, and the copy takes {} MB",
-                        free_bytes / 1_000_000,
-                        copy_size.saturating_add(MARGIN_BYTES).div_ceil(1_000_000)
-                    ),
-                    OTHER_DISK_REMEDY,
-                ))
+            } => needs_other_disk("is in memory: a restart of the node would delete the data"),
+            Outcome::Space { free_bytes, .. } if *free_bytes < needed_bytes => {
+                let (free, needed) = (free_bytes / 1_000_000, needed_bytes.div_ceil(1_000_000));
+                let what = format!("has {free} MB free, and the copy takes {needed} MB");
+                needs_other_disk(&what)
             }
-            Outcome::Probe { full: true, .. } => Some(("is full".to_owned(), OTHER_DISK_REMEDY)),
+            Outcome::Probe { full: true, .. } => needs_other_disk("is full"),
             Outcome::Failed { tried, errno, .. } => Some((
                 format!(
                     "cannot hold the data, because {tried} fails: {}",
                     node_helper::linux_error(*errno)
                 ),
-                "name a directory in which root can create files and change their owner (NFS needs `no_root_squash`)",
+                "name a directory in which root can create files and change their owner \
+                 (NFS needs `no_root_squash`)",
             )),
             _ => None,
         })
@@ -130,10 +124,7 @@ pub(super) fn check(
     directory_lines: &[Outcome],
     place: &str,
 ) -> (AsideView, Vec<Obstacle>) {
-    let device = data_lines.iter().find_map(|line| match line {
-        Outcome::Stat(stat) if stat.path == paths.data_dir => Some(stat.device),
-        _ => None,
-    });
+    let device = find_stat(data_lines, &paths.data_dir).map(|stat| stat.device);
     let data_paths = paths.dirs_to_set_aside();
     let entries: Vec<&Stat> = data_lines
         .iter()
@@ -172,11 +163,8 @@ pub(super) fn check(
 /// Builds the obstacle for an unusable `--aside-dir`. `what` completes a sentence about the
 /// directory.
 pub fn unfit(place: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
-    Obstacle {
-        refusal: RefusalId::AsideDir,
-        sentence: format!("{place}: \"{folder}\", the directory of `--aside-dir`, {what}"),
-        remedy: remedy.to_owned(),
-    }
+    let sentence = format!("{place}: \"{folder}\", the directory of `--aside-dir`, {what}");
+    Obstacle::new(RefusalId::AsideDir, sentence, remedy)
 }
 
 pub fn missing(place: &str, folder: &str) -> Obstacle {
@@ -234,20 +222,15 @@ mod tests {
             source_data_dir: "/var/lib/etcd".to_owned(),
         };
         let paths = DataPaths {
-            is_nested: false,
             data_dir: "/d".to_owned(),
-            wal_dir: None,
-            certificates: Vec::new(),
-            tls_files: Vec::new(),
             aside_dir: Some(aside.clone()),
+            ..DataPaths::default()
         };
         let data_lines = node_helper::parse(&format!("{DATA}\n{more}")).unwrap();
         let directory_lines = node_helper::parse(directory_lines).unwrap();
-        assert!(
-            directory_lines
-                .iter()
-                .all(|line| aside.is_inspection_result(line))
-        );
+        for line in &directory_lines {
+            assert!(aside.is_inspection_result(line));
+        }
         let (view, found) = check(&aside, &paths, &data_lines, &directory_lines, "here");
         let found = found.into_iter().map(|o| (o.refusal, o.sentence));
         (view, found.collect())
@@ -280,11 +263,8 @@ mod tests {
             assert!(sentence.contains(reason), "{sentence}");
         };
         let good = directory_lines(2, 90_000_000);
-        refused(
-            &directory_lines(1, 90_000_000),
-            "/mnt/b",
-            "same file system",
-        );
+        let same_device = directory_lines(1, 90_000_000);
+        refused(&same_device, "/mnt/b", "same file system");
         refused(&directory_lines(2, 70_000_000), "/mnt/b", "has 70 MB free");
         refused(&good, "/var/lib/etcd", "in the data directory");
         refused(&good, "/var/lib/etcd/b", "in the data directory");

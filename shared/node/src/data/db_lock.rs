@@ -4,7 +4,7 @@
 //! lock belongs to the *lock holder*, a node helper process that keeps running if this program dies.
 
 use diagnosis::model::{Refusal, RefusalId};
-use node_helper::{Kind, Outcome};
+use node_helper::Outcome;
 
 use super::places::DataPaths;
 use crate::NodeError;
@@ -32,7 +32,7 @@ pub async fn is_database_unused(
             held_by_another: true,
             ..
         }) => Ok(false),
-        _ if is_missing(runner, &database).await? => Ok(true),
+        _ if runner.is_missing(&database).await? => Ok(true),
         _ => ensure_success(runner.description(), lines).map(|_| false),
     }
 }
@@ -47,18 +47,12 @@ pub(super) async fn lock_aside_database(
     acquire_lock(runner, database).await
 }
 
-async fn is_missing(runner: &dyn HelperRunner, database: &str) -> Result<bool, NodeError> {
-    let lines = runner.run(&["stat", database], None).await?;
-    let is_absent =
-        |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
-    Ok(lines.iter().any(is_absent))
-}
-
 async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
-    if is_missing(runner, database).await? {
+    if runner.is_missing(database).await? {
         return Ok(());
     }
     let output = runner.start_lock_holder(&["lock", database]).await?;
+    let place = runner.description();
     match output.first() {
         Some(Outcome::Lock { .. }) => Ok(()),
         Some(Outcome::Failed {
@@ -66,24 +60,16 @@ async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), N
             ..
         }) => {
             runner.stop_lock_holder().await?;
-            Err(NodeError::Refused(Box::new(Refusal::new(
-                RefusalId::DataInUse,
-                format!(
-                    "another process holds the database \"{database}\" of {}",
-                    runner.description()
-                ),
-                "find it on the node with `fuser` or `lsof` on that file and stop it; then check again, because the member may not need replacing",
-            ))))
+            let sentence = format!("another process holds the database \"{database}\" of {place}");
+            let remedy = "find it on the node with `fuser` or `lsof` on that file and stop it; then check again, because the member may not need replacing";
+            Err(Refusal::new(RefusalId::DataInUse, sentence, remedy).into())
         }
         _ => {
             // Stop the holder in any case, and prefer the helper's own error to the general one.
-            let failed = ensure_success(runner.description(), output);
             runner.stop_lock_holder().await?;
-            failed?;
-            Err(NodeError::Unexpected {
-                place: runner.description().to_owned(),
-                why: "the lock on the database could not be taken".to_owned(),
-            })
+            ensure_success(place, output)?;
+            let why = "the lock on the database could not be taken";
+            Err(NodeError::unexpected(place, why))
         }
     }
 }
@@ -100,18 +86,11 @@ mod tests {
     #[tokio::test]
     async fn the_lock_is_held_in_a_process_of_its_own_until_it_is_ended() {
         let machine = Arc::new(machine::LocalMachine::new(Default::default()));
-        let runner = MachineRunner {
-            description: "here".to_owned(),
-            machine,
-        };
+        let runner = MachineRunner::new("here", machine);
         let folder = tempfile::tempdir().unwrap();
         let paths = DataPaths {
-            is_nested: false,
             data_dir: folder.path().display().to_string(),
-            wal_dir: None,
-            certificates: Vec::new(),
-            tls_files: Vec::new(),
-            aside_dir: None,
+            ..DataPaths::default()
         };
         let database = folder.path().join("member/snap/db");
         fs::create_dir_all(database.parent().unwrap()).unwrap();

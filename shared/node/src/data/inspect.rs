@@ -6,9 +6,10 @@
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
-use super::places::DataPaths;
+use super::places::{AsideDir, DataPaths};
 use super::{aside_dir, certificates, identity, names, run_files, tls_files};
-use crate::transport::HelperRunner;
+use crate::paths::file_name;
+use crate::transport::{HelperRunner, find_stat};
 use crate::view::{DataView, LockHolder, Obstacle};
 use crate::{NodeError, RunRecord};
 
@@ -25,11 +26,78 @@ pub struct DataInspection {
     pub obstacles: Vec<Obstacle>,
 }
 
+impl DataInspection {
+    /// An inspection that has found nothing yet.
+    pub fn new(paths: &DataPaths) -> Self {
+        let mut inspection = Self::default();
+        inspection.view.data_dir = paths.data_dir.clone();
+        inspection.view.wal_dir = paths.wal_dir.clone();
+        inspection
+    }
+}
+
 /// Inspects the data and the other files that etcd needs. Fails if the helper cannot be run.
 pub async fn inspect(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
 ) -> Result<DataInspection, NodeError> {
+    let place = runner.description();
+    // An `--aside-dir` inside the data directory is refused without being inspected.
+    let aside = paths.aside_dir.as_ref().filter(|dir| !dir.is_inside_data());
+    let lines = run_commands(runner, paths, aside).await?;
+    let (aside_lines, lines): (Vec<_>, Vec<_>) = lines
+        .into_iter()
+        .partition(|line| aside.is_some_and(|aside| aside.is_inspection_result(line)));
+    let mut inspection = interpret_output(&lines, paths, place);
+    let (view, obstacles) = (&mut inspection.view, &mut inspection.obstacles);
+
+    // A missing data directory reports no size. It will be created again, so measure its parent.
+    if view.total_bytes == 0
+        && let Some((parent, _)) = paths.data_dir.rsplit_once('/')
+    {
+        for line in runner.run(&["space", &format!("{parent}/")], None).await? {
+            if let Outcome::Space {
+                free_bytes,
+                total_bytes,
+                ..
+            } = line
+            {
+                (view.free_bytes, view.total_bytes) = (free_bytes, total_bytes);
+            }
+        }
+    }
+    if let Some(aside) = &paths.aside_dir {
+        let (usage, found) = aside_dir::check(aside, paths, &lines, &aside_lines, place);
+        view.aside = Some(usage);
+        obstacles.extend(found);
+    }
+    obstacles.extend(tls_files::check_missing(runner, &paths.tls_files).await?);
+
+    // Parse the files that the helper has read.
+    view.certificates = certificates::from_output(&lines, paths);
+    if view.member_present || view.wal_present {
+        let wal = paths.wal();
+        let head = node_helper::read_content(&lines, &wal);
+        view.identity = head.as_deref().and_then(identity::parse);
+        view.identity_error = view.identity.is_none().then(|| match head {
+            Some(_) => "its write-ahead log holds no readable metadata".to_owned(),
+            None => format!("there is no readable write-ahead log in \"{wal}\""),
+        });
+    }
+    let content = |name: &str| node_helper::read_content(&lines, &paths.in_data_dir(name));
+    // An unreadable lock still counts as held.
+    inspection.lock = content(names::LOCK_FILE).map(|bytes| run_files::parse_lock(&bytes));
+    inspection.record =
+        content(names::RECORD_FILE).and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    Ok(inspection)
+}
+
+/// Sends the commands of the inspection to the helper in one request.
+async fn run_commands(
+    runner: &dyn HelperRunner,
+    paths: &DataPaths,
+    aside: Option<&AsideDir>,
+) -> Result<Vec<Outcome>, NodeError> {
     let (member, wal) = (paths.member_dir(), paths.wal());
     let wal_parent = paths.wal_parent().filter(|path| *path != paths.data_dir);
     let lock = paths.in_data_dir(names::LOCK_FILE);
@@ -61,97 +129,20 @@ pub async fn inspect(
         commands.push(vec!["probe", parent]);
         commands.push(vec!["space", parent]);
     }
-    // An `--aside-dir` inside the data directory is refused without being inspected.
-    let aside = paths.aside_dir.as_ref().filter(|dir| !dir.is_inside_data());
     if let Some(aside) = aside {
         commands.extend(aside.inspection_commands(&member));
     }
     for (_, path) in &paths.certificates {
         commands.push(vec!["read", path, "--if-there"]);
     }
-    let lines = runner.run(&commands.join(&"--"), None).await?;
-    let (aside_lines, lines): (Vec<_>, Vec<_>) = lines
-        .into_iter()
-        .partition(|line| aside.is_some_and(|aside| aside.is_inspection_result(line)));
-    let mut inspection = interpret_output(&lines, paths, runner.description());
-    // A missing data directory reports no size. It will be created again, so measure its parent.
-    if inspection.view.total_bytes == 0
-        && let Some((parent_dir, _)) = data_dir.rsplit_once('/')
-    {
-        for line in runner
-            .run(&["space", &format!("{parent_dir}/")], None)
-            .await?
-        {
-            if let Outcome::Space {
-                free_bytes,
-                total_bytes,
-                ..
-            } = line
-            {
-                (inspection.view.free_bytes, inspection.view.total_bytes) =
-                    (free_bytes, total_bytes);
-            }
-        }
-    }
-    if let Some(aside) = &paths.aside_dir {
-        let (view, obstacles) =
-            aside_dir::check(aside, paths, &lines, &aside_lines, runner.description());
-        inspection.view.aside = Some(view);
-        inspection.obstacles.extend(obstacles);
-    }
-    inspection
-        .obstacles
-        .extend(tls_files::check_missing(runner, &paths.tls_files).await?);
-    // An unreadable lock still counts as held.
-    inspection.lock =
-        node_helper::read_content(&lines, &lock).map(|bytes| run_files::parse_lock(&bytes));
-    inspection.view.certificates = certificates::from_output(&lines, paths);
-    inspection.record = node_helper::read_content(&lines, &record)
-        .and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    if inspection.view.member_present || inspection.view.wal_present {
-        match node_helper::read_content(&lines, &wal) {
-            Some(bytes) => {
-                inspection.view.identity = identity::parse(&bytes);
-                if inspection.view.identity.is_none() {
-                    inspection.view.identity_error =
-                        Some("its write-ahead log holds no readable metadata".to_owned());
-                }
-            }
-            None => {
-                inspection.view.identity_error =
-                    Some(format!("there is no readable write-ahead log in \"{wal}\""));
-            }
-        }
-    }
-    Ok(inspection)
+    runner.run(&commands.join(&"--"), None).await
 }
 
 fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataInspection {
-    let member = paths.member_dir();
-    let mut inspection = DataInspection {
-        view: DataView {
-            data_dir: paths.data_dir.clone(),
-            wal_dir: paths.wal_dir.clone(),
-            ..DataView::default()
-        },
-        ..DataInspection::default()
-    };
-    let data_dir = lines.iter().find_map(|line| match line {
-        Outcome::Stat(stat) if stat.path == paths.data_dir && stat.kind != Kind::Absent => {
-            Some(stat)
-        }
-        _ => None,
-    });
-    let wal_parent = paths.wal_parent();
-    let wal_parent = wal_parent.filter(|parent| *parent != paths.data_dir);
-    let device_of = |folder: &str| {
-        lines.iter().find_map(|line| match line {
-            Outcome::Stat(stat) if stat.path == folder => Some(stat.device),
-            _ => None,
-        })
-    };
-    let recovery_dir = paths.in_data_dir(crate::RECOVERY_DIRECTORY);
-    let wal_dir = paths.wal_dir.as_deref();
+    let mut inspection = DataInspection::new(paths);
+    let (view, obstacles) = (&mut inspection.view, &mut inspection.obstacles);
+    let data_dir = find_stat(lines, &paths.data_dir).filter(|stat| stat.kind != Kind::Absent);
+    let wal_parent = paths.wal_parent().filter(|path| *path != paths.data_dir);
     let is_certificate = |path: &str| paths.certificates.iter().any(|(_, file)| file == path);
     for line in lines {
         match line {
@@ -162,65 +153,37 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataIn
                     Some(parent) if Some(&stat.path) == paths.wal_dir.as_ref() => parent,
                     _ => &paths.data_dir,
                 };
-                let device = device_of(parent_dir);
-                if let Some(obstacle) = stat_obstacle(stat, paths, device, place) {
-                    inspection.obstacles.push(obstacle);
-                }
-                if stat.path == member {
-                    inspection.view.member_present = stat.kind != Kind::Absent;
+                let device = find_stat(lines, parent_dir).map(|parent| parent.device);
+                obstacles.extend(stat_obstacle(stat, paths, device, place));
+                if stat.path == paths.member_dir() {
+                    view.member_present = stat.kind != Kind::Absent;
                 }
             }
             Outcome::Entry(stat) => {
                 let is_mount = stat.kind == Kind::Folder
                     && data_dir.is_some_and(|data_dir| data_dir.device != stat.device);
                 if is_mount && hides_data(&stat.path, paths) {
-                    inspection
-                        .obstacles
-                        .push(split_data_obstacle(place, &stat.path));
+                    obstacles.push(split_data_obstacle(place, &stat.path));
                 }
-                let name = stat.path.rsplit('/').next().unwrap_or_default();
-                let parent = stat
-                    .path
-                    .strip_suffix(name)
-                    .map(|p| p.trim_end_matches('/'));
-                if stat.path.starts_with(&format!("{member}/")) {
-                    inspection.view.disk_bytes += stat.disk_bytes;
-                } else if names::is_set_aside_path(&stat.path, &member)
-                    || names::is_set_aside_path(&stat.path, &recovery_dir)
-                {
-                    inspection.view.set_aside.push(stat.path.clone());
-                }
-                if let Some((wal_folder, wal_name)) = wal_dir.and_then(|wal| wal.rsplit_once('/'))
-                    && parent == Some(wal_folder)
-                    && names::is_set_aside_path(name, wal_name)
-                {
-                    inspection.view.set_aside.push(stat.path.clone());
-                }
-                if wal_dir.is_some_and(|wal| stat.path.starts_with(&format!("{wal}/"))) {
-                    inspection.view.wal_present = true;
-                    inspection.view.disk_bytes += stat.disk_bytes;
-                }
+                record_entry(view, stat, paths);
             }
             Outcome::Space {
                 path, free_bytes, ..
-            } if *path != paths.data_dir => inspection.view.wal_free_bytes = Some(*free_bytes),
+            } if *path != paths.data_dir => view.wal_free_bytes = Some(*free_bytes),
             Outcome::Space {
                 free_bytes,
                 total_bytes,
                 read_only,
                 ..
             } => {
-                inspection.view.free_bytes = *free_bytes;
-                inspection.view.total_bytes = *total_bytes;
+                view.free_bytes = *free_bytes;
+                view.total_bytes = *total_bytes;
                 if *read_only {
-                    inspection.obstacles.push(Obstacle {
-                        refusal: RefusalId::DataNotWritable,
-                        sentence: format!(
-                            "{place}: the file system of its data is mounted read-only"
-                        ),
-                        remedy: "check `dmesg` for file system errors, then remount it writable"
-                            .to_owned(),
-                    });
+                    obstacles.push(Obstacle::new(
+                        RefusalId::DataNotWritable,
+                        format!("{place}: the file system of its data is mounted read-only"),
+                        "check `dmesg` for file system errors, then remount it writable",
+                    ));
                 }
             }
             Outcome::Failed {
@@ -231,20 +194,41 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataIn
                 ..
             } if data_dir.is_some() && command != "head" && !is_certificate(path) => {
                 // An unreadable WAL (`head`) or certificate does not prevent setting the data aside.
-                inspection
-                    .obstacles
-                    .push(failed_command_obstacle(place, command, path, tried, *errno));
+                obstacles.push(command_obstacle(place, command, path, tried, *errno));
             }
             // A rename works on a full disk, but the old data must then be moved elsewhere.
             Outcome::Probe { path, full: true } if paths.aside_dir.is_none() => {
-                inspection.obstacles.push(failed_command_obstacle(
-                    place, "probe", path, "write", ENOSPC,
-                ));
+                obstacles.push(command_obstacle(place, "probe", path, "write", ENOSPC));
             }
             _ => {}
         }
     }
     inspection
+}
+
+/// Counts an entry of the directory walk as current data, or as data that an earlier run set aside.
+fn record_entry(view: &mut DataView, stat: &Stat, paths: &DataPaths) {
+    let (path, member) = (&stat.path, paths.member_dir());
+    if path.starts_with(&format!("{member}/")) {
+        view.disk_bytes += stat.disk_bytes;
+    } else if names::is_set_aside_path(path, &member)
+        || names::is_set_aside_path(path, &paths.in_data_dir(crate::RECOVERY_DIRECTORY))
+    {
+        view.set_aside.push(path.clone());
+    }
+    let Some(wal) = &paths.wal_dir else { return };
+    let name = file_name(path);
+    let parent = path.strip_suffix(name).map(|p| p.trim_end_matches('/'));
+    if let Some((wal_folder, wal_name)) = wal.rsplit_once('/')
+        && parent == Some(wal_folder)
+        && names::is_set_aside_path(name, wal_name)
+    {
+        view.set_aside.push(path.clone());
+    }
+    if path.starts_with(&format!("{wal}/")) {
+        view.wal_present = true;
+        view.disk_bytes += stat.disk_bytes;
+    }
 }
 
 /// Whether a mount below the data directory is inside a directory that is renamed, or above one, where
@@ -257,14 +241,11 @@ fn hides_data(mount: &str, paths: &DataPaths) -> bool {
 }
 
 fn split_data_obstacle(place: &str, mount: &str) -> Obstacle {
-    Obstacle {
-        refusal: RefusalId::DataMountPoint,
-        sentence: format!(
-            "{place}: a part of its data is on another file system, mounted at \"{mount}\""
-        ),
-        remedy: "while etcd is stopped, unmount it and copy its content into that directory"
-            .to_owned(),
-    }
+    Obstacle::new(
+        RefusalId::DataMountPoint,
+        format!("{place}: a part of its data is on another file system, mounted at \"{mount}\""),
+        "while etcd is stopped, unmount it and copy its content into that directory",
+    )
 }
 
 /// Reports a file system mounted inside `path`. It would stay in place when that is renamed, and the
@@ -279,46 +260,28 @@ pub fn nested_mount_obstacle(place: &str, path: &str) -> Obstacle {
 
 /// Reports that a path cannot be renamed because it is a mount point.
 pub fn mount_point_obstacle(place: &str, path: &str) -> Obstacle {
-    Obstacle {
-        refusal: RefusalId::DataMountPoint,
-        sentence: format!("{place}: \"{path}\" is a mount point and cannot be renamed"),
-        remedy:
-            "mount its parent directory instead, or move its content by hand while etcd is stopped"
-                .to_owned(),
-    }
+    Obstacle::new(
+        RefusalId::DataMountPoint,
+        format!("{place}: \"{path}\" is a mount point and cannot be renamed"),
+        "mount its parent directory instead, or move its content by hand while etcd is stopped",
+    )
 }
 
-fn failed_command_obstacle(
-    place: &str,
-    command: &str,
-    path: &str,
-    tried: &str,
-    errno: i32,
-) -> Obstacle {
+fn command_obstacle(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> Obstacle {
     let why = node_helper::linux_error(errno);
-    let (refusal, sentence) = if command == "probe" {
-        (
-            RefusalId::DataNotWritable,
-            format!(
-                "{place}: in \"{path}\", where the data has to be renamed, {tried} fails: {why}"
-            ),
-        )
+    let remedy = if errno == ENOSPC {
+        "free some space. A replacement can also move the old data to another disk with `--aside-dir DIRECTORY`"
     } else {
-        (
-            RefusalId::HelperFailed,
-            format!("{place}: {command} of \"{path}\" fails: {why}"),
-        )
+        "fix that on the node first (`lsattr`, `mount`, `df`, the disk's health in `dmesg`)"
     };
-    Obstacle {
-        refusal,
-        sentence,
-        remedy: if errno == ENOSPC {
-            "free some space. A replacement can also move the old data to another disk with `--aside-dir DIRECTORY`"
-        } else {
-            "fix that on the node first (`lsattr`, `mount`, `df`, the disk's health in `dmesg`)"
-        }
-        .to_owned(),
+    if command == "probe" {
+        let sentence = format!(
+            "{place}: in \"{path}\", where the data has to be renamed, {tried} fails: {why}"
+        );
+        return Obstacle::new(RefusalId::DataNotWritable, sentence, remedy);
     }
+    let sentence = format!("{place}: {command} of \"{path}\" fails: {why}");
+    Obstacle::new(RefusalId::HelperFailed, sentence, remedy)
 }
 
 fn stat_obstacle(
@@ -373,12 +336,8 @@ mod tests {
     #[test]
     fn obstacles_are_read_from_the_helpers_lines() {
         let paths = DataPaths {
-            is_nested: false,
             data_dir: "/d".to_owned(),
-            wal_dir: None,
-            certificates: Vec::new(),
-            tls_files: Vec::new(),
-            aside_dir: None,
+            ..DataPaths::default()
         };
         let lines = node_helper::parse(concat!(
             "{\"did\":\"stat\",\"path\":\"/d\",\"kind\":\"folder\",\"mount_point\":true,\"ok\":true}\n",

@@ -36,7 +36,7 @@ fn default_data_dir(config: &EtcdConfig) -> String {
 
 /// The paths of etcd's files as the helper sees them. In a Docker container these are the paths in
 /// etcd's settings. Otherwise they are paths on the node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataPaths {
     pub data_dir: String,
     /// Whether etcd's data directory is `data_dir/etcd` and is set aside whole, as on RKE2 and k3s.

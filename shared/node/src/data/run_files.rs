@@ -29,33 +29,25 @@ pub async fn write_lock(
     paths: &DataPaths,
     holder: &LockHolder,
 ) -> Result<(), NodeError> {
-    let content = serde_json::to_vec(holder).map_err(|error| unexpected(runner, &error))?;
-    if write(runner, paths, names::LOCK_FILE, &content, IfExists::Keep).await? {
+    if write(runner, paths, names::LOCK_FILE, holder, IfExists::Keep).await? {
         return Ok(());
     }
     let path = paths.in_data_dir(names::LOCK_FILE);
-    let lines = ensure_success(
-        runner.description(),
-        runner.run(&["read", &path], None).await?,
-    )?;
+    let lines = runner.query(&["read", &path]).await?;
     let bytes = node_helper::read_content(&lines, &path).unwrap_or_default();
     let existing = parse_lock(&bytes);
     if existing.run == holder.run {
         // An earlier process of this run left it. The caller has checked that that process has exited.
-        let written = write(runner, paths, names::LOCK_FILE, &content, IfExists::Replace).await;
+        let written = write(runner, paths, names::LOCK_FILE, holder, IfExists::Replace).await;
         return written.map(drop);
     }
-    Err(NodeError::Refused(Box::new(Refusal::new(
-        RefusalId::AnotherReplace,
-        format!(
-            "{} has the lock file of a replacement started by {} at {} (run {})",
-            runner.description(),
-            existing.who,
-            existing.since,
-            existing.run
-        ),
-        "wait for that replacement to finish, or resume it",
-    ))))
+    let (who, since, run) = (existing.who, existing.since, existing.run);
+    let sentence = format!(
+        "{} has the lock file of a replacement started by {who} at {since} (run {run})",
+        runner.description()
+    );
+    let remedy = "wait for that replacement to finish, or resume it";
+    Err(Refusal::new(RefusalId::AnotherReplace, sentence, remedy).into())
 }
 
 /// Creates the directory for the lock file if it was moved away, or if etcd has never run. It gets the
@@ -65,14 +57,12 @@ pub async fn create_data_dir(
     paths: &DataPaths,
 ) -> Result<(), NodeError> {
     let path = paths.data_dir.as_str();
-    let lines = runner.run(&["stat", path], None).await?;
-    let is_absent = |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == node_helper::Kind::Absent);
-    if !lines.iter().any(is_absent) {
+    if !runner.is_missing(path).await? {
         return Ok(());
     }
     let parent = format!("{path}/..");
     let args = ["mkdir", path, "--", "like", &parent, path, "--private"];
-    ensure_success(runner.description(), runner.run(&args, None).await?).map(drop)
+    runner.execute(&args).await
 }
 
 /// Parses a lock file. One that cannot be parsed still counts as a lock.
@@ -90,9 +80,7 @@ pub async fn write_record(
     paths: &DataPaths,
     record: &RunRecord,
 ) -> Result<(), NodeError> {
-    let content = serde_json::to_vec(record).map_err(|error| unexpected(runner, &error))?;
-    let name = names::RECORD_FILE;
-    write(runner, paths, name, &content, IfExists::Replace).await?;
+    write(runner, paths, names::RECORD_FILE, record, IfExists::Replace).await?;
     Ok(())
 }
 
@@ -104,16 +92,15 @@ pub async fn remove_run_files(
     let lock = paths.in_data_dir(names::LOCK_FILE);
     let record = paths.in_data_dir(names::RECORD_FILE);
     let args = ["release", &lock, "--", "release", &record];
-    let lines = runner.run(&args, None).await?;
-    ensure_success(runner.description(), lines).map(drop)
+    runner.execute(&args).await
 }
 
-/// Writes a private file beside the data. Returns false if an existing file was kept.
+/// Writes a private JSON file beside the data. Returns false if an existing file was kept.
 async fn write(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
     name: &str,
-    content: &[u8],
+    content: &impl serde::Serialize,
     if_exists: IfExists,
 ) -> Result<bool, NodeError> {
     let path = paths.in_data_dir(name);
@@ -121,15 +108,12 @@ async fn write(
     if matches!(if_exists, IfExists::Keep) {
         args.push("--new");
     }
-    let lines = runner.run(&args, Some(content)).await?;
-    let is_full = |line: &Outcome| {
-        matches!(
-            line,
-            Outcome::Failed {
-                errno: ENOSPC | EDQUOT,
-                ..
-            }
-        )
+    let json = serde_json::to_vec(content)
+        .map_err(|error| NodeError::unexpected(runner.description(), error))?;
+    let lines = runner.run(&args, Some(json.as_slice())).await?;
+    let is_full = |line: &Outcome| match line {
+        Outcome::Failed { errno, .. } => [ENOSPC, EDQUOT].contains(errno),
+        _ => false,
     };
     if lines.iter().any(is_full) {
         return Err(NodeError::Full {
@@ -144,11 +128,4 @@ async fn write(
         return Ok(false);
     }
     ensure_success(runner.description(), lines).map(|_| true)
-}
-
-fn unexpected(runner: &dyn HelperRunner, why: &dyn std::fmt::Display) -> NodeError {
-    NodeError::Unexpected {
-        place: runner.description().to_owned(),
-        why: why.to_string(),
-    }
 }

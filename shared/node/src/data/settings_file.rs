@@ -3,11 +3,11 @@
 //! Replaces etcd's `--config-file` on a node, and keeps the old one as `PATH.before-STAMP`.
 
 use machine::HELPER_INPUT;
-use node_helper::{Kind, Outcome};
+use node_helper::Kind;
 
 use super::names;
 use crate::NodeError;
-use crate::transport::{HelperRunner, ensure_success};
+use crate::transport::{HelperRunner, find_stat};
 
 /// Atomically replaces etcd's config file with `text`, keeping its owner and mode. Returns the path of
 /// the backup.
@@ -17,43 +17,21 @@ pub async fn replace_settings_file(
     text: &str,
     stamp: &str,
 ) -> Result<String, NodeError> {
-    let backup_path = names::set_aside_path(path, stamp);
-    let lines = ensure_success(
-        runner.description(),
-        runner
-            .run(&["stat", path, "--", "stat", &backup_path], None)
-            .await?,
-    )?;
-    let kind_of = |wanted: &str| {
-        lines.iter().find_map(|line| match line {
-            Outcome::Stat(stat) if stat.path == wanted => Some(stat.kind),
-            _ => None,
-        })
-    };
+    let backup = names::set_aside_path(path, stamp);
+    let lines = runner.query(&["stat", path, "--", "stat", &backup]).await?;
+    let kind_of = |path: &str| find_stat(&lines, path).map(|stat| stat.kind);
     if kind_of(path) != Some(Kind::File) {
-        return Err(NodeError::Unexpected {
-            place: runner.description().to_owned(),
-            why: format!("\"{path}\" is not a regular file"),
-        });
+        let why = format!("\"{path}\" is not a regular file");
+        return Err(NodeError::unexpected(runner.description(), why));
     }
     // If an interrupted run made a backup, that one has the original content.
-    if kind_of(&backup_path) == Some(Kind::Absent) {
+    if kind_of(&backup) == Some(Kind::Absent) {
         // The backup is also written atomically, so that a partial one is never mistaken for the
         // original.
-        let args = [
-            "write",
-            &backup_path,
-            "--from",
-            path,
-            "--like",
-            path,
-            "--new",
-        ];
-        let lines = runner.run(&args, None).await?;
-        ensure_success(runner.description(), lines)?;
+        let args = ["write", &backup, "--from", path, "--like", path, "--new"];
+        runner.execute(&args).await?;
     }
     let args = ["write", path, "--from", HELPER_INPUT];
-    let lines = runner.run(&args, Some(text.as_bytes())).await?;
-    ensure_success(runner.description(), lines)?;
-    Ok(backup_path)
+    runner.execute_with_input(&args, text).await?;
+    Ok(backup)
 }

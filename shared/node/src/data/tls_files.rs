@@ -8,7 +8,7 @@ use diagnosis::model::{EtcdConfig, RefusalId};
 use node_helper::{Kind, Outcome};
 
 use crate::NodeError;
-use crate::transport::HelperRunner;
+use crate::transport::{HelperRunner, find_stat};
 use crate::view::Obstacle;
 
 const CLIENT_SETTINGS: [&str; 3] = ["cert-file", "key-file", "trusted-ca-file"];
@@ -51,12 +51,7 @@ fn path_prefixes(path: &str) -> impl Iterator<Item = &str> {
 }
 
 fn obstacle(lines: &[Outcome], files: &[String], place: &str) -> Option<Obstacle> {
-    let kind_of = |path: &str| {
-        lines.iter().find_map(|line| match line {
-            Outcome::Stat(stat) if stat.path == path => Some(stat.kind),
-            _ => None,
-        })
-    };
+    let kind_of = |path: &str| find_stat(lines, path).map(|stat| stat.kind);
     let problem = |file: &String| {
         let mut kinds = path_prefixes(file).map(kind_of);
         // The first component that is not known to be a directory decides. `None` means that all are.

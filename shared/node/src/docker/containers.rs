@@ -44,25 +44,19 @@ pub async fn find(
     name: &str,
     with_references: bool,
 ) -> Result<MemberContainers, EngineError> {
-    let all = engine
-        .list_containers(&ListFilter {
-            all: true,
-            filters: Vec::new(),
-        })
-        .await?;
+    let filter = ListFilter {
+        all: true,
+        filters: Vec::new(),
+    };
+    let all = engine.list_containers(&filter).await?;
     let mut found = MemberContainers::default();
     let mut others = Vec::new();
     for listed in &all {
         let id = listed["Id"].as_str().unwrap_or_default().to_owned();
-        let listed_names: Vec<&str> = listed["Names"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str)
+        let listed_names = strings(&listed["Names"])
             .map(|name| name.trim_start_matches('/'))
             // `/other/alias` is a link's name, not a container's.
-            .filter(|name| !name.contains('/'))
-            .collect();
+            .filter(|name| !name.contains('/'));
         for listed_name in listed_names {
             if listed_name == name {
                 found.current = inspect(engine, &id).await?;
@@ -101,6 +95,12 @@ pub async fn find(
     Ok(found)
 }
 
+/// Iterates over the strings of a JSON array, which may be missing.
+pub(super) fn strings(array: &Value) -> impl Iterator<Item = &str> {
+    let items = array.as_array().into_iter().flatten();
+    items.filter_map(Value::as_str)
+}
+
 /// Inspects a container. Returns `None` if it was removed after it was listed.
 async fn inspect(engine: &Engine, id: &str) -> Result<Option<Value>, EngineError> {
     match engine.inspect_container(id).await {
@@ -115,11 +115,8 @@ fn reference_kind(other: &Value, name: &str, id: &str) -> Option<&'static str> {
     let host = &other["HostConfig"];
     // A reference looks like `etcd`, `etcd:ro` or `/etcd:/web/db`.
     let is_target = |value: &str| {
-        let value = value
-            .split(':')
-            .next()
-            .unwrap_or_default()
-            .trim_start_matches('/');
+        let before_colon = value.split(':').next().unwrap_or_default();
+        let value = before_colon.trim_start_matches('/');
         // Docker's short IDs have 12 digits.
         value == name || (value.len() >= 12 && id.starts_with(value))
     };
@@ -128,21 +125,13 @@ fn reference_kind(other: &Value, name: &str, id: &str) -> Option<&'static str> {
         ("PidMode", "its processes"),
         ("IpcMode", "its shared memory"),
     ] {
-        if let Some(target) = host[key]
-            .as_str()
-            .and_then(|mode| mode.strip_prefix("container:"))
-            && is_target(target)
-        {
+        let mode = host[key].as_str().unwrap_or_default();
+        if mode.strip_prefix("container:").is_some_and(is_target) {
             return Some(how);
         }
     }
     for (key, how) in [("VolumesFrom", "its volumes"), ("Links", "a link")] {
-        let mut list = host[key]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str);
-        if list.any(is_target) {
+        if strings(&host[key]).any(is_target) {
             return Some(how);
         }
     }

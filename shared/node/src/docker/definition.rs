@@ -73,15 +73,11 @@ fn edit(
     source: &mut InspectSource,
     change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommandError>,
 ) -> Result<(), NotEditable> {
-    let ProcessConfig {
-        entrypoint,
-        command,
-        environment,
-    } = process_config(source);
+    let config = process_config(source);
     let mut words = CommandLine {
-        entrypoint,
-        command,
-        environment,
+        entrypoint: config.entrypoint,
+        command: config.command,
+        environment: config.environment,
     };
     change(&mut words)?;
     let edited = ProcessConfig {
@@ -98,7 +94,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use containers::inspect::EngineFacts;
 
     fn join_settings() -> JoinSettings {
         JoinSettings {
@@ -198,10 +193,7 @@ mod tests {
         assert!(matches!(error, NotEditable::ShellCommand(_)));
         assert_eq!(check_editable(&data.container), Err(error));
         let error = check_editable(&json!({ "Config": {} })).unwrap_err();
-        assert!(matches!(
-            error,
-            NotEditable::Incomplete { key: "HostConfig" }
-        ));
+        assert_eq!(error, NotEditable::Incomplete { key: "HostConfig" });
     }
 
     #[test]
@@ -283,10 +275,7 @@ mod tests {
                 "Env": ["PATH=/bin", "ETCD_FORCE_NEW_CLUSTER=true"]
             }
         }));
-        data.engine = EngineFacts {
-            api: Some((1, 45)),
-            ..EngineFacts::default()
-        };
+        data.engine.api = Some((1, 45));
         let created = body(&data);
         assert_eq!(created["Entrypoint"], Value::Null);
         // A name without a value unsets the image's variable. If it were omitted, the engine would set

@@ -2,20 +2,25 @@
 
 //! Inspects a member's Docker container, data and log to build a [`NodeView`]. The inspection writes
 //! only a temporary file.
+//!
+//! The data is read by the *node helper*, a static binary that runs in a temporary container with the
+//! member's mounts. An *obstacle* is a finding that makes the tool refuse an operation. A replacement
+//! *sets aside* (renames) the old container and data, and `--aside-dir` moves that data to another disk.
 
 use cluster::access::process_from_inspect;
-use diagnosis::model::{EtcdConfig, RefusalId, Version};
+use diagnosis::model::{ProcessObservation, RefusalId, Version};
 use jiff::Timestamp;
 use serde_json::Value;
 
+use super::mounts::{self, Mount};
 use super::node::{DockerNode, Template};
-use super::{mounts, settings_file, view};
+use super::{settings_file, view};
 use crate::NodeError;
 use crate::command_line::flags_to_remove;
 use crate::data::{self, DataInspection, DataPaths};
 use crate::fatal_line::{exit_log_line, fatal_line};
 use crate::runtime::{restarted_recently, runtime_state, runtime_text};
-use crate::view::{DataView, NodeView, Obstacle, RuntimeState};
+use crate::view::{NodeView, Obstacle, RuntimeState};
 
 /// The number of log lines that are searched for the reason of an exit.
 const LOG_LINES: u32 = 600;
@@ -31,28 +36,18 @@ impl DockerNode {
             terms: view::terms(&self.container),
             runtime: RuntimeState::Absent,
             runtime_text: "there is no such container".to_owned(),
-            restarts_by_itself: false,
-            settings: EtcdConfig::default(),
-            etcd_version: None,
-            data: DataView::default(),
-            exit_log_line: None,
-            lock: None,
-            obstacles: Vec::new(),
             set_aside_definition: containers.newest_set_aside_name.clone(),
             has_current_definition: containers.current.is_some(),
-            restart_policy: String::new(),
-            forbidden_flags: Vec::new(),
-            record: None,
-            joins_itself: false,
-            dependent_api_server: None,
-            notes: Vec::new(),
+            ..NodeView::default()
         };
         // The template is the current container, or else the newest one that was set aside.
         let Some(inspect) = containers.template().cloned() else {
             return Ok(view);
         };
+
+        // The state of the process.
         let process = process_from_inspect(&inspect, self.engine.host());
-        let has_current = containers.current.is_some();
+        let has_current = view.has_current_definition;
         if has_current {
             view.runtime = runtime_state(&process, Timestamp::now());
             view.runtime_text = runtime_text(&process);
@@ -63,6 +58,8 @@ impl DockerNode {
             self.cache.borrow_mut().restart_policy = Some(view::restart_policy_argument(&inspect));
         }
         view.restart_policy = policy;
+
+        // Its settings and data, and what would prevent changing them.
         view.obstacles = view::obstacles(&containers, &view.place);
         let template = self.build_template(containers, inspect).await;
         view.forbidden_flags = flags_to_remove(&template.config);
@@ -73,19 +70,9 @@ impl DockerNode {
             view.obstacles.extend(obstacle);
         }
         view.etcd_version = self.etcd_version(&template.inspect).await;
-        if matches!(
-            view.runtime,
-            RuntimeState::CrashLooping | RuntimeState::Stopped
-        ) {
-            // If it is stopped, skip the lines before its last start. An older crash is not the reason.
-            let since = process
-                .started_at
-                .filter(|_| view.runtime == RuntimeState::Stopped);
-            view.exit_log_line = self.exit_log_line(&template.inspect, since).await;
-        } else if has_current && restarted_recently(&process, Timestamp::now()) {
-            view.exit_log_line = self
-                .fatal_line(&template.inspect, process.finished_at)
-                .await;
+        if has_current {
+            let reason = self.exit_reason(&template.inspect, &process, view.runtime);
+            view.exit_log_line = reason.await;
         }
         view.settings = template.config;
         view.data = data.view;
@@ -96,6 +83,7 @@ impl DockerNode {
         Ok(view)
     }
 
+    /// Inspects the member's data, or returns the cached result.
     pub(super) async fn inspect_data(
         &self,
         template: &Template,
@@ -106,73 +94,34 @@ impl DockerNode {
         let paths = &template.paths;
         let all_mounts = mounts::from_inspect(&template.inspect);
         let data_mounts = mounts::data_mounts(&all_mounts, paths);
-        let mut inspection = DataInspection {
-            view: DataView {
-                data_dir: paths.data_dir.clone(),
-                wal_dir: paths.wal_dir.clone(),
-                ..DataView::default()
-            },
-            ..DataInspection::default()
-        };
+        let place = self.display_name();
+        let is_volatile = |mount: &Mount| mount.kind != "bind" && mount.kind != "volume";
+        let mut inspection = DataInspection::new(paths);
         if data_mounts.is_empty() {
+            // No other container can see the data, so assume that it exists.
             inspection.view.in_container_layer = true;
             inspection.view.member_present = true;
-            inspection.obstacles.extend(paths.aside_dir.as_ref().map(|aside| {
+            if let Some(aside) = &paths.aside_dir {
                 let what = "cannot take the data, which is in the container's own layer and stays with \
                             the old container";
-                data::aside_dir_unfit(&self.display_name(), &aside.node_path, what, "leave `--aside-dir` out")
-            }));
-        } else if let Some(volatile) = data_mounts
-            .iter()
-            .find(|mount| mount.kind != "bind" && mount.kind != "volume")
-        {
-            inspection.obstacles.push(Obstacle {
-                refusal: RefusalId::DataMountPoint,
-                sentence: format!(
-                    "{}: its data is on a mount of type {}, which is lost when the container stops",
-                    self.display_name(),
-                    volatile.kind
-                ),
-                remedy: "move the data to a host directory or a volume first".to_owned(),
-            });
+                let remedy = "leave `--aside-dir` out";
+                let obstacle = data::aside_dir_unfit(&place, &aside.node_path, what, remedy);
+                inspection.obstacles.push(obstacle);
+            }
+        } else if let Some(volatile) = data_mounts.iter().find(|mount| is_volatile(mount)) {
+            let sentence = format!(
+                "{place}: its data is on a mount of type {}, which is lost when the container stops",
+                volatile.kind
+            );
+            let remedy = "move the data to a host directory or a volume first";
+            let obstacle = Obstacle::new(RefusalId::DataMountPoint, sentence, remedy);
+            inspection.obstacles.push(obstacle);
         } else {
-            match self.helper_binary().await {
-                Err(why) => inspection.obstacles.push(Obstacle {
-                    refusal: RefusalId::NoHelper,
-                    sentence: why,
-                    remedy: "pass a helper for that architecture with `--helper-binary FILE`"
-                        .to_owned(),
-                }),
-                Ok(program) => {
-                    let inspect_paths = async |paths: &DataPaths| {
-                        let mounts = mounts::helper_mount_specs(&all_mounts, &data_mounts, paths);
-                        let runner = self.runner_with(&template.inspect, program.clone(), mounts);
-                        data::inspect(&runner, paths).await
-                    };
-                    match self.inspect_or_blame_aside_dir(paths, inspect_paths).await {
-                        Ok(result) => inspection = result,
-                        Err(error) => inspection.obstacles.push(Obstacle {
-                            refusal: RefusalId::HelperFailed,
-                            sentence: error.to_string(),
-                            remedy: "check the engine's error, and that the directories which the container mounts exist".to_owned(),
-                        }),
-                    }
-                }
+            match self.inspect_with_helper(template, &all_mounts).await {
+                Ok(result) => inspection = result,
+                Err(obstacle) => inspection.obstacles.push(obstacle),
             }
-            let dirs = paths.dirs_to_set_aside();
-            let contains_mount = |dir: &&String| all_mounts.iter().any(|m| m.is_inside(dir));
-            if let Some(path) = dirs.iter().find(contains_mount) {
-                let obstacle = data::nested_mount_obstacle(&self.display_name(), path);
-                inspection.obstacles.push(obstacle);
-            }
-            // Before Linux 5.8, the helper cannot detect a mount point, so check Docker's list too.
-            let is_mount_point = |dir: &&String| all_mounts.iter().any(|m| m.is_at(dir));
-            let mut obstacles = inspection.obstacles.iter();
-            let is_reported = obstacles.any(|known| known.refusal == RefusalId::DataMountPoint);
-            if !is_reported && let Some(path) = dirs.iter().find(is_mount_point) {
-                let obstacle = data::mount_point_obstacle(&self.display_name(), path);
-                inspection.obstacles.push(obstacle);
-            }
+            add_mount_obstacles(&mut inspection.obstacles, &all_mounts, paths, &place);
         }
         inspection.view.paths_on_node = paths
             .dirs_to_set_aside()
@@ -183,27 +132,39 @@ impl DockerNode {
         Ok(inspection)
     }
 
-    /// If the inspection fails, repeats it without `--aside-dir` to find out whether that is the cause.
-    /// An engine does not create a container that mounts a missing directory.
-    async fn inspect_or_blame_aside_dir(
+    /// Inspects data that is on a bind mount or a volume. Fails if the helper cannot run.
+    async fn inspect_with_helper(
         &self,
-        paths: &DataPaths,
-        inspect_paths: impl AsyncFn(&DataPaths) -> Result<DataInspection, NodeError>,
-    ) -> Result<DataInspection, NodeError> {
-        let result = inspect_paths(paths).await;
-        let (Err(_), Some(aside)) = (&result, &paths.aside_dir) else {
-            return result;
+        template: &Template,
+        all_mounts: &[Mount],
+    ) -> Result<DataInspection, Obstacle> {
+        let program = self.helper_binary().await.map_err(|why| {
+            let remedy = "pass a helper for that architecture with `--helper-binary FILE`";
+            Obstacle::new(RefusalId::NoHelper, why, remedy)
+        })?;
+        let data_mounts = mounts::data_mounts(all_mounts, &template.paths);
+        let inspect_paths = async |paths: &DataPaths| {
+            let mounts = mounts::helper_mount_specs(all_mounts, &data_mounts, paths);
+            let runner = self.runner_with(&template.inspect, program.clone(), mounts);
+            data::inspect(&runner, paths).await
         };
-        let without_aside_dir = DataPaths {
-            aside_dir: None,
-            ..paths.clone()
+        let why = match inspect_paths(&template.paths).await {
+            Ok(inspection) => return Ok(inspection),
+            Err(error) => error.to_string(),
         };
-        let Ok(mut inspection) = inspect_paths(&without_aside_dir).await else {
-            return result;
-        };
-        let obstacle = data::aside_dir_missing(&self.display_name(), &aside.node_path);
-        inspection.obstacles.push(obstacle);
-        Ok(inspection)
+        // An engine does not create a container that mounts a missing directory. If the inspection
+        // works without `--aside-dir`, that directory is the cause.
+        let mut paths = template.paths.clone();
+        if let Some(aside) = paths.aside_dir.take()
+            && let Ok(mut inspection) = inspect_paths(&paths).await
+        {
+            let obstacle = data::aside_dir_missing(&self.display_name(), &aside.node_path);
+            inspection.obstacles.push(obstacle);
+            return Ok(inspection);
+        }
+        let remedy =
+            "check the engine's error, and that the directories which the container mounts exist";
+        Err(Obstacle::new(RefusalId::HelperFailed, why, remedy))
     }
 
     async fn etcd_version(&self, inspect: &Value) -> Option<Version> {
@@ -217,23 +178,49 @@ impl DockerNode {
         version
     }
 
-    /// The log line that explains the exit: a panic or fatal line, or else the last line.
-    async fn exit_log_line(&self, inspect: &Value, since: Option<Timestamp>) -> Option<String> {
+    /// Finds the log line that explains why etcd is down, or why it has just restarted.
+    async fn exit_reason(
+        &self,
+        inspect: &Value,
+        process: &ProcessObservation,
+        state: RuntimeState,
+    ) -> Option<String> {
         let id = inspect["Id"].as_str()?;
-        let lines = self.engine.logs_tail(id, LOG_LINES, None).await.ok()?;
-        let lines = lines.iter().filter(|line| line.time >= since);
-        exit_log_line(lines.map(|line| line.text.as_str()))
+        let log = async |lines: u32| self.engine.logs_tail(id, lines, None).await.ok();
+        let is_stopped = state == RuntimeState::Stopped;
+        if is_stopped || state == RuntimeState::CrashLooping {
+            // If it is stopped, skip the lines before its last start. An older crash is not the reason.
+            let since = process.started_at.filter(|_| is_stopped);
+            let lines = log(LOG_LINES).await?;
+            let recent = lines.iter().filter(|line| line.time >= since);
+            exit_log_line(recent.map(|line| line.text.as_str()))
+        } else if restarted_recently(process, Timestamp::now()) {
+            let lines = log(RESTART_LOG_LINES).await?;
+            let earlier = lines.iter().filter(|line| line.time <= process.finished_at);
+            fatal_line(earlier.map(|line| line.text.as_str()))
+        } else {
+            None
+        }
     }
+}
 
-    /// The fatal line before the latest restart, if there is one.
-    async fn fatal_line(&self, inspect: &Value, ended: Option<Timestamp>) -> Option<String> {
-        let id = inspect["Id"].as_str()?;
-        let lines = self
-            .engine
-            .logs_tail(id, RESTART_LOG_LINES, None)
-            .await
-            .ok()?;
-        let earlier = lines.iter().filter(|line| line.time <= ended);
-        fatal_line(earlier.map(|line| line.text.as_str()))
+/// Reports the container's mounts that are at or inside a directory that has to be renamed.
+fn add_mount_obstacles(
+    obstacles: &mut Vec<Obstacle>,
+    mounts: &[Mount],
+    paths: &DataPaths,
+    place: &str,
+) {
+    let dirs = paths.dirs_to_set_aside();
+    let contains_mount = |dir: &&String| mounts.iter().any(|mount| mount.is_inside(dir));
+    if let Some(path) = dirs.iter().find(contains_mount) {
+        obstacles.push(data::nested_mount_obstacle(place, path));
+    }
+    // Before Linux 5.8, the helper cannot detect a mount point, so check Docker's list too.
+    let is_mount_point = |dir: &&String| mounts.iter().any(|mount| mount.is_at(dir));
+    let mut known = obstacles.iter();
+    let is_reported = known.any(|obstacle| obstacle.refusal == RefusalId::DataMountPoint);
+    if !is_reported && let Some(path) = dirs.iter().find(is_mount_point) {
+        obstacles.push(data::mount_point_obstacle(place, path));
     }
 }

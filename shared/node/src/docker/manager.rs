@@ -19,7 +19,7 @@ use jiff::Timestamp;
 use machine::Machine;
 use serde_json::Value;
 
-use super::containers::MemberContainers;
+use super::containers::{MemberContainers, strings};
 use super::node::{DockerNode, Template};
 use super::{definition, mounts, names, script};
 use crate::command_line;
@@ -147,16 +147,13 @@ impl MemberManager for DockerNode {
             self.invalidate_data_cache();
             return self.write_settings(&template, join, stamp).await;
         }
-        let inspect = containers
-            .template()
-            .ok_or_else(|| self.unexpected("the container is gone"))?;
+        let inspect = &template.inspect;
         let process = process_from_inspect(inspect, self.engine.host());
         // If the data is in the container's own layer, the right settings are not enough. The old data is
         // gone only after this run has replaced the container.
-        let all_mounts = mounts::from_inspect(&template.inspect);
-        let is_data_in_layer = mounts::data_mounts(&all_mounts, &template.paths).is_empty();
         let aside_name = names::set_aside_name(&self.container, stamp);
-        let has_no_old_data = !is_data_in_layer || containers.set_aside_names.contains(&aside_name);
+        let has_no_old_data =
+            !template.is_data_in_layer() || containers.set_aside_names.contains(&aside_name);
         if containers.current.is_some()
             && has_no_old_data
             && command_line::has_join_settings(&process.config.flags, join)
@@ -174,12 +171,8 @@ impl MemberManager for DockerNode {
         if let Some(current) = &containers.current {
             let id = current["Id"].as_str().unwrap_or_default();
             let now = base::stamp::stamp(Timestamp::now());
-            let backup_name = names::unused_set_aside_name(
-                &self.container,
-                stamp,
-                &containers.set_aside_names,
-                &now,
-            );
+            let taken = &containers.set_aside_names;
+            let backup_name = names::unused_set_aside_name(&self.container, stamp, taken, &now);
             self.engine.rename_container(id, &backup_name).await?;
         }
         let all_networks = source.engine.supports_api(1, 44);
@@ -223,11 +216,7 @@ impl MemberManager for DockerNode {
         let containers = self.containers().await?;
         self.unlock_database(&containers).await?;
         let id = saved.id.as_deref().unwrap_or_default();
-        let has_id = |inspect: &Option<Value>| {
-            inspect
-                .as_ref()
-                .is_some_and(|i| i["Id"].as_str() == Some(id))
-        };
+        let has_id = |found: &Option<Value>| found.as_ref().is_some_and(|it| it["Id"] == id);
         if !has_id(&containers.current) {
             if containers.current.is_some() || !has_id(&containers.newest_set_aside) {
                 return Err(self.unexpected("another container now has its name"));
@@ -236,9 +225,8 @@ impl MemberManager for DockerNode {
         }
         self.invalidate_data_cache();
         if saved.was_running {
-            if containers
-                .current
-                .is_some_and(|current| may_be_stopping(&current, saved))
+            if let Some(current) = &containers.current
+                && may_be_stopping(current, saved)
             {
                 self.engine.stop_container(id, None).await?;
             }
@@ -275,8 +263,7 @@ impl MemberManager for DockerNode {
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
         let template = self.template().await?;
         let mounted = mounts::from_inspect(&template.inspect);
-        let is_data_in_layer = mounts::data_mounts(&mounted, &template.paths).is_empty();
-        let what = if is_data_in_layer {
+        let what = if template.is_data_in_layer() {
             "the stopped container, with the old data in it,"
         } else {
             "the stopped container"
@@ -350,32 +337,32 @@ impl DockerNode {
 
     /// Disables restarts, stops the container and waits until it has exited.
     pub(super) async fn stop_container(&self, template: &Template) -> Result<(), NodeError> {
-        if let Some(current) = &template.containers.current {
-            let id = template.current_id().unwrap_or_default();
-            let has_restart_policy = is_auto_restart(restart_policy(current).0);
-            if has_restart_policy {
-                // An engine rejects this between two restarts (moby: "cannot update a stopped
-                // container"), so it is repeated after the stop.
-                let updated = self.engine.set_restart_policy(id, "no", 0).await;
-                // This is how podman 4 responds to an unknown API path.
-                if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = updated
-                {
-                    return Err(self.unexpected(
-                        "this engine cannot change a restart policy, so a stopped container could come back (podman 5 can)",
-                    ));
-                }
+        let Some(current) = &template.containers.current else {
+            return Ok(());
+        };
+        let id = template.current_id().unwrap_or_default();
+        let has_restart_policy = is_auto_restart(restart_policy(current).0);
+        if has_restart_policy {
+            // An engine rejects this between two restarts (moby: "cannot update a stopped
+            // container"), so it is repeated after the stop.
+            let updated = self.engine.set_restart_policy(id, "no", 0).await;
+            // This is how podman 4 responds to an unknown API path.
+            if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = updated {
+                let why = "this engine cannot change a restart policy, so a stopped container \
+                           could come back (podman 5 can)";
+                return Err(self.unexpected(why));
             }
-            if current["State"]["Paused"].as_bool() == Some(true) {
-                let path = format!("/containers/{}/unpause", docker_client::escape_segment(id));
-                self.engine.post(&path).await?;
-            }
-            self.engine.stop_container(id, None).await?;
-            self.engine
-                .wait_container(id, /* until_removed */ false, STOP_DEADLINE)
-                .await?;
-            if has_restart_policy {
-                self.engine.set_restart_policy(id, "no", 0).await?;
-            }
+        }
+        if current["State"]["Paused"].as_bool() == Some(true) {
+            let path = format!("/containers/{}/unpause", docker_client::escape_segment(id));
+            self.engine.post(&path).await?;
+        }
+        self.engine.stop_container(id, None).await?;
+        self.engine
+            .wait_container(id, /* until_removed */ false, STOP_DEADLINE)
+            .await?;
+        if has_restart_policy {
+            self.engine.set_restart_policy(id, "no", 0).await?;
         }
         Ok(())
     }
@@ -385,10 +372,8 @@ impl DockerNode {
         &self,
         containers: &MemberContainers,
     ) -> Result<(), NodeError> {
-        for id in [&containers.lock_holder, &containers.exited_lock_holder]
-            .into_iter()
-            .flatten()
-        {
+        let holders = [&containers.lock_holder, &containers.exited_lock_holder];
+        for id in holders.into_iter().flatten() {
             cleanup::remove_and_wait(&self.engine, id).await?;
         }
         Ok(())
@@ -412,9 +397,7 @@ impl DockerNode {
             if !is_of_this_run && !is_abandoned {
                 continue;
             }
-            let names = helper["Names"].as_array().into_iter().flatten();
-            let is_in_use = names
-                .filter_map(Value::as_str)
+            let is_in_use = strings(&helper["Names"])
                 .any(|name| cleanup::is_tracked(name.trim_start_matches('/')));
             if let Some(id) = helper["Id"].as_str().filter(|_| !is_in_use) {
                 cleanup::remove_and_wait(&self.engine, id).await?;

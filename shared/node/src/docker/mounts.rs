@@ -6,9 +6,10 @@
 use serde_json::{Value, json};
 
 use crate::data::DataPaths;
+use crate::paths::is_at_or_below;
 
 /// An entry of `Mounts` in a container's inspect data.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mount {
     /// `bind`, `volume`, `tmpfs`.
     pub kind: String,
@@ -18,7 +19,6 @@ pub struct Mount {
     pub source: String,
     /// Path in the container.
     pub destination: String,
-    pub writable: bool,
     /// The mounted subdirectory of a volume (Docker 26 and later), or empty.
     pub subpath: String,
 }
@@ -31,28 +31,22 @@ pub fn from_inspect(inspect: &Value) -> Vec<Mount> {
         name: text(&mount["Name"]),
         source: text(&mount["Source"]),
         destination: text(&mount["Destination"]),
-        writable: mount["RW"].as_bool().unwrap_or(false),
         subpath: subpath(inspect, &mount["Destination"]),
     });
     // `--tmpfs` appears only in `HostConfig` (moby, daemon/inspect.go).
     let in_memory = inspect["HostConfig"]["Tmpfs"].as_object();
     let in_memory = in_memory.into_iter().flatten().map(|(folder, _)| Mount {
         kind: "tmpfs".to_owned(),
-        name: String::new(),
-        source: String::new(),
         destination: folder.clone(),
-        writable: true,
-        subpath: String::new(),
+        ..Mount::default()
     });
     listed.chain(in_memory).collect()
 }
 
 /// Reads the subpath of the volume at `target`, which only `HostConfig` has.
 fn subpath(inspect: &Value, target: &Value) -> String {
-    let mut requested_mounts = inspect["HostConfig"]["Mounts"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let requested = inspect["HostConfig"]["Mounts"].as_array();
+    let mut requested_mounts = requested.into_iter().flatten();
     let requested_mount = requested_mounts.find(|mount| mount["Target"] == *target);
     let subpath = requested_mount.and_then(|mount| mount["VolumeOptions"]["Subpath"].as_str());
     subpath.unwrap_or_default().trim_matches('/').to_owned()
@@ -117,25 +111,14 @@ pub fn helper_mount_specs(mounts: &[Mount], data: &[&Mount], paths: &DataPaths) 
     requests
 }
 
-fn is_at_or_below(path: &str, folder: &str) -> bool {
-    let folder = folder.trim_end_matches('/');
-    path.trim_end_matches('/')
-        .strip_prefix(folder)
-        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
 impl Mount {
     /// An entry of `HostConfig.Mounts`. Unlike `Binds`, it never creates a missing directory.
     pub fn to_spec(&self) -> Value {
-        let source = if self.kind == "volume" {
-            &self.name
-        } else {
-            &self.source
-        };
-        let mut request = json!({
-            "Type": self.kind, "Source": source, "Target": self.destination
-        });
-        if self.kind == "volume" {
+        let is_volume = self.kind == "volume";
+        let source = if is_volume { &self.name } else { &self.source };
+        let mut request =
+            json!({ "Type": self.kind, "Source": source, "Target": self.destination });
+        if is_volume {
             // An empty volume must not be filled from the image.
             request["VolumeOptions"] = json!({ "NoCopy": true });
             if !self.subpath.is_empty() {
@@ -226,19 +209,14 @@ mod tests {
     fn certificates_on_a_mount_inside_the_data_are_not_looked_at() {
         let mount = |source: &str, destination: &str| Mount {
             kind: "bind".to_owned(),
-            name: String::new(),
             source: source.to_owned(),
             destination: destination.to_owned(),
-            writable: true,
-            subpath: String::new(),
+            ..Mount::default()
         };
         let paths = |certificate: &str| DataPaths {
-            is_nested: false,
             data_dir: "/etcd".to_owned(),
-            wal_dir: None,
             certificates: vec![("cert-file".to_owned(), certificate.to_owned())],
-            tls_files: Vec::new(),
-            aside_dir: None,
+            ..DataPaths::default()
         };
         let all = [
             mount("/data", "/etcd"),
@@ -248,10 +226,7 @@ mod tests {
         let mounted_sources = |certificate: &str| {
             let paths = paths(certificate);
             let specs = helper_mount_specs(&all, &data_mounts(&all, &paths), &paths);
-            let sources = specs
-                .iter()
-                .map(|request| request["Source"].as_str().unwrap().to_owned());
-            sources.collect::<Vec<_>>()
+            Vec::from_iter(specs.iter().map(|spec| spec["Source"].clone()))
         };
         assert_eq!(mounted_sources("/ssl/a.crt"), ["/data", "/ssl"]);
         assert_eq!(mounted_sources("/etcd/pki/a.crt"), ["/data"]);

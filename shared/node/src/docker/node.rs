@@ -11,7 +11,7 @@ use docker_client::Engine;
 use node_helper::HelperSource;
 use serde_json::Value;
 
-use super::containers::{self, MemberContainers};
+use super::containers::{self, MemberContainers, strings};
 use super::mounts;
 use super::settings_file::{self, SettingsFile};
 use crate::data::{self, AsideDir, DataInspection, DataPaths};
@@ -65,10 +65,7 @@ impl DockerNode {
     }
 
     pub(super) fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
-        NodeError::Unexpected {
-            place: self.display_name(),
-            why: why.to_string(),
-        }
+        NodeError::unexpected(&self.display_name(), why)
     }
 
     /// Discards the cached inspection of the data. Call it whenever the data changes.
@@ -112,8 +109,7 @@ impl DockerNode {
         missing_flags.retain(|flag| config.get(flag).is_none());
         self.cache.borrow_mut().missing_flags = missing_flags;
         let folder = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
-        let mut paths =
-            DataPaths::from_config(&config, if folder.is_empty() { "/" } else { folder });
+        let mut paths = DataPaths::from_config(&config, folder);
         let all_mounts = mounts::from_inspect(&inspect);
         paths
             .tls_files
@@ -160,12 +156,19 @@ impl DockerNode {
         if data_mounts.is_empty() {
             return Ok(None);
         }
-        let program = self
-            .helper_binary()
-            .await
-            .map_err(|why| self.unexpected(why))?;
         let mounts = mounts::helper_mount_specs(&all_mounts, &data_mounts, &template.paths);
-        Ok(Some(self.runner_with(&template.inspect, program, mounts)))
+        self.runner_mounting(template, mounts).await.map(Some)
+    }
+
+    /// A runner whose helper container has these entries of `HostConfig.Mounts`.
+    pub(super) async fn runner_mounting(
+        &self,
+        template: &Template,
+        mounts: Vec<Value>,
+    ) -> Result<DockerRunner<'_>, NodeError> {
+        let loaded = self.helper_binary().await;
+        let program = loaded.map_err(|why| self.unexpected(why))?;
+        Ok(self.runner_with(&template.inspect, program, mounts))
     }
 
     pub(super) fn runner_with(
@@ -174,10 +177,7 @@ impl DockerNode {
         program: Vec<u8>,
         mounts: Vec<Value>,
     ) -> DockerRunner<'_> {
-        let environment = inspect["Config"]["Env"].as_array().into_iter().flatten();
-        let path = environment
-            .filter_map(Value::as_str)
-            .find_map(|pair| pair.strip_prefix("PATH="));
+        let path = strings(&inspect["Config"]["Env"]).find_map(|pair| pair.strip_prefix("PATH="));
         DockerRunner {
             engine: &self.engine,
             connections: &self.connections,
@@ -209,11 +209,7 @@ impl DockerNode {
         if text == file.text {
             return Ok(());
         }
-        let program = self
-            .helper_binary()
-            .await
-            .map_err(|why| self.unexpected(why))?;
-        let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
+        let runner = self.runner_mounting(template, vec![mount.clone()]).await?;
         data::replace_settings_file(&runner, path, &text, stamp).await?;
         Ok(())
     }
@@ -231,6 +227,12 @@ pub(super) struct Template {
 }
 
 impl Template {
+    /// Whether the data is in the container's own layer instead of on a mount.
+    pub(super) fn is_data_in_layer(&self) -> bool {
+        let all_mounts = mounts::from_inspect(&self.inspect);
+        mounts::data_mounts(&all_mounts, &self.paths).is_empty()
+    }
+
     pub(super) fn current_id(&self) -> Option<&str> {
         self.containers.current.as_ref()?["Id"].as_str()
     }

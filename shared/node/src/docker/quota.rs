@@ -12,7 +12,7 @@ use super::{definition, names};
 use crate::quota::{
     Direction, FileEdit, QuotaChange, QuotaPlan, quota_refusal, set_quota_in_config,
 };
-use crate::transport::{HelperRunner as _, ensure_success};
+use crate::transport::HelperRunner as _;
 use crate::{JoinSettings, MemberDefinition, MemberManager as _, NodeError};
 
 impl DockerNode {
@@ -68,10 +68,8 @@ impl DockerNode {
         let has_new_quota = template.config.get(FLAG) == Some(bytes.to_string().as_str());
         let is_created_by_this_run = is_old_kept && has_new_quota;
         if new_id.is_some() && !is_created_by_this_run {
-            return Err(quota_refusal(
-                &self.display_name(),
-                "someone else has replaced or removed a container during this run",
-            ));
+            let why = "someone else has replaced or removed a container during this run";
+            return Err(quota_refusal(&self.display_name(), why));
         }
         if direction == Direction::Undo {
             self.stop_container(&template).await?;
@@ -103,30 +101,17 @@ impl DockerNode {
         edit: &FileEdit,
         direction: Direction,
     ) -> Result<(), NodeError> {
-        let file = template
-            .settings_file
-            .as_ref()
-            .and_then(|file| file.as_ref().ok());
-        let text = edit.target_content(
-            direction,
-            file.map(|file| file.text.as_str()),
-            &self.display_name(),
-        )?;
+        let file = template.settings_file.iter().flatten().next();
+        let current = file.map(|file| file.text.as_str());
+        let text = edit.target_content(direction, current, &self.display_name())?;
         let mount = file.and_then(|file| file.helper_mount.as_ref());
         let (Some(text), Some((mount, path)), Some(id)) = (text, mount, template.current_id())
         else {
             return Err(self.unexpected("the container or its config file is gone"));
         };
-        let program = self
-            .helper_binary()
-            .await
-            .map_err(|why| self.unexpected(why))?;
-        let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
+        let runner = self.runner_mounting(template, vec![mount.clone()]).await?;
         let words = ["write", path, "--from", HELPER_INPUT];
-        ensure_success(
-            runner.description(),
-            runner.run(&words, Some(text.as_bytes())).await?,
-        )?;
+        runner.execute_with_input(&words, text).await?;
         self.engine.stop_container(id, None).await?;
         Ok(self.engine.start_container(id).await?)
     }

@@ -92,38 +92,30 @@ pub(super) fn edit_obstacle(
     data_in_layer: bool,
     place: &str,
 ) -> Option<Obstacle> {
-    let obstacle_with = |why: String, remedy: &str| Obstacle {
+    let obstacle_with = |why: &str, remedy: &str| Obstacle {
         refusal: RefusalId::ConfigFile,
         sentence: format!("{place}: its settings are in \"{config_file}\", and {why}"),
         remedy: remedy.to_owned(),
     };
     let move_settings_remedy = "move `initial-cluster` and `initial-cluster-state` into a file on a mount of the node, or all settings into flags, first";
+    let uneditable = |why: &str| Some(obstacle_with(why, move_settings_remedy));
     let file = match file {
-        Err(why) => {
-            return Some(obstacle_with(
-                format!("that cannot be read: {why}"),
-                move_settings_remedy,
-            ));
-        }
         Ok(file) => file,
+        Err(why) => return uneditable(&format!("that cannot be read: {why}")),
     };
     if file.helper_mount.is_none() {
-        let why = "that is in the container's own layer".to_owned();
-        return Some(obstacle_with(why, move_settings_remedy));
+        return uneditable("that is in the container's own layer");
     }
     if data_in_layer {
-        let why = "its data is in the container's own layer".to_owned();
-        return Some(obstacle_with(
-            why,
-            "mount a directory of the node for the data first",
-        ));
+        let why = "its data is in the container's own layer";
+        let remedy = "mount a directory of the node for the data first";
+        return Some(obstacle_with(why, remedy));
     }
     // Try an edit with a placeholder value, to find out whether the file's layout allows one.
     let join = JoinSettings {
         initial_cluster: "a=b".to_owned(),
         removed: Vec::new(),
     };
-    settings_text::with_join_settings(&file.text, &join)
-        .err()
-        .map(|why| obstacle_with(why.to_string(), move_settings_remedy))
+    let error = settings_text::with_join_settings(&file.text, &join).err()?;
+    uneditable(&error.to_string())
 }

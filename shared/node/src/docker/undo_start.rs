@@ -7,7 +7,7 @@ use node_helper::{Kind, Outcome};
 use super::names;
 use super::node::DockerNode;
 use crate::data::names::set_aside_path;
-use crate::transport::{HelperRunner as _, ensure_success};
+use crate::transport::HelperRunner as _;
 use crate::{MemberDefinition, NodeError};
 
 impl DockerNode {
@@ -23,19 +23,11 @@ impl DockerNode {
         if let Some(Ok(file)) = &template.settings_file
             && let Some((mount, path)) = &file.helper_mount
         {
-            let program = self
-                .helper_binary()
-                .await
-                .map_err(|why| self.unexpected(why))?;
-            let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
+            let runner = self.runner_mounting(&template, vec![mount.clone()]).await?;
             let backup = set_aside_path(path, stamp);
-            let lines = runner.run(&["stat", &backup], None).await?;
-            let lines = ensure_success(runner.description(), lines)?;
+            let lines = runner.query(&["stat", &backup]).await?;
             if matches!(lines.first(), Some(Outcome::Stat(stat)) if stat.kind == Kind::File) {
-                let lines = runner
-                    .run(&["write", path, "--from", &backup], None)
-                    .await?;
-                ensure_success(runner.description(), lines)?;
+                runner.execute(&["write", path, "--from", &backup]).await?;
             }
             return Ok(());
         }

@@ -7,7 +7,8 @@ use diagnosis::model::RefusalId;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use super::containers::MemberContainers;
+use super::containers::{MemberContainers, strings};
+use crate::paths::file_name;
 use crate::view::{NodeWording, Obstacle};
 
 /// The Docker-specific wording of remedies.
@@ -39,11 +40,7 @@ pub fn restart_policy_argument(inspect: &Value) -> String {
 pub fn obstacles(containers: &MemberContainers, place: &str) -> Vec<Obstacle> {
     let mut found = Vec::new();
     let mut add = |refusal: RefusalId, sentence: String, remedy: &str| {
-        found.push(Obstacle {
-            refusal,
-            sentence,
-            remedy: remedy.to_owned(),
-        });
+        found.push(Obstacle::new(refusal, sentence, remedy));
     };
     let Some(template) = containers.template() else {
         return found;
@@ -108,17 +105,10 @@ fn may_be_run_by_service(inspect: &Value, now: Timestamp) -> bool {
 
 /// The etcd binary in this container.
 pub(crate) fn etcd_program(inspect: &Value) -> String {
-    let is_etcd = |word: &str| word.rsplit('/').next() == Some("etcd");
-    let path = inspect["Path"].as_str().unwrap_or_default();
-    if is_etcd(path) {
-        return path.to_owned();
-    }
-    let words = inspect["Args"].as_array().into_iter().flatten();
-    words
-        .filter_map(Value::as_str)
-        .find(|word| is_etcd(word))
-        .unwrap_or("etcd")
-        .to_owned()
+    let path = inspect["Path"].as_str();
+    let mut words = path.into_iter().chain(strings(&inspect["Args"]));
+    let program = words.find(|word| file_name(word) == "etcd");
+    program.unwrap_or("etcd").to_owned()
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use machine::systemd::{EtcdService, RancherServer, UnitError};
 use super::drop_ins::{self, JOIN_DROP_IN};
 use super::state::{Program, Service};
 use crate::JoinSettings;
+use crate::paths::file_name;
 
 const REMAPS_PATHS: &str = "gives the service paths that differ from the node's";
 const UNSUPPORTED_PROPERTIES: [(&str, &str); 9] = [
@@ -51,12 +52,10 @@ pub(super) fn check(service: &Service, running: Option<&EtcdConfig>) -> Result<(
     }
     // The first file is the unit itself. systemd applies its drop-ins in the order of their file names.
     let mut drop_in_paths = service.unit.files().skip(1);
-    let sorts_later = |path: &str| path.rsplit('/').next() > Some(JOIN_DROP_IN);
+    let sorts_later = |path: &str| file_name(path) > JOIN_DROP_IN;
     if let Some(later) = drop_in_paths.find(|path| sorts_later(path) && path.starts_with("/etc/")) {
-        return Err(UnitError::new(
-            later,
-            format!("sorts after {JOIN_DROP_IN} and could override it"),
-        ));
+        let problem = format!("sorts after {JOIN_DROP_IN} and could override it");
+        return Err(UnitError::new(later, problem));
     }
     match &service.program {
         Program::Etcd(etcd) => check_etcd(service, etcd, running),
@@ -70,16 +69,10 @@ fn check_etcd(
     running: Option<&EtcdConfig>,
 ) -> Result<(), UnitError> {
     for hook in ["ExecStartPre", "ExecStop", "ExecStopPost"] {
-        let is_harmless = |path: &str| {
-            HARMLESS_HOOKS
-                .iter()
-                .any(|name| path.rsplit('/').next() == Some(name))
-        };
+        let is_harmless = |path: &str| HARMLESS_HOOKS.contains(&file_name(path));
         if let Some(program) = service.unit.programs(hook).find(|path| !is_harmless(path)) {
-            return Err(UnitError::new(
-                format!("{hook}="),
-                format!("runs {program}, which could change etcd's data or settings"),
-            ));
+            let problem = format!("runs {program}, which could change etcd's data or settings");
+            return Err(UnitError::new(format!("{hook}="), problem));
         }
     }
     let is_temporary = ["/tmp/", "/var/tmp/"]
@@ -90,18 +83,14 @@ fn check_etcd(
     }
     // Overriding this flag would not help, because the tool removes its drop-in after the replacement.
     if etcd.config.is_true("force-new-cluster") {
-        return Err(UnitError::new(
-            "force-new-cluster",
-            "is set, so the new member would leave the cluster at its next restart",
-        ));
+        let problem = "is set, so the new member would leave the cluster at its next restart";
+        return Err(UnitError::new("force-new-cluster", problem));
     }
     for flag in ["name", "data-dir", "wal-dir", "initial-advertise-peer-urls"] {
         let value = |config: &EtcdConfig| config.get(flag).unwrap_or_default().to_owned();
         if running.is_some_and(|running| value(running) != value(&etcd.config)) {
-            return Err(UnitError::new(
-                flag,
-                "differs between the running process and the unit's files",
-            ));
+            let problem = "differs between the running process and the unit's files";
+            return Err(UnitError::new(flag, problem));
         }
     }
     // Build the files for joining with empty settings, only to find out whether that is possible.
@@ -115,14 +104,11 @@ fn check_rancher(server: &RancherServer) -> Result<(), UnitError> {
         "datastore-endpoint",
         "disable-etcd",
     ] {
-        if let Some((_, source)) = server
-            .setting(key)
-            .filter(|(value, _)| !matches!(*value, "" | "false"))
+        if let Some((value, source)) = server.setting(key)
+            && !matches!(value, "" | "false")
         {
-            return Err(UnitError::new(
-                format!("{key} in {source}"),
-                "would keep the server from joining",
-            ));
+            let problem = "would keep the server from joining";
+            return Err(UnitError::new(format!("{key} in {source}"), problem));
         }
     }
     for (value, source) in server.occurrences("etcd-arg") {
@@ -134,10 +120,8 @@ fn check_rancher(server: &RancherServer) -> Result<(), UnitError> {
         ]
         .into_iter();
         if let Some(flag) = flags.find(|flag| value.contains(flag)) {
-            return Err(UnitError::new(
-                format!("etcd-arg in {source}"),
-                format!("overrides {flag}"),
-            ));
+            let problem = format!("overrides {flag}");
+            return Err(UnitError::new(format!("etcd-arg in {source}"), problem));
         }
     }
     Ok(())

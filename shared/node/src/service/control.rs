@@ -12,10 +12,12 @@ use machine::{HELPER_INPUT, Machine};
 
 use super::drop_ins::NewFile;
 use crate::NodeError;
-use crate::transport::{HelperRunner as _, MachineRunner, ensure_success};
+use crate::transport::{HelperRunner as _, MachineRunner};
 
 /// By default, systemd waits 90 s before it kills a service, and 90 s more for it to exit.
 const TIMEOUT: Duration = Duration::from_secs(240);
+/// Keeps dependent units running, such as a kube-apiserver unit with `Requires=etcd.service`.
+const ONLY_THIS_UNIT: &str = "--job-mode=ignore-dependencies";
 
 pub(super) struct UnitControl {
     pub runner: MachineRunner,
@@ -25,13 +27,8 @@ pub(super) struct UnitControl {
 impl UnitControl {
     pub fn new(machine: Arc<dyn Machine>, name: String) -> Self {
         let description = format!("{name} on {}", machine.name());
-        Self {
-            runner: MachineRunner {
-                description,
-                machine,
-            },
-            name,
-        }
+        let runner = MachineRunner::new(description, machine);
+        Self { runner, name }
     }
 
     pub fn machine(&self) -> &dyn Machine {
@@ -42,10 +39,7 @@ impl UnitControl {
     pub fn error(&self, why: impl std::fmt::Display) -> NodeError {
         match self.machine().check_connection() {
             Err(lost) => NodeError::from_machine(lost),
-            Ok(()) => NodeError::Unexpected {
-                place: self.runner.description.clone(),
-                why: why.to_string(),
-            },
+            Ok(()) => NodeError::unexpected(&self.runner.description, why),
         }
     }
 
@@ -79,22 +73,11 @@ impl UnitControl {
     ) -> Result<Vec<String>, NodeError> {
         let lines = lines.to_string();
         let since = since.map(|time| format!("--since=@{}", time.as_second()));
-        let mut command = vec![
-            "journalctl",
-            "--quiet",
-            "--output=cat",
-            "--lines",
-            &lines,
-            "--unit",
-            &self.name,
-        ];
+        let mut command = vec!["journalctl", "--quiet", "--output=cat"];
+        command.extend(["--lines", lines.as_str(), "--unit", self.name.as_str()]);
         command.extend(since.as_deref());
-        Ok(self
-            .run(&command)
-            .await?
-            .lines()
-            .map(str::to_owned)
-            .collect())
+        let output = self.run(&command).await?;
+        Ok(output.lines().map(str::to_owned).collect())
     }
 
     /// A shell command for the node, as the operator would type it where the plugin runs.
@@ -108,12 +91,9 @@ impl UnitControl {
             return format!("{sudo} {command}");
         }
         // In `SOURCE >PATH`, only the write needs root. If a quote follows, the `>` may be quoted text.
-        match command
-            .rsplit_once(" >")
-            .filter(|(_, path)| !path.contains('\''))
-        {
-            Some((source, path)) => format!("{source} | {sudo} tee {path}"),
-            None => format!("printf %s {} | {sudo} sh", quote(command)),
+        match command.rsplit_once(" >") {
+            Some((source, path)) if !path.contains('\'') => format!("{source} | {sudo} tee {path}"),
+            _ => format!("printf %s {} | {sudo} sh", quote(command)),
         }
     }
 
@@ -123,14 +103,6 @@ impl UnitControl {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
             Err(error) => Err(self.error(format!("cannot read {path}: {error}"))),
         }
-    }
-
-    pub async fn run_helper(&self, args: &[&str], input: Option<&[u8]>) -> Result<(), NodeError> {
-        ensure_success(
-            &self.runner.description,
-            self.runner.run(args, input).await?,
-        )
-        .map(drop)
     }
 
     /// Writes each file atomically and durably, in order.
@@ -145,7 +117,7 @@ impl UnitControl {
                 .as_deref()
                 .map_or(["--mode", "644"], |like| ["--like", like]);
             let args = ["write", &file.path, "--from", HELPER_INPUT, option, value];
-            self.run_helper(&args, Some(file.text.as_bytes())).await?;
+            self.runner.execute_with_input(&args, &file.text).await?;
         }
         Ok(())
     }
@@ -169,20 +141,24 @@ impl UnitControl {
 
     /// Starts the unit without waiting, because etcd is ready only after it has received all data.
     pub async fn start(&self) -> Result<(), NodeError> {
-        // This clears the start rate limit. It fails if the unit is not loaded, which needs no reset.
-        let _ = self.run(&["systemctl", "reset-failed", &self.name]).await;
-        self.run(&["systemctl", "start", "--no-block", &self.name])
-            .await
-            .map(drop)
+        self.reset_failed().await;
+        let start = ["systemctl", "start", "--no-block", &self.name];
+        self.run(&start).await.map(drop)
     }
 
-    /// The command that stops the unit, but not a kube-apiserver unit with `Requires=etcd.service`.
+    /// Restarts the unit. systemd finishes the job even if this process is killed.
+    pub async fn restart(&self) -> Result<(), NodeError> {
+        self.reset_failed().await;
+        let restart = ["systemctl", "restart", ONLY_THIS_UNIT, &self.name];
+        self.run(&restart).await.map(drop)
+    }
+
+    /// Clears the start rate limit. That fails if the unit is not loaded, which needs no reset.
+    async fn reset_failed(&self) {
+        let _ = self.run(&["systemctl", "reset-failed", &self.name]).await;
+    }
+
     pub(crate) fn stop_command(&self) -> [&str; 4] {
-        [
-            "systemctl",
-            "stop",
-            "--job-mode=ignore-dependencies",
-            &self.name,
-        ]
+        ["systemctl", "stop", ONLY_THIS_UNIT, &self.name]
     }
 }

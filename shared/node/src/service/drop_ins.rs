@@ -38,16 +38,11 @@ impl NewFile {
     /// The shell commands that write it.
     pub fn commands(&self) -> Vec<String> {
         let mut commands = vec![join(["mkdir", "-p", self.directory()])];
-        commands.extend(
-            self.permissions_from
-                .as_ref()
-                .map(|like| join(["cp", "-p", like, &self.path])),
-        );
-        commands.push(format!(
-            "printf '%s\\n' {} >{}",
-            join(self.text.lines()),
-            quote(&self.path)
-        ));
+        if let Some(like) = &self.permissions_from {
+            commands.push(join(["cp", "-p", like, &self.path]));
+        }
+        let (lines, path) = (join(self.text.lines()), quote(&self.path));
+        commands.push(format!("printf '%s\\n' {lines} >{path}"));
         commands
     }
 }
@@ -76,10 +71,8 @@ pub(super) fn guard_drop_in(unit: &str) -> NewFile {
 /// Builds the join drop-in. It lifts the start timeout, which a large database could exceed.
 pub(super) fn join_drop_in(unit: &str, lines: &str) -> NewFile {
     // 0 disables the timeout in every version; `infinity` needs systemd 229.
-    NewFile::new(
-        path(unit, JOIN_DROP_IN),
-        &format!("[Service]\nTimeoutStartSec=0\n{lines}"),
-    )
+    let text = format!("[Service]\nTimeoutStartSec=0\n{lines}");
+    NewFile::new(path(unit, JOIN_DROP_IN), &text)
 }
 
 /// The files that make an etcd service join the cluster, with the drop-in last. Each setting is
@@ -97,17 +90,12 @@ pub(super) fn join_files(
     };
     if let (Some(file), Some(text)) = (&service.config.config_file, &service.config_text) {
         let text = settings_text::with_join_settings(text, settings).map_err(|_| {
-            UnitError::new(
-                format!("--config-file={file}"),
-                "cannot be edited line by line",
-            )
+            let problem = "cannot be edited line by line";
+            UnitError::new(format!("--config-file={file}"), problem)
         })?;
         let copy = path(unit, JOIN_CONFIG);
-        if command_line
-            .command
-            .iter()
-            .any(|word| matches!(parse_flag(word), Some(("config-file", _))))
-        {
+        let names_file = |word: &String| matches!(parse_flag(word), Some(("config-file", _)));
+        if command_line.command.iter().any(names_file) {
             // With a configuration file, etcd ignores all other flags.
             command_line.command = vec![format!("--config-file={copy}")];
         } else {
@@ -126,39 +114,17 @@ pub(super) fn join_files(
             .map_err(|_| UnitError::new("ExecStart=", "has several flags in one argument"))?;
     }
 
-    // Override the variables that differ. First give each changed or removed one an empty value, which etcd
-    // ignores. Then fill in the new values of those that were changed or added.
-    let replaced = service
-        .environment
-        .iter()
-        .filter(|pair| !command_line.environment.contains(pair));
-    let mut variables: std::collections::BTreeMap<_, _> = replaced
-        .filter_map(|pair| Some((pair.split_once('=')?.0, "")))
-        .collect();
-    for pair in &command_line.environment {
-        if let Some((name, value)) = pair.split_once('=')
-            && (variables.contains_key(name) || !service.environment.contains(pair))
-        {
-            variables.insert(name, value);
-        }
-    }
     let mut lines = String::new();
-    if !variables.is_empty() {
-        let text: String = variables
-            .iter()
-            .map(|(name, value)| format!("{name}={}\n", quoted(value)))
-            .collect();
+    let text = environment_overrides(&service.environment, &command_line.environment);
+    if !text.is_empty() {
         let file = path(unit, JOIN_ENVIRONMENT);
         // `Environment=` would not do: the operator's environment files override it.
         lines += &format!("EnvironmentFile={file}\n");
         files.push(NewFile::new(file, &text));
     }
     if command_line.command != service.arguments {
-        let command = service
-            .launcher
-            .iter()
-            .chain([&service.binary])
-            .chain(&command_line.command);
+        let program = service.launcher.iter().chain([&service.binary]);
+        let command = program.chain(&command_line.command);
         // systemd expands `%` and `$` unless they are doubled.
         let command: Vec<_> = command
             .map(|word| quoted(word).replace('%', "%%").replace('$', "$$"))
@@ -170,13 +136,28 @@ pub(super) fn join_files(
     Ok(files)
 }
 
+/// Builds the environment file that turns the variables `old` into `new`. It is empty if none differs.
+fn environment_overrides(old: &[String], new: &[String]) -> String {
+    // Give each changed or removed variable an empty value, which etcd ignores.
+    let replaced = old.iter().filter(|pair| !new.contains(pair));
+    let mut variables: std::collections::BTreeMap<_, _> = replaced
+        .filter_map(|pair| Some((pair.split_once('=')?.0, "")))
+        .collect();
+    // Fill in the new values of those that were changed or added.
+    for pair in new {
+        if let Some((name, value)) = pair.split_once('=')
+            && (variables.contains_key(name) || !old.contains(pair))
+        {
+            variables.insert(name, value);
+        }
+    }
+    let line = |(name, value): (&str, &str)| format!("{name}={}\n", quoted(value));
+    variables.into_iter().map(line).collect()
+}
+
 fn quoted(text: &str) -> String {
-    format!(
-        "\"{}\"",
-        text.replace('\\', "\\\\")
-            .replace('"', "\\\"")
-            .replace('\n', "\\n")
-    )
+    let escaped = text.replace('\\', "\\\\").replace('"', "\\\"");
+    format!("\"{}\"", escaped.replace('\n', "\\n"))
 }
 
 #[cfg(test)]

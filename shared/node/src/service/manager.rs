@@ -119,14 +119,11 @@ impl MemberManager for ServiceManager {
     }
 
     async fn stop(&self) -> Result<(), NodeError> {
-        let service = self.load().await?;
-        self.control
-            .write(&[drop_ins::guard_drop_in(&self.control.name)])
-            .await?;
-        self.control
-            .remove_and_reload(&service.join_paths())
-            .await?;
-        self.control.run(&self.control.stop_command()).await?;
+        let (service, control) = (self.load().await?, &self.control);
+        let guard = drop_ins::guard_drop_in(&control.name);
+        control.write(&[guard]).await?;
+        control.remove_and_reload(&service.join_paths()).await?;
+        control.run(&control.stop_command()).await?;
         if self.rancher == Some(Distribution::Rke2) {
             self.stop_pod(&service).await?;
         }
@@ -196,43 +193,28 @@ impl MemberManager for ServiceManager {
         for log in pod_logs(machine).await.iter().rev().take(2).rev() {
             let tail = file_tail(machine, &log.path).await.unwrap_or_default();
             // Each line begins with a time, a stream and a tag.
-            messages.extend(
-                tail.lines
-                    .iter()
-                    .filter_map(|line| line.splitn(4, ' ').last())
-                    .map(str::to_owned),
-            );
+            for line in &tail.lines {
+                messages.extend(line.splitn(4, ' ').last().map(str::to_owned));
+            }
         }
         Ok(messages.split_off(messages.len().saturating_sub(lines as usize)))
     }
 
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
         let (service, runner) = (self.load().await?, &self.control.runner);
-        let leftover = |kind, what: &str, path: String| Leftover {
-            kind,
-            what: what.to_owned(),
-            name: path.clone(),
-            inner_path: path,
-        };
         let mut leftovers = data::list_copies(runner, &service.paths).await?;
         for path in data::inspect(runner, &service.paths).await?.view.set_aside {
-            leftovers.push(leftover(LeftoverKind::Data, "the data in", path));
+            leftovers.push(Leftover::at_path(LeftoverKind::Data, "the data in", path));
         }
         if let Program::Rancher(server) = &service.program {
-            let names = runner
-                .machine
-                .list(&server.data_path("agent"))
-                .await
-                .unwrap_or_default();
-            for stamp in names
-                .iter()
-                .filter_map(|name| data::names::set_aside_stamp(name, "etcd.yaml"))
-            {
-                leftovers.push(leftover(
-                    LeftoverKind::Definition,
-                    "the manifest",
-                    backup_manifest_path(server, stamp),
-                ));
+            let names = runner.machine.list(&server.data_path("agent")).await;
+            for name in names.unwrap_or_default() {
+                if let Some(stamp) = data::names::set_aside_stamp(&name, "etcd.yaml") {
+                    let path = backup_manifest_path(server, stamp);
+                    let manifest =
+                        Leftover::at_path(LeftoverKind::Definition, "the manifest", path);
+                    leftovers.push(manifest);
+                }
             }
         }
         Ok(leftovers)
@@ -250,23 +232,17 @@ impl MemberManager for ServiceManager {
         let name = self.control.name.as_str();
         let mut commands = Vec::new();
         match step {
-            NodeStep::Save => commands.extend(
-                self.rancher
-                    .is_none()
-                    .then(|| join(["systemctl", "cat", name])),
-            ),
+            // The unit of an RKE2 or k3s server can contain the token.
+            NodeStep::Save if self.rancher.is_some() => {}
+            NodeStep::Save => commands.push(join(["systemctl", "cat", name])),
             NodeStep::Stop => {
                 commands = drop_ins::guard_drop_in(name).commands();
-                commands.extend([
-                    "systemctl daemon-reload".to_owned(),
-                    join(self.control.stop_command()),
-                ]);
-                if self.rancher == Some(Distribution::Rke2) {
-                    commands.extend(
-                        self.initial_service.get().map(|service| {
-                            join(["fuser", "-k", "-TERM", &service.paths.database()])
-                        }),
-                    );
+                commands.push("systemctl daemon-reload".to_owned());
+                commands.push(join(self.control.stop_command()));
+                if self.rancher == Some(Distribution::Rke2)
+                    && let Some(service) = self.initial_service.get()
+                {
+                    commands.push(join(["fuser", "-k", "-TERM", &service.paths.database()]));
                 }
             }
             NodeStep::SetAside { view, stamp } => {
@@ -312,11 +288,8 @@ impl ServiceManager {
                 .map_err(|error| self.unit_obstacle(&error)),
             Program::Rancher(server) => {
                 let config = self.join_config(server).await;
-                config.map(|file| {
-                    file.into_iter()
-                        .chain([drop_ins::join_drop_in(name, "")])
-                        .collect()
-                })
+                let drop_in = drop_ins::join_drop_in(name, "");
+                config.map(|file| file.into_iter().chain([drop_in]).collect())
             }
         };
         files.map_err(|obstacle| self.refuse(obstacle))

@@ -51,11 +51,8 @@ impl ServiceManager {
     }
 
     async fn peer_settings(&self, server: &RancherServer, host: &str) -> Option<RancherServer> {
-        let node = self
-            .nodes
-            .all()
-            .into_iter()
-            .find(|node| node.has_name(host))?;
+        let nodes = self.nodes.all();
+        let node = nodes.into_iter().find(|node| node.has_name(host))?;
         let (machine, name) = (node.machine.ok()?, node.installation?.unit?);
         let unit = Unit::list(machine.as_ref(), &[&name]).await.ok()?.pop()?;
         let peer = RancherServer::load(machine.as_ref(), server.distribution, Some(&unit)).await;

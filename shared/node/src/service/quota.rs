@@ -24,19 +24,14 @@ impl ServiceManager {
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         let (service, place) = (self.load().await?, &self.control.runner.description);
         if service.has_guard_drop_in() || service.has_join_drop_in() {
-            return Err(quota_refusal(
-                place,
-                "it still has a drop-in of an earlier run",
-            ));
+            let why = "it still has a drop-in of an earlier run";
+            return Err(quota_refusal(place, why));
         }
         self.check_hidden_settings(&service).await?;
-        let edit = self.quota_edit(&service, bytes).await?;
-        let edit = edit.ok_or_else(|| {
-            quota_refusal(
-                place,
-                "its quota is not set as a plain number that can be edited",
-            )
-        })?;
+        let Some(edit) = self.quota_edit(&service, bytes).await? else {
+            let why = "its quota is not set as a plain number that can be edited";
+            return Err(quota_refusal(place, why));
+        };
         let limits =
             ["MemoryMax", "MemoryLimit"].map(|name| service.unit.get(name).parse::<u64>().ok());
         Ok(QuotaPlan {
@@ -50,28 +45,19 @@ impl ServiceManager {
         let variables = self.control.run(&["systemctl", "show-environment"]).await?;
         let mut names = variables.lines().filter_map(|line| line.split('=').next());
         if let Some(name) = names.find(|name| name.starts_with("ETCD_")) {
-            return Err(
-                self.unchecked_settings_error(&format!("systemd's own environment sets {name}"))
-            );
+            let why = format!("systemd's own environment sets {name}");
+            return Err(self.unchecked_settings_error(&why));
         }
         // Look for drop-ins that are not loaded. systemd's `NeedDaemonReload` misses a new drop-in directory.
         for root in ["/etc", "/run", "/usr/lib"] {
             let directory = format!("{root}/systemd/system/{}.d", self.control.name);
-            let names = self
-                .control
-                .machine()
-                .list(&directory)
-                .await
-                .unwrap_or_default();
+            let names = self.control.machine().list(&directory).await;
             let is_drop_in = |name: &&String| name.ends_with(".conf") && !name.starts_with('.');
-            let mut others = names
-                .iter()
-                .filter(is_drop_in)
-                .filter(|name| *name != DROP_IN);
+            let found = names.iter().flatten().filter(is_drop_in);
+            let mut others = found.filter(|name| *name != DROP_IN);
             if let Some(name) = others.find(|name| !service.unit.has_drop_in(name)) {
-                return Err(self.unchecked_settings_error(&format!(
-                    "systemd has not loaded \"{directory}/{name}\""
-                )));
+                let why = format!("systemd has not loaded \"{directory}/{name}\"");
+                return Err(self.unchecked_settings_error(&why));
             }
         }
         Ok(())
@@ -102,10 +88,8 @@ impl ServiceManager {
             let text = format!("[Service]\nEnvironment={QUOTA_VARIABLE}={bytes}\n");
             let file = NewFile::new(drop_ins::path(&self.control.name, DROP_IN), &text);
             // An empty assignment in an environment file would override the drop-in.
-            let is_unset = !etcd
-                .environment
-                .iter()
-                .any(|pair| pair.starts_with(QUOTA_VARIABLE));
+            let mut variables = etcd.environment.iter();
+            let is_unset = !variables.any(|pair| pair.starts_with(QUOTA_VARIABLE));
             let before = self.read_file(&file.path).await?;
             return Ok(is_unset.then_some(FileEdit {
                 path: file.path,
@@ -117,10 +101,8 @@ impl ServiceManager {
         let paths = Vec::from_iter(service.unit.files().chain(environment));
         // A later file overrides an earlier one.
         for path in paths.into_iter().rev() {
-            if let Some(edit) = self
-                .edit_file(path, |text| replace_quota_value(text, old, bytes))
-                .await?
-            {
+            let set_quota = |text: &str| replace_quota_value(text, old, bytes);
+            if let Some(edit) = self.edit_file(path, set_quota).await? {
                 return Ok(Some(edit));
             }
         }
@@ -169,13 +151,12 @@ impl ServiceManager {
             Some(text) => {
                 // An existing file keeps its owner and mode.
                 let permissions_from = current.map(|_| path.clone());
-                control
-                    .write(&[NewFile {
-                        path,
-                        text: text.to_owned(),
-                        permissions_from,
-                    }])
-                    .await?;
+                let file = NewFile {
+                    path,
+                    text: text.to_owned(),
+                    permissions_from,
+                };
+                control.write(&[file]).await?;
                 control.reload().await?;
             }
             None => control.remove_and_reload(&[path]).await?,
@@ -190,17 +171,6 @@ impl ServiceManager {
                 self.unchecked_settings_error("reloading systemd changed more than the quota")
             );
         }
-        // This clears the start rate limit. It fails if the unit is not loaded, which needs no reset.
-        let _ = control
-            .run(&["systemctl", "reset-failed", &control.name])
-            .await;
-        // systemd finishes the job even if this process is killed. Units that require etcd keep running.
-        let restart = [
-            "systemctl",
-            "restart",
-            "--job-mode=ignore-dependencies",
-            &control.name,
-        ];
-        control.run(&restart).await.map(drop)
+        control.restart().await
     }
 }

@@ -16,6 +16,7 @@ use serde_json::json;
 
 use super::drop_ins::{JOIN_CONFIG, NewFile};
 use super::state::{Service, ServiceManager};
+use crate::transport::HelperRunner as _;
 use crate::view::Obstacle;
 use crate::{NodeError, data};
 
@@ -36,12 +37,10 @@ impl ServiceManager {
         &self,
         server: &RancherServer,
     ) -> Result<Option<NewFile>, Obstacle> {
+        let place = &self.control.runner.description;
         let obstacle = |problem: String, remedy: String| Obstacle {
             refusal: RefusalId::JoinServer,
-            sentence: format!(
-                "{} could not rejoin the cluster: {problem}",
-                self.control.runner.description
-            ),
+            sentence: format!("{place} could not rejoin the cluster: {problem}"),
             remedy,
         };
         let temporary = format!("{}/{JOIN_CONFIG}", server.drop_in_directory);
@@ -55,9 +54,8 @@ impl ServiceManager {
                 )
             })?;
             // A greater source takes precedence, so the tool's file could not override this setting.
-            if let Some((_, source)) = server
-                .setting("server")
-                .filter(|(_, source)| **source > SettingSource::File(temporary.clone()))
+            if let Some((_, source)) = server.setting("server")
+                && *source > SettingSource::File(temporary.clone())
             {
                 return Err(obstacle(
                     format!("--server in {source} does not name another healthy server"),
@@ -85,15 +83,14 @@ impl ServiceManager {
                 text += &format!("token-file: {}\n", json!(file));
             }
         }
-        Ok(
-            (!text.is_empty()).then(|| match needs_permanent_config(server) {
-                true => NewFile::new(
-                    permanent_path(server),
-                    &format!("# {RESET_WARNING}\n{text}"),
-                ),
-                false => NewFile::new(temporary, &text),
-            }),
-        )
+        let file = match needs_permanent_config(server) {
+            true => NewFile::new(
+                permanent_path(server),
+                &format!("# {RESET_WARNING}\n{text}"),
+            ),
+            false => NewFile::new(temporary, &text),
+        };
+        Ok((!text.is_empty()).then_some(file))
     }
 
     /// The hosts of the servers through which this one would join.
@@ -142,10 +139,8 @@ impl ServiceManager {
     }
 
     pub(super) async fn write_join_config(&self, server: &RancherServer) -> Result<(), NodeError> {
-        let file = self
-            .join_config(server)
-            .await
-            .map_err(|obstacle| self.refuse(obstacle))?;
+        let config = self.join_config(server).await;
+        let file = config.map_err(|obstacle| self.refuse(obstacle))?;
         self.control.write(file.as_slice()).await
     }
 
@@ -159,16 +154,11 @@ impl ServiceManager {
                     .control
                     .error(format!("etcd (pid {}) does not exit", process.pid)));
             }
-            let signal = if process.is_suspended || began.elapsed() > GRACE_PERIOD {
-                "KILL"
-            } else {
-                "TERM"
-            };
+            let needs_force = process.is_suspended || began.elapsed() > GRACE_PERIOD;
+            let signal = if needs_force { "KILL" } else { "TERM" };
             // `kill` fails if etcd has just exited, which the next iteration detects.
-            let _ = self
-                .control
-                .run(&["sh", "-c", &format!("kill -{signal} {}", process.pid)])
-                .await;
+            let kill = format!("kill -{signal} {}", process.pid);
+            let _ = self.control.run(&["sh", "-c", &kill]).await;
             tokio::time::sleep(Duration::from_millis(250)).await;
         }
         Ok(())
@@ -181,9 +171,8 @@ impl ServiceManager {
             return Ok(());
         }
         let backup = backup_manifest_path(server, &base::stamp::stamp(jiff::Timestamp::now()));
-        self.control
-            .run_helper(&["rename", &manifest, &backup], None)
-            .await
+        let rename = ["rename", &manifest, &backup];
+        self.control.runner.execute(&rename).await
     }
 }
 

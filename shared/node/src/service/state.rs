@@ -5,7 +5,7 @@
 use std::cell::{Cell, OnceCell};
 
 use cluster::access::DiscoveredNodes;
-use diagnosis::model::{Distribution, EtcdConfig, Refusal, RefusalId, Version};
+use diagnosis::model::{Distribution, EtcdConfig, RefusalId, Version};
 use machine::systemd::{EtcdService, GUARD_DROP_IN, RancherServer, Unit, UnitError};
 
 use super::control::UnitControl;
@@ -91,25 +91,17 @@ impl ServiceManager {
             let paths = DataPaths {
                 data_dir: server.data_path("server/db"),
                 is_nested: true,
-                wal_dir: None,
-                certificates: Vec::new(),
-                tls_files: Vec::new(),
-                aside_dir: None,
+                ..DataPaths::default()
             };
             (config, paths, Program::Rancher(server))
         } else {
             let etcd = EtcdService::load(machine, &unit).await.map_err(refuse)?;
-            (
-                etcd.config.clone(),
-                DataPaths::from_config(&etcd.config, &etcd.working_directory),
-                Program::Etcd(etcd),
-            )
+            let paths = DataPaths::from_config(&etcd.config, &etcd.working_directory);
+            (etcd.config.clone(), paths, Program::Etcd(etcd))
         };
         if !paths.data_dir.starts_with('/') {
-            return Err(refuse(UnitError::new(
-                "data-dir",
-                "is not an absolute path",
-            )));
+            let problem = "is not an absolute path";
+            return Err(refuse(UnitError::new("data-dir", problem)));
         }
         paths
             .tls_files
@@ -131,10 +123,8 @@ impl ServiceManager {
         };
         let initial = self.initial_service.get_or_init(|| service.clone());
         if initial.paths.dirs_to_set_aside() != service.paths.dirs_to_set_aside() {
-            return Err(refuse(UnitError::new(
-                "data-dir or wal-dir",
-                "has changed since the plan was made",
-            )));
+            let problem = "has changed since the plan was made";
+            return Err(refuse(UnitError::new("data-dir or wal-dir", problem)));
         }
         Ok(service)
     }
@@ -166,11 +156,7 @@ impl ServiceManager {
     pub(super) fn refuse(&self, obstacle: Obstacle) -> NodeError {
         match self.control.machine().check_connection() {
             Err(lost) => NodeError::from_machine(lost),
-            Ok(()) => NodeError::Refused(Box::new(Refusal::new(
-                obstacle.refusal,
-                obstacle.sentence,
-                obstacle.remedy,
-            ))),
+            Ok(()) => obstacle.into_refusal().into(),
         }
     }
 }

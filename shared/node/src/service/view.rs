@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Inspects a member's systemd unit, process and data to build a [`NodeView`].
+//!
+//! During a replacement, the tool's *guard* drop-in keeps the unit from starting, and its *join* drop-in
+//! holds the settings for joining. An *obstacle* is a finding that makes the tool refuse an operation.
 
 use base::shell::join;
 use cluster::access::{RunningServer, running_servers};
 use diagnosis::model::{Distribution, Version};
 use jiff::Timestamp;
-use machine::systemd::UnitError;
+use machine::systemd::{RancherServer, UnitError};
 
 use super::rancher::permanent_config_note;
 use super::state::{Program, Service, ServiceManager};
@@ -49,17 +52,12 @@ impl ServiceManager {
             settings: service.config.clone(),
             etcd_version,
             data: inspection.view,
-            exit_log_line: None,
             lock: inspection.lock,
             obstacles: inspection.obstacles,
-            set_aside_definition: None,
             has_current_definition: true,
-            restart_policy: String::new(),
-            forbidden_flags: Vec::new(),
             record: inspection.record,
             joins_itself: self.rancher.is_some(),
-            dependent_api_server: None,
-            notes: Vec::new(),
+            ..NodeView::default()
         };
         view.data.paths_on_node = service.paths.dirs_to_set_aside();
         view.data.locked_by_us = is_database_locked;
@@ -69,66 +67,72 @@ impl ServiceManager {
             view.exit_log_line = self.exit_log_line().await;
         }
 
+        self.check_unit(&service, etcd, &mut view);
+        match &service.program {
+            Program::Etcd(_) => view.forbidden_flags = flags_to_remove(&service.config),
+            Program::Rancher(server) => self.inspect_rancher(&service, server, &mut view).await?,
+        }
+        Ok(view)
+    }
+
+    /// Adds an obstacle for each problem with the unit's settings.
+    fn check_unit(&self, service: &Service, etcd: Option<RunningServer>, view: &mut NodeView) {
         // The settings of the running process are unknown if its config file is gone. Only then is
         // `config-file` still among its flags.
         let running = etcd
             .map(|etcd| etcd.config)
             .filter(|config| config.get("config-file").is_none());
-        let mut problems = Vec::from_iter(checks::check(&service, running.as_ref()).err());
+        let mut problems = Vec::from_iter(checks::check(service, running.as_ref()).err());
         let advertised = service.config.urls("initial-advertise-peer-urls");
         if self.rancher.is_none() && !self.peer_urls.iter().all(|url| advertised.contains(url)) {
-            problems.push(UnitError::new(
-                "initial-advertise-peer-urls",
-                format!("is not {}", self.peer_urls.join(",")),
-            ));
+            let problem = format!("is not {}", self.peer_urls.join(","));
+            problems.push(UnitError::new("initial-advertise-peer-urls", problem));
         }
         // During a replacement, the pending change can be a drop-in that an interrupted run wrote.
         if service.unit.get("NeedDaemonReload") == "yes" && view.lock.is_none() {
-            problems.push(UnitError::new(
-                "NeedDaemonReload=yes",
-                "means that its files have changed since systemd loaded them",
-            ));
+            let problem = "means that its files have changed since systemd loaded them";
+            problems.push(UnitError::new("NeedDaemonReload=yes", problem));
         }
         view.obstacles
             .extend(problems.iter().map(|problem| self.unit_obstacle(problem)));
+    }
 
-        let Program::Rancher(server) = &service.program else {
-            view.forbidden_flags = flags_to_remove(&service.config);
-            return Ok(view);
-        };
+    /// Adds the notes for an RKE2 or k3s server, and whether it can join or is already joining.
+    async fn inspect_rancher(
+        &self,
+        service: &Service,
+        server: &RancherServer,
+        view: &mut NodeView,
+    ) -> Result<(), NodeError> {
         view.notes.push(format!(
             "Replacing a member on {} is experimental. It was tested against stand-ins only.",
             server.distribution.name()
         ));
         view.notes.extend(permanent_config_note(server));
         // The generated configuration describes the previous start, not the next one.
-        view.settings.flags.remove("initial-cluster-state");
+        let flags = &mut view.settings.flags;
+        flags.remove("initial-cluster-state");
         if service.has_join_drop_in() {
-            view.settings
-                .flags
-                .insert("initial-cluster-state".to_owned(), "existing".to_owned());
+            flags.insert("initial-cluster-state".to_owned(), "existing".to_owned());
             // The server recreates the directory long before etcd writes to it.
             view.data.member_present &= self.control.exists(&service.paths.wal()).await?;
         } else {
             match self.join_config(server).await {
-                Ok(_) => self.compare_with_peers(server, &mut view).await,
+                Ok(_) => self.compare_with_peers(server, view).await,
                 Err(obstacle) => view.obstacles.push(obstacle),
             }
         }
-        Ok(view)
+        Ok(())
     }
 
     /// Finds why the service exited. During the join, what the old member logged does not count.
     async fn exit_log_line(&self) -> Option<String> {
         let drop_in = drop_ins::path(&self.control.name, drop_ins::JOIN_DROP_IN);
-        let lines = match self.control.machine().metadata(&drop_in).await {
-            Ok(file) => self
-                .control
-                .journal(LOG_LINES, Some(file.modified()))
-                .await
-                .ok()?,
-            Err(_) => self.log(LOG_LINES).await.ok()?,
+        let log = match self.control.machine().metadata(&drop_in).await {
+            Ok(file) => self.control.journal(LOG_LINES, Some(file.modified())).await,
+            Err(_) => self.log(LOG_LINES).await,
         };
+        let lines = log.ok()?;
         // RKE2 and k3s log their own errors in another format, and can quote a malformed token.
         let is_fatal = |line: &&String| line.contains("level=fatal") && !line.contains("token");
         fatal_line(lines.iter().map(String::as_str))
@@ -156,12 +160,10 @@ impl ServiceManager {
     async fn etcd_version(&self, service: &Service) -> Option<Version> {
         if self.version.get().is_none() {
             let lines = match &service.program {
-                Program::Etcd(etcd) => vec![
-                    self.control
-                        .run(&["env", "-i", &etcd.binary, "--version"])
-                        .await
-                        .ok()?,
-                ],
+                Program::Etcd(etcd) => {
+                    let command = ["env", "-i", &etcd.binary, "--version"];
+                    vec![self.control.run(&command).await.ok()?]
+                }
                 // etcd logs its version when it starts, which can be far back in the log.
                 Program::Rancher(_) => self.log(10 * LOG_LINES).await.ok()?,
             };

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use etcd_api::{Dialer, Endpoint, EtcdError, HttpConnection, Stream, StreamFactory};
 use machine::{Machine, Socket, cri};
 use net::{Pem, TlsMaterial};
@@ -106,10 +107,8 @@ impl ControlPlane<'_> {
             .await
             .map_err(no_answer)?;
         let mut get = async |path: &str| {
-            let page = connection
-                .get(path, REQUEST_TIMEOUT)
-                .await
-                .map_err(no_answer)?;
+            let response = connection.get(path, REQUEST_TIMEOUT).await;
+            let page = response.map_err(no_answer)?;
             match page.status {
                 200 => Ok(page.body),
                 status => Err(format!(
@@ -131,20 +130,14 @@ impl ControlPlane<'_> {
         // A kubeconfig has either base64 content in `FIELD-data` or a path in `FIELD`.
         let pem = async |entry: &Value, field: &str| {
             let text = match entry[format!("{field}-data")].as_str() {
-                Some(data) => base64::engine::general_purpose::STANDARD
-                    .decode(data)
-                    .ok()?,
-                None => self
-                    .machine
-                    .read_text(entry[field].as_str()?)
-                    .await
-                    .ok()?
-                    .into_bytes(),
+                Some(data) => BASE64.decode(data).ok()?,
+                None => {
+                    let path = entry[field].as_str()?;
+                    self.machine.read_text(path).await.ok()?.into_bytes()
+                }
             };
-            Some(Pem {
-                origin: format!("{field} of {}", names::KUBELET_CONFIG),
-                text,
-            })
+            let origin = format!("{field} of {}", names::KUBELET_CONFIG);
+            Some(Pem { origin, text })
         };
         Some(TlsMaterial {
             ca: Some(pem(cluster, "certificate-authority").await?),
@@ -169,10 +162,8 @@ struct MachineStreams(Arc<dyn Machine>);
 #[async_trait]
 impl StreamFactory for MachineStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
-        let stream = self
-            .0
-            .connect(Socket::Tcp(&endpoint.host, endpoint.port))
-            .await;
+        let socket = Socket::Tcp(&endpoint.host, endpoint.port);
+        let stream = self.0.connect(socket).await;
         stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
     }
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Inspects a static pod's manifest, data and log to build a [`NodeView`]. The inspection writes only
-//! a temporary file.
+//! a temporary file. An *obstacle* is a finding that makes the tool refuse an operation.
 
-use diagnosis::model::{EtcdConfig, ProcessState, RefusalId, Version};
+use diagnosis::model::{ProcessState, RefusalId, Version};
 use jiff::Timestamp;
 use kubernetes::EtcdPod;
 
@@ -16,7 +16,7 @@ use crate::command_line::flags_to_remove;
 use crate::data::{self, DataInspection};
 use crate::fatal_line::{exit_log_line, fatal_line};
 use crate::runtime::{restarted_recently, runtime_state, runtime_text};
-use crate::view::{DataView, NodeView, NodeWording, Obstacle, RuntimeState};
+use crate::view::{NodeView, NodeWording, Obstacle, RuntimeState};
 use crate::{JoinSettings, NodeError};
 
 /// Enough log lines to include the previous exit of a process that has just restarted.
@@ -36,28 +36,18 @@ impl StaticPodNode {
             runtime,
             runtime_text,
             restarts_by_itself: !manifests.active.is_empty(),
-            settings: EtcdConfig::default(),
-            etcd_version: None,
-            data: DataView::default(),
-            exit_log_line: None,
-            lock: None,
             obstacles: manifests.obstacles.clone(),
             // A manifest from an earlier replacement may be years old, so it is never offered as a
             // template.
             set_aside_definition: None,
             has_current_definition: manifests.current().is_some(),
-            restart_policy: String::new(),
-            forbidden_flags: Vec::new(),
-            record: None,
-            joins_itself: false,
             dependent_api_server: manifests.api_servers.dependent_address(&self.node),
-            notes: Vec::new(),
+            ..NodeView::default()
         };
         if self.cache.borrow().restarts_kubelet == Some(true) {
-            view.notes.push(
-                "Stopping the member also restarts the kubelet and the API server on its node."
-                    .to_owned(),
-            );
+            let note =
+                "Stopping the member also restarts the kubelet and the API server on its node.";
+            view.notes.push(note.to_owned());
         }
         view.obstacles
             .extend(self.observer.obstacle(&manifests.api_servers).await);
@@ -86,24 +76,29 @@ impl StaticPodNode {
             }),
         }
         view.etcd_version = self.version(template).await;
-        let is_crash_looping = view.runtime == RuntimeState::CrashLooping;
+        if let Some(pod) = &pod {
+            view.exit_log_line = self.exit_reason(pod, view.runtime).await;
+        }
+        Ok(view)
+    }
+
+    /// Finds the log line that explains why etcd is down, or why it has just restarted.
+    async fn exit_reason(&self, pod: &EtcdPod, state: RuntimeState) -> Option<String> {
+        let is_crash_looping = state == RuntimeState::CrashLooping;
         // A crash such as SIGBUS prints a long stack trace after its cause.
         let line_count = match is_crash_looping {
             true => RESTART_LOG_LINES,
             false => LOG_LINES,
         };
-        if (is_crash_looping || view.runtime == RuntimeState::Stopped)
-            && pod.is_some()
-            && let Ok(lines) = self.observer.log(line_count).await
-        {
-            view.exit_log_line = exit_log_line(lines.iter().map(String::as_str));
-        } else if let Some(pod) = &pod
-            && restarted_recently(&pod.process, Timestamp::now())
-            && let Ok(lines) = self.observer.log(RESTART_LOG_LINES).await
-        {
-            view.exit_log_line = fatal_line(lines.iter().map(String::as_str));
+        let is_down = is_crash_looping || state == RuntimeState::Stopped;
+        if is_down && let Ok(lines) = self.observer.log(line_count).await {
+            return exit_log_line(lines.iter().map(String::as_str));
         }
-        Ok(view)
+        if !restarted_recently(&pod.process, Timestamp::now()) {
+            return None;
+        }
+        let lines = self.observer.log(RESTART_LOG_LINES).await.ok()?;
+        fatal_line(lines.iter().map(String::as_str))
     }
 
     pub(super) async fn inspect_data(
@@ -128,7 +123,7 @@ impl StaticPodNode {
 
     async fn version(&self, template: &Manifest) -> Option<Version> {
         if let Some(cached) = self.cache.borrow().version {
-            return cached;
+            return Some(cached);
         }
         // With `--helper-image`, the helper's image may contain a different etcd.
         let helper_image = self.runner.image();
@@ -145,7 +140,7 @@ impl StaticPodNode {
         // The start of the log may have been rotated away.
         let version = reported.or_else(|| data::version_from_image_tag(template.image()?));
         // A new pod may not have logged its version yet, so a failure is not cached.
-        self.cache.borrow_mut().version = version.map(Some);
+        self.cache.borrow_mut().version = version;
         version
     }
 }
@@ -193,11 +188,7 @@ fn edit_obstacle(manifest: &Manifest, place: &str) -> Option<Obstacle> {
             "write etcd's flags as separate arguments in its manifest first",
         )
     };
-    Some(Obstacle {
-        refusal: RefusalId::ConfigFile,
-        sentence,
-        remedy: remedy.to_owned(),
-    })
+    Some(Obstacle::new(RefusalId::ConfigFile, sentence, remedy))
 }
 
 fn terms() -> NodeWording {

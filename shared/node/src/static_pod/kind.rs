@@ -97,23 +97,13 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     {
         return None;
     }
-    let member = installation
-        .config
-        .get("name")
-        .unwrap_or_default()
-        .to_owned();
+    let member = installation.config.get("name").unwrap_or("").to_owned();
     let name = format!("{member} ({})", machine.name());
-    let runner = Box::new(MachineRunner {
-        description: format!("static pod \"etcd\" on node {name}"),
-        machine: Arc::clone(&machine),
-    });
+    let description = format!("static pod \"etcd\" on node {name}");
+    let runner = Box::new(MachineRunner::new(description, Arc::clone(&machine)));
     let observer = Box::new(MachinePodObserver { machine, member });
-    Some(StaticPodNode::new(
-        &name,
-        runner,
-        observer,
-        request.aside_dir,
-    ))
+    let opened = StaticPodNode::new(&name, runner, observer, request.aside_dir);
+    Some(opened)
 }
 
 /// Finds the target's Node by its pod, its peer address or its name. The pod and the member entry may
@@ -168,12 +158,9 @@ async fn wait_for_ready_node(
         }
         if ready_status == "Unknown" || !retry.next_attempt() {
             let why = ready.and_then(|condition| condition.message.clone());
-            let refusal = not_ready_refusal(
-                &node.name,
-                &why.unwrap_or_default(),
-                request.remove_command(),
-            );
-            return Err(NodeError::Refused(Box::new(refusal)).into_shown());
+            let removal = request.remove_command();
+            let refusal = not_ready_refusal(&node.name, &why.unwrap_or_default(), removal);
+            return Err(NodeError::from(refusal).into_shown());
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
@@ -185,19 +172,16 @@ async fn open_through_api(
     api: Arc<KubeTarget>,
 ) -> Result<StaticPodNode, ShownError> {
     if let Some(refusal) = nospace_refusal(request) {
-        return Err(NodeError::Refused(Box::new(refusal)).into_shown());
+        return Err(NodeError::from(refusal).into_shown());
     }
     let status = wait_for_ready_node(request, node, &api).await?;
     let architecture = status.node_info.map(|info| info.architecture);
     let architecture = architecture.unwrap_or_else(|| "amd64".to_owned());
-    let program = request
-        .settings
-        .helper
-        .load_binary(&architecture)
-        .map_err(|why| {
-            ShownError::refused(why)
-                .with_hint("pass a helper for that architecture with `--helper-binary FILE`")
-        })?;
+    let settings = request.settings;
+    let program = settings.helper.load_binary(&architecture).map_err(|why| {
+        ShownError::refused(why)
+            .with_hint("pass a helper for that architecture with `--helper-binary FILE`")
+    })?;
     // Killed runs leave pods behind. If they cannot be removed now, the next run tries again.
     let _ = remove_ended(&api, NAMESPACE).await;
     let observed = request.observation.kubernetes.as_ref();
@@ -210,26 +194,14 @@ async fn open_through_api(
         run_id: RefCell::new(request.run_id.to_owned()),
         target: Arc::clone(&api),
     };
+    // The mirror pod, the kubelet's copy of the static pod in the API, names the image and the volumes.
     let mirror = observer.get().await?;
     let mirror = mirror.and_then(|pod| Manifest::from_pod(pod, /* text */ String::new()));
-    let settings = request.settings;
-    let others = request.observation.members.iter();
-    let image = settings
-        .helper_image
-        .clone()
-        .or_else(|| mirror.as_ref()?.image().map(str::to_owned))
-        .or_else(|| request.process?.image.clone())
-        // The pod is gone, but the other control-plane nodes run the same image.
-        .or_else(|| {
-            others
-                .filter_map(|m| m.process.as_ref()?.image.clone())
-                .next()
-        })
-        .ok_or_else(|| {
-            ShownError::usage("no image is known to be present on that node").with_hint(
-                "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
-            )
-        })?;
+    let image = helper_image(request, mirror.as_ref()).ok_or_else(|| {
+        ShownError::usage("no image is known to be present on that node").with_hint(
+            "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
+        )
+    })?;
     let mut folders = BTreeSet::from([names::MANIFEST_DIR.to_owned()]);
     if let Some(Ok(on_node)) = mirror.as_ref().map(Manifest::host_paths) {
         pod::add_mount_dirs(&mut folders, &on_node.mount_dirs);
@@ -256,6 +228,17 @@ async fn open_through_api(
         Box::new(observer),
         request.aside_dir,
     ))
+}
+
+/// Chooses the image of the helper pods: the user's, or else one that the node already has.
+fn helper_image(request: &NodeRequest<'_>, mirror: Option<&Manifest>) -> Option<String> {
+    let mut members = request.observation.members.iter();
+    let chosen = request.settings.helper_image.clone();
+    chosen
+        .or_else(|| mirror?.image().map(str::to_owned))
+        .or_else(|| request.process?.image.clone())
+        // The pod is gone, but the other control-plane nodes run the same image.
+        .or_else(|| members.find_map(|member| member.process.as_ref()?.image.clone()))
 }
 
 fn not_ready_refusal(node: &str, why: &str, removal: Option<String>) -> Refusal {

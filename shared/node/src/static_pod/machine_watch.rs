@@ -48,11 +48,8 @@ impl MachinePodObserver {
     /// Lists the pod's logs, oldest first. Those older than the manifest belong to an earlier pod.
     async fn logs(&self) -> Vec<PodLog> {
         let mut logs = pod_logs(self.machine.as_ref()).await;
-        if let Ok(manifest) = self
-            .machine
-            .metadata(&names::active_manifest_path(names::MANIFEST_FILE))
-            .await
-        {
+        let path = names::active_manifest_path(names::MANIFEST_FILE);
+        if let Ok(manifest) = self.machine.metadata(&path).await {
             logs.retain(|log| log.modified >= manifest.changed());
         }
         logs
@@ -164,11 +161,8 @@ impl PodObserver for MachinePodObserver {
         // Read the logs of the last two starts, the older one first.
         for log in self.logs().await.iter().rev().take(2).rev() {
             let tail = file_tail(self.machine.as_ref(), &log.path).await;
-            messages.extend(
-                tail.iter()
-                    .flat_map(|tail| &tail.lines)
-                    .map(|line| strip_log_wrapper(line)),
-            );
+            let wrapped = tail.iter().flat_map(|tail| &tail.lines);
+            messages.extend(wrapped.map(|line| strip_log_wrapper(line)));
         }
         self.machine
             .check_connection()
@@ -180,11 +174,8 @@ impl PodObserver for MachinePodObserver {
         let mut messages = Vec::new();
         for log in self.logs().await {
             let head = self.machine.read_range(&log.path, 0, LOG_HEAD_BYTES).await;
-            messages.extend(
-                String::from_utf8_lossy(&head.unwrap_or_default())
-                    .lines()
-                    .map(strip_log_wrapper),
-            );
+            let text = String::from_utf8_lossy(head.as_deref().unwrap_or_default());
+            messages.extend(text.lines().map(strip_log_wrapper));
         }
         messages
     }

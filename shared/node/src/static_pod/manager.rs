@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use base::stop_flag::StopFlag;
 use diagnosis::model::RefusalId;
 use machine::HELPER_INPUT;
-use node_helper::{Kind, Outcome};
+use node_helper::Outcome;
 use serde_json::json;
 
 use super::manifest::{HostPaths, Manifest};
@@ -24,7 +24,6 @@ use super::{names, script};
 use crate::command_line::has_join_settings;
 use crate::data::{self, DataPaths};
 use crate::quota::{Direction, QuotaChange, QuotaPlan};
-use crate::transport::ensure_success;
 use crate::view::NodeView;
 use crate::{
     DataAccess, JoinSettings, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager,
@@ -60,24 +59,18 @@ impl MemberManager for StaticPodNode {
 
     async fn definition(&self, join: &JoinSettings) -> Result<MemberDefinition, NodeError> {
         let manifests = self.manifests().await?;
-        let template = manifests
-            .template()
-            .ok_or_else(|| self.unexpected("its manifest is gone"))?;
+        let template = self.template(&manifests)?;
         let after = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
         let file = manifests.file_name().to_owned();
-        let member_dir = template
-            .host_paths()
-            .ok()
-            .map(|host_paths| host_paths.data.member_dir());
+        let host_paths = template.host_paths().ok();
+        let member_dir = host_paths.map(|host_paths| host_paths.data.member_dir());
         Ok(MemberDefinition {
-            id: None,
             definition: json!({ "path": names::active_manifest_path(&file), "manifest": template.text }),
             rescue_before: script::rescue_script(&file, &template.text, member_dir.as_deref()),
             rescue_after: script::rescue_script(&file, &after, None),
-            restart_policy: String::new(),
-            restart_maximum: 0,
             was_running: !manifests.active.is_empty(),
             name: file,
+            ..MemberDefinition::default()
         })
     }
 
@@ -111,8 +104,7 @@ impl MemberManager for StaticPodNode {
         self.invalidate_data_cache();
         if let Some((file, manifest)) = manifests.active.first() {
             if let Some(obstacle) = manifests.obstacles.first() {
-                let (id, why) = (obstacle.refusal, obstacle.sentence.clone());
-                return Err(Self::refused(id, why, &obstacle.remedy));
+                return Err(obstacle.clone().into_refusal().into());
             }
             let planned = self.cache.borrow().initial_manifest.clone();
             if planned.is_some_and(|planned| planned != manifest.text) {
@@ -153,9 +145,7 @@ impl MemberManager for StaticPodNode {
                 && wanted.as_ref().is_none_or(|wanted| *wanted == staged.text)
         });
         if !is_staged {
-            let template = manifests
-                .template()
-                .ok_or_else(|| self.unexpected("its manifest is gone"))?;
+            let template = self.template(&manifests)?;
             let text = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
             let staged = names::staged_manifest_path();
             let stopped = names::stopped_manifest_path();
@@ -163,8 +153,7 @@ impl MemberManager for StaticPodNode {
             let mkdir = ["mkdir", names::BACKUP_DIR];
             let write = ["write", &staged, "--from", HELPER_INPUT, "--like", &stopped];
             let args = [&mkdir[..], &write[..]].join(&"--");
-            let lines = self.runner.run(&args, Some(text.as_bytes())).await?;
-            ensure_success(self.runner.description(), lines)?;
+            self.runner.execute_with_input(&args, &text).await?;
         }
         self.back_up_old_manifest(&manifests, stamp).await
     }
@@ -179,11 +168,10 @@ impl MemberManager for StaticPodNode {
             // someone else added this one, and with the old settings and no data it would create a new
             // cluster.
             let differs = |staged: &Manifest| staged.config() != current.config();
-            return if manifests.staged.as_ref().is_some_and(differs) {
-                Err(self.unexpected_manifest())
-            } else {
-                Ok(())
-            };
+            if manifests.staged.as_ref().is_some_and(differs) {
+                return Err(self.unexpected_manifest());
+            }
+            return Ok(());
         }
         let from = if manifests.staged.is_some() {
             names::staged_manifest_path()
@@ -210,11 +198,11 @@ impl MemberManager for StaticPodNode {
         ];
         if let Some(new_manifest) = new_manifest.into_iter().flatten().next() {
             let now = base::stamp::stamp(jiff::Timestamp::now());
-            self.run_helper(&["rename", &new_manifest, &names::backup_manifest_path(&now)])
-                .await?;
+            let to = names::backup_manifest_path(&now);
+            self.runner.execute(&["rename", &new_manifest, &to]).await?;
         }
-        self.run_helper(&["rename", &old, &names::stopped_manifest_path()])
-            .await
+        let stopped = names::stopped_manifest_path();
+        self.runner.execute(&["rename", &old, &stopped]).await
     }
 
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
@@ -256,23 +244,11 @@ impl MemberManager for StaticPodNode {
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
         let (manifests, host_paths) = self.manifests_and_paths().await?;
         self.invalidate_data_cache();
-        let mut leftovers: Vec<Leftover> = manifests
-            .backups
-            .iter()
-            .map(|path| Leftover {
-                kind: LeftoverKind::Definition,
-                what: "the manifest".to_owned(),
-                name: path.clone(),
-                inner_path: path.clone(),
-            })
-            .collect();
-        let inspection = self.inspect_data(&host_paths.data).await?;
-        leftovers.extend(inspection.view.set_aside.into_iter().map(|path| Leftover {
-            kind: LeftoverKind::Data,
-            what: "the data in".to_owned(),
-            name: path.clone(),
-            inner_path: path,
-        }));
+        let backup = |path| Leftover::at_path(LeftoverKind::Definition, "the manifest", path);
+        let mut leftovers = Vec::from_iter(manifests.backups.into_iter().map(backup));
+        for path in self.inspect_data(&host_paths.data).await?.view.set_aside {
+            leftovers.push(Leftover::at_path(LeftoverKind::Data, "the data in", path));
+        }
         leftovers.extend(data::list_copies(self.runner.as_ref(), &host_paths.data).await?);
         Ok(leftovers)
     }
@@ -376,10 +352,7 @@ impl StaticPodNode {
 
     /// Whether the database is unlocked or missing.
     async fn is_unlocked(&self, database: &str) -> Result<bool, NodeError> {
-        let lines = self.runner.run(&["stat", database], None).await?;
-        let is_absent =
-            |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
-        if lines.iter().any(is_absent) {
+        if self.runner.is_missing(database).await? {
             return Ok(true);
         }
         let lines = self.runner.run(&["lock", database, "--test"], None).await?;
@@ -405,16 +378,15 @@ impl StaticPodNode {
         if manifests.backups.contains(&to) {
             to = names::backup_manifest_path(&base::stamp::stamp(jiff::Timestamp::now()));
         }
-        self.run_helper(&["rename", &names::stopped_manifest_path(), &to])
-            .await
+        let stopped = names::stopped_manifest_path();
+        self.runner.execute(&["rename", &stopped, &to]).await
     }
 
     /// Moves a manifest into or out of the kubelet's directory. Never replaces a file.
     async fn move_manifest(&self, from: &str, to: &str) -> Result<(), NodeError> {
         if !self.runner.has_separate_mounts() {
-            return self
-                .run_helper(&["mkdir", names::BACKUP_DIR, "--", "rename", from, to])
-                .await;
+            let args = ["mkdir", names::BACKUP_DIR, "--", "rename", from, to];
+            return self.runner.execute(&args).await;
         }
         // The original is removed only after a durable, identical copy exists. The kubelet ignores the
         // temporary names, because they start with a dot.
@@ -423,10 +395,7 @@ impl StaticPodNode {
             "{directory}/.kubectl-etcd-moved-{}",
             jiff::Timestamp::now().as_millisecond()
         );
-        let lines = ensure_success(
-            self.runner.description(),
-            self.runner.run(&["stat", from], None).await?,
-        )?;
+        let lines = self.runner.query(&["stat", from]).await?;
         let Some(Outcome::Stat(stat)) = lines.first() else {
             return Err(self.unexpected(format!("cannot read the size of {from}")));
         };
@@ -438,11 +407,6 @@ impl StaticPodNode {
             &["same", &original, to, "0", &length],
             &["release", &original],
         ];
-        self.run_helper(&commands.join(&"--")).await
-    }
-
-    async fn run_helper(&self, args: &[&str]) -> Result<(), NodeError> {
-        let lines = self.runner.run(args, None).await?;
-        ensure_success(self.runner.description(), lines).map(drop)
+        self.runner.execute(&commands.join(&"--")).await
     }
 }

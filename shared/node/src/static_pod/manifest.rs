@@ -8,6 +8,7 @@ use kubernetes::{EtcdPod, etcd_pod, pod_from_yaml};
 
 use crate::command_line::CommandLine;
 use crate::data::DataPaths;
+use crate::paths::{file_name, is_at_or_below};
 
 /// A manifest of a pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
@@ -57,17 +58,12 @@ impl Manifest {
     }
 
     pub fn command_line(&self) -> CommandLine {
-        let container = self.container();
-        let environment = container
-            .and_then(|c| c.env.as_ref())
-            .into_iter()
-            .flatten()
-            .filter_map(|variable| Some(format!("{}={}", variable.name, variable.value.as_ref()?)));
+        let container = self.container().cloned().unwrap_or_default();
+        let variables = container.env.into_iter().flatten();
+        let environment = variables.filter_map(|var| Some(format!("{}={}", var.name, var.value?)));
         CommandLine {
-            entrypoint: container
-                .and_then(|c| c.command.clone())
-                .unwrap_or_default(),
-            command: container.and_then(|c| c.args.clone()).unwrap_or_default(),
+            entrypoint: container.command.unwrap_or_default(),
+            command: container.args.unwrap_or_default(),
             environment: environment.collect(),
         }
     }
@@ -84,7 +80,7 @@ impl Manifest {
     pub fn etcd_binary(&self) -> String {
         let words = self.command_line();
         let mut all = words.entrypoint.iter().chain(&words.command);
-        all.find(|word| word.rsplit('/').next() == Some("etcd"))
+        all.find(|word| file_name(word) == "etcd")
             .cloned()
             .unwrap_or_else(|| "etcd".to_owned())
     }
@@ -93,30 +89,18 @@ impl Manifest {
     pub fn host_paths(&self) -> Result<HostPaths, NotOnHostPath> {
         let folder = self.container().and_then(|c| c.working_dir.clone());
         let in_container = DataPaths::from_config(self.config(), folder.as_deref().unwrap_or("/"));
-        let data_dir = self.host_path(&in_container.data_dir)?;
-        let wal_dir = in_container
-            .wal_dir
-            .as_deref()
-            .map(|path| self.host_path(path))
-            .transpose()?;
-        // A certificate that is not on a hostPath volume cannot be checked, which is not an obstacle.
-        let certificates = in_container
-            .certificates
-            .iter()
-            .filter_map(|(setting, path)| {
-                let node_path = self.host_path(path).ok()?;
-                Some((setting.clone(), node_path))
-            });
+        let required = |path: String| self.host_path(&path).ok_or(NotOnHostPath { path });
+        // A TLS file that is not on a hostPath volume cannot be checked, which is not an obstacle.
+        let certificates = in_container.certificates.into_iter();
+        let certificates =
+            certificates.filter_map(|(setting, path)| Some((setting, self.host_path(&path)?)));
         let tls_files = in_container.tls_files.iter();
         let paths = DataPaths {
-            is_nested: false,
-            data_dir,
-            wal_dir,
+            data_dir: required(in_container.data_dir)?,
+            wal_dir: in_container.wal_dir.map(required).transpose()?,
             certificates: certificates.collect(),
-            tls_files: tls_files
-                .filter_map(|path| self.host_path(path).ok())
-                .collect(),
-            aside_dir: None,
+            tls_files: tls_files.filter_map(|path| self.host_path(path)).collect(),
+            ..DataPaths::default()
         };
         let mut folders = vec![paths.data_dir.clone()];
         // Renaming a separate WAL directory needs its parent.
@@ -132,25 +116,18 @@ impl Manifest {
         })
     }
 
-    /// Converts a path in the container to the path on the node.
-    fn host_path(&self, path: &str) -> Result<String, NotOnHostPath> {
-        let not_on_host = || NotOnHostPath {
-            path: path.to_owned(),
-        };
-        let mounts = self.container().and_then(|c| c.volume_mounts.as_ref());
+    /// Converts a path in the container to the path on the node, if it is on a hostPath volume.
+    fn host_path(&self, path: &str) -> Option<String> {
+        let mounts = self.container()?.volume_mounts.as_ref()?;
         // Use the innermost mount. A `subPathExpr` depends on the pod's variables, so it is not supported.
         let mount = mounts
-            .into_iter()
-            .flatten()
+            .iter()
             .filter(|mount| is_at_or_below(path, &mount.mount_path))
             .max_by_key(|mount| mount.mount_path.len())
-            .filter(|mount| mount.sub_path_expr.is_none())
-            .ok_or_else(not_on_host)?;
-        let spec = self.pod.spec.as_ref().ok_or_else(not_on_host)?;
+            .filter(|mount| mount.sub_path_expr.is_none())?;
+        let spec = self.pod.spec.as_ref()?;
         let volume = spec.volumes.iter().flatten().find(|v| v.name == mount.name);
-        let host = volume
-            .and_then(|volume| volume.host_path.as_ref())
-            .ok_or_else(not_on_host)?;
+        let host = volume?.host_path.as_ref()?;
         let rest = path
             .strip_prefix(mount.mount_path.trim_end_matches('/'))
             .unwrap_or_default();
@@ -161,21 +138,13 @@ impl Manifest {
             node_path.push_str(sub.trim_matches('/'));
         }
         node_path.push_str(rest);
-        if node_path.is_empty() {
-            return Err(not_on_host());
-        }
-        Ok(node_path)
+        (!node_path.is_empty()).then_some(node_path)
     }
 
     fn container(&self) -> Option<&Container> {
         let containers = &self.pod.spec.as_ref()?.containers;
         containers.iter().find(|c| c.name == self.etcd.container)
     }
-}
-
-fn is_at_or_below(path: &str, folder: &str) -> bool {
-    let folder = folder.trim_end_matches('/');
-    path == folder || path.starts_with(&format!("{folder}/"))
 }
 
 #[cfg(test)]

@@ -68,11 +68,8 @@ fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine)
             container.insert(key.to_owned(), json!(list));
         }
     }
-    let mut pairs: Vec<(&str, &str)> = words
-        .environment
-        .iter()
-        .filter_map(|pair| pair.split_once('='))
-        .collect();
+    let variables = words.environment.iter();
+    let mut pairs = Vec::from_iter(variables.filter_map(|pair| pair.split_once('=')));
     if let Some(list) = container.get_mut("env").and_then(Value::as_array_mut) {
         // Update or drop each variable, except those that use `valueFrom`. Only new ones remain in `pairs`.
         list.retain_mut(|variable| {
@@ -86,11 +83,9 @@ fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine)
             variable["value"] = json!(pairs.remove(index).1);
             true
         });
-        list.extend(
-            pairs
-                .iter()
-                .map(|(name, value)| json!({ "name": name, "value": value })),
-        );
+        for (name, value) in pairs {
+            list.push(json!({ "name": name, "value": value }));
+        }
     }
     value
 }
@@ -101,11 +96,8 @@ fn replace_list_items(text: &str, before: &[String], after: &[String]) -> Option
     let items: Vec<Option<(&str, &str)>> = lines.iter().map(|line| parse_list_item(line)).collect();
     // `windows` panics on a size of 0. An empty `before` matches nothing.
     let begin = items.windows(before.len().max(1)).position(|window| {
-        window.len() == before.len()
-            && window
-                .iter()
-                .zip(before)
-                .all(|(item, word)| item.is_some_and(|(_, written)| written == word))
+        let written = window.iter().map(|item| item.map(|(_indent, word)| word));
+        written.eq(before.iter().map(|word| Some(word.as_str())))
     })?;
     let (indent, _) = items.get(begin).copied().flatten()?;
     let mut new_lines: Vec<String> = lines.iter().take(begin).map(|l| (*l).to_owned()).collect();
@@ -142,12 +134,8 @@ fn same_flag(a: &str, b: &str) -> bool {
 
 /// Quotes an argument for YAML if necessary.
 fn yaml_scalar(word: &str) -> String {
-    let plain = word.starts_with("--")
-        && word
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-_=:/.,[]".contains(c))
-        && !word.contains(": ");
-    if plain {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_=:/.,[]".contains(c);
+    if word.starts_with("--") && word.chars().all(is_plain) {
         word.to_owned()
     } else {
         json!(word).to_string()

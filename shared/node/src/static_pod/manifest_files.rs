@@ -11,8 +11,8 @@ use super::manifest::Manifest;
 use super::names;
 use super::own_api_server::{ApiServers, LocalApiServer, kubeconfig_server};
 use crate::NodeError;
-use crate::transport::lock_holders;
-use crate::transport::{HelperRunner, ensure_success};
+use crate::paths::file_name;
+use crate::transport::{HelperRunner, lock_holders};
 use crate::view::Obstacle;
 
 /// A larger file is not an etcd manifest.
@@ -67,12 +67,12 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
         &["tree", names::BACKUP_DIR, "--flat", "--if-there"],
         &lock_holders::COUNT_COMMAND,
     ];
-    let lines = runner.run(&args.join(&"--"), None).await?;
-    let lines = ensure_success(runner.description(), lines)?;
+    let lines = runner.query(&args.join(&"--")).await?;
     let mut manifests = Manifests {
         is_database_locked: lock_holders::any_found(&lines),
         ..Manifests::default()
     };
+    let (place, obstacles) = (runner.description(), &mut manifests.obstacles);
     let mut paths_to_read: Vec<String> = Vec::new();
     for line in &lines {
         match line {
@@ -81,18 +81,14 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
                 if stat.kind != Kind::Folder
                     || (stat.mount_point == Some(true) && !runner.has_separate_mounts()) =>
             {
-                manifests
-                    .obstacles
-                    .push(unusable_directory(runner.description(), stat.kind));
+                obstacles.push(unusable_directory(place, stat.kind));
             }
             Outcome::Entry(stat)
                 if stat.kind == Kind::Symlink
                     && name_in_manifest_dir(&stat.path)
                         .is_some_and(|name| name.starts_with("etcd")) =>
             {
-                manifests
-                    .obstacles
-                    .push(symlink_obstacle(runner.description(), &stat.path));
+                obstacles.push(symlink_obstacle(place, &stat.path));
             }
             Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MAX_BYTES => {
                 // The kubelet ignores files whose names start with a dot.
@@ -111,7 +107,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     manifests.backups.sort();
     paths_to_read.extend([names::KUBELET_CONFIG, names::HOSTS_FILE].map(str::to_owned));
     let texts = read_files(runner, &paths_to_read).await?;
-    classify_files(&mut manifests, runner.description(), texts);
+    classify_files(&mut manifests, place, texts);
     if manifests.current().is_none()
         && let Some(last) = manifests.backups.last()
     {
@@ -132,19 +128,13 @@ async fn read_files(
     runner: &dyn HelperRunner,
     paths: &[String],
 ) -> Result<Vec<(String, String)>, NodeError> {
-    let commands: Vec<Vec<&str>> = paths
-        .iter()
-        .map(|path| vec!["read", path, "--if-there"])
-        .collect();
-    let lines = runner.run(&commands.join(&"--"), None).await?;
-    let lines = ensure_success(runner.description(), lines)?;
-    Ok(paths
-        .iter()
-        .filter_map(|path| {
-            let bytes = node_helper::read_content(&lines, path)?;
-            Some((path.clone(), String::from_utf8_lossy(&bytes).into_owned()))
-        })
-        .collect())
+    let commands = Vec::from_iter(paths.iter().map(|path| ["read", path, "--if-there"]));
+    let lines = runner.query(&commands.join(&"--")).await?;
+    let with_text = |path: &String| {
+        let bytes = node_helper::read_content(&lines, path)?;
+        Some((path.clone(), String::from_utf8_lossy(&bytes).into_owned()))
+    };
+    Ok(paths.iter().filter_map(with_text).collect())
 }
 
 fn is_pod(text: &str) -> bool {
@@ -152,62 +142,31 @@ fn is_pod(text: &str) -> bool {
     spec.is_some_and(|spec| !spec.containers.is_empty())
 }
 
+/// Sorts the files, each a path and its text, into `manifests`, and reports those that conflict.
 fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
     let mut unreadable = Vec::new();
     for (path, text) in texts {
+        let name = file_name(&path).to_owned();
         if path == names::KUBELET_CONFIG {
             manifests.api_servers.kubelet_server = kubeconfig_server(&text);
-            continue;
-        }
-        if path == names::HOSTS_FILE {
+        } else if path == names::HOSTS_FILE {
             manifests.api_servers.hosts_file = text;
-            continue;
-        }
-        let manifest = Manifest::parse(&text);
-        if path == names::stopped_manifest_path() {
-            manifests.stopped = manifest;
+        } else if path == names::stopped_manifest_path() {
+            manifests.stopped = Manifest::parse(&text);
         } else if path == names::staged_manifest_path() {
-            manifests.staged = manifest;
-        } else {
-            let name = path.rsplit('/').next().unwrap_or_default().to_owned();
-            match manifest {
-                Some(manifest) => manifests.active.push((name, manifest)),
-                // Other pods, such as a backup job, can also have a name that starts with `etcd`.
-                None if name.starts_with("etcd")
-                    && (name == names::MANIFEST_FILE || !is_pod(&text)) =>
-                {
-                    unreadable.push(name);
-                }
-                None => {
-                    if let Some(own) = LocalApiServer::parse(&text) {
-                        manifests.api_servers.local = own;
-                    }
-                }
-            }
+            manifests.staged = Manifest::parse(&text);
+        } else if let Some(manifest) = Manifest::parse(&text) {
+            manifests.active.push((name, manifest));
+        } else if name == names::MANIFEST_FILE || (name.starts_with("etcd") && !is_pod(&text)) {
+            // Valid pods, such as a backup job, can also have a name that starts with `etcd`.
+            unreadable.push(name);
+        } else if let Some(server) = LocalApiServer::parse(&text) {
+            manifests.api_servers.local = server;
         }
     }
-    // kubeadm's file comes first, because `false` sorts before `true`.
-    manifests
-        .active
-        .sort_by_key(|(name, _)| (name != names::MANIFEST_FILE, name.clone()));
-    // Keep only the manifests with the member's pod name or data directory. The one that the tool moved out
-    // identifies the member best, because the first active one may then be a separate etcd for events.
-    let moved_out = manifests
-        .stopped
-        .as_ref()
-        .or(manifests.staged.as_ref())
-        .cloned();
-    let first = manifests.active.first().map(|(_, first)| first.clone());
-    if let Some(member) = moved_out.or(first) {
-        let data = |manifest: &Manifest| manifest.config().get("data-dir").map(str::to_owned);
-        manifests.active.retain(|(_, manifest)| {
-            manifest.etcd().name == member.etcd().name || data(manifest) == data(&member)
-        });
-    }
-    let extra: Vec<String> = manifests
-        .active
-        .iter()
-        .skip(1)
+    retain_member_manifests(manifests);
+    let duplicates = manifests.active.iter().skip(1);
+    let extra: Vec<String> = duplicates
         .map(|(name, _)| name.clone())
         .chain(unreadable)
         .map(|name| format!("\"{}\"", names::active_manifest_path(&name)))
@@ -231,8 +190,25 @@ fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, St
     }
 }
 
+/// Keeps only the active manifests with the member's pod name or data directory.
+fn retain_member_manifests(manifests: &mut Manifests) {
+    let active = &mut manifests.active;
+    // kubeadm's file comes first, because `false` sorts before `true`.
+    active.sort_by_key(|(name, _)| (name != names::MANIFEST_FILE, name.clone()));
+    // The manifest that the tool moved out identifies the member best, because the first active one may
+    // then be a separate etcd for events.
+    let moved_out = manifests.stopped.as_ref().or(manifests.staged.as_ref());
+    let first = active.first().map(|(_, first)| first);
+    if let Some(member) = moved_out.or(first).cloned() {
+        let data = |manifest: &Manifest| manifest.config().get("data-dir").map(str::to_owned);
+        active.retain(|(_, manifest)| {
+            manifest.etcd().name == member.etcd().name || data(manifest) == data(&member)
+        });
+    }
+}
+
 /// Someone added a manifest while the tool kept the member stopped.
-pub fn added_manifest_obstacle(place: &str) -> Obstacle {
+fn added_manifest_obstacle(place: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::ManifestEdited,
         sentence: format!(

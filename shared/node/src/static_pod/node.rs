@@ -27,8 +27,7 @@ pub struct StaticPodNode {
 #[derive(Default)]
 pub(super) struct Cache {
     pub(super) data: Option<DataInspection>,
-    /// etcd's version. A failed lookup is not cached, so this is never `Some(None)`.
-    pub(super) version: Option<Option<Version>>,
+    pub(super) version: Option<Version>,
     /// The manifest at the first inspection, on which the plan is based.
     pub(super) initial_manifest: Option<String>,
     /// Whether the plan has to show a restart of the kubelet.
@@ -56,14 +55,11 @@ impl StaticPodNode {
     }
 
     pub(super) fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
-        NodeError::Unexpected {
-            place: self.display_name(),
-            why: why.to_string(),
-        }
+        NodeError::unexpected(&self.display_name(), why)
     }
 
     pub(super) fn refused(id: RefusalId, sentence: String, remedy: &str) -> NodeError {
-        NodeError::Refused(Box::new(Refusal::new(id, sentence, remedy)))
+        Refusal::new(id, sentence, remedy).into()
     }
 
     /// Discards the cached inspection of the data. Call it whenever the data changes.
@@ -110,11 +106,15 @@ impl StaticPodNode {
         Ok(host_paths)
     }
 
+    /// Returns the manifest that a new one is based on, which must exist.
+    pub(super) fn template<'a>(&self, manifests: &'a Manifests) -> Result<&'a Manifest, NodeError> {
+        let template = manifests.template();
+        template.ok_or_else(|| self.unexpected("its manifest is gone"))
+    }
+
     pub(super) async fn manifests_and_paths(&self) -> Result<(Manifests, HostPaths), NodeError> {
         let manifests = self.manifests().await?;
-        let template = manifests
-            .template()
-            .ok_or_else(|| self.unexpected("its manifest is gone"))?;
+        let template = self.template(&manifests)?;
         let host_paths = self.mount_manifest_paths(template).await?;
         Ok((manifests, host_paths))
     }

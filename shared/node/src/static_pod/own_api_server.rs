@@ -228,15 +228,13 @@ async fn resolve_host(url: &str, hosts: &str) -> Vec<IpAddr> {
 /// The addresses of a name in a hosts file (hosts(5)).
 fn lookup_in_hosts_file(hosts: &str, name: &str) -> Vec<IpAddr> {
     let lines = hosts.lines().filter_map(|line| line.split('#').next());
-    lines
-        .filter_map(|line| {
-            let mut words = line.split_whitespace();
-            let address = words.next()?.parse().ok()?;
-            words
-                .any(|word| word.eq_ignore_ascii_case(name))
-                .then_some(address)
-        })
-        .collect()
+    let matching_address = |line: &str| -> Option<IpAddr> {
+        let mut words = line.split_whitespace();
+        let address = words.next()?.parse().ok()?;
+        let has_name = words.any(|word| word.eq_ignore_ascii_case(name));
+        has_name.then_some(address)
+    };
+    lines.filter_map(matching_address).collect()
 }
 
 fn kubelet_obstacle(server: &str, target: &NodeObservation) -> Obstacle {
@@ -340,20 +338,13 @@ mod tests {
             assert_eq!(own, want, "{server} {resolved:?}");
         }
         // On a workstation, a loopback address is a tunnel.
-        assert!(!leads_only_to_node(
-            "https://127.0.0.1:6443",
-            &[],
-            &node(2),
-            6443,
-            false
-        ));
-        assert!(!leads_only_to_node(
-            "https://localhost:6443",
-            &ips(&["::1"]),
-            &node(2),
-            6443,
-            false
-        ));
+        for (server, resolved) in [
+            ("https://127.0.0.1:6443", ips(&[])),
+            ("https://localhost:6443", ips(&["::1"])),
+        ] {
+            let own = leads_only_to_node(server, &resolved, &node(2), 6443, false);
+            assert!(!own, "{server}");
+        }
     }
 
     #[tokio::test]

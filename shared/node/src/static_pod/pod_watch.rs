@@ -113,11 +113,8 @@ impl PodObserver for MirrorPodObserver {
         let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
         let name = format!("kube-apiserver-{}", self.node.name);
         let pod = with_retries(&self.target, "the API server pod", || pods.get(&name)).await;
-        let status = pod
-            .map_err(|error| error.to_string())?
-            .status
-            .unwrap_or_default();
-        let mut conditions = status.conditions.iter().flatten();
+        let status = pod.map_err(|error| error.to_string())?.status;
+        let mut conditions = status.iter().flat_map(|it| it.conditions.iter().flatten());
         if !conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True") {
             return Err(format!("pod {name} is not ready"));
         }
@@ -139,10 +136,8 @@ impl PodObserver for MirrorPodObserver {
 
 /// Fails with the kubelet's reason unless the node is Ready.
 pub(crate) fn node_readiness(node: &Node) -> Result<(), String> {
-    let mut conditions = node
-        .status
-        .iter()
-        .flat_map(|status| status.conditions.iter().flatten());
+    let status = node.status.iter();
+    let mut conditions = status.flat_map(|status| status.conditions.iter().flatten());
     match conditions.find(|condition| condition.type_ == "Ready") {
         Some(ready) if ready.status == "True" => Ok(()),
         ready => {

@@ -10,7 +10,6 @@ use super::names;
 use super::node::StaticPodNode;
 use crate::NodeError;
 use crate::quota::{Direction, FileEdit, QuotaChange, QuotaPlan, quota_refusal};
-use crate::transport::ensure_success;
 
 impl StaticPodNode {
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
@@ -41,8 +40,7 @@ impl StaticPodNode {
         let wanted = edit.target_content(direction, current, &self.display_name())?;
         if let Some(text) = wanted.filter(|_| wanted != current) {
             let words = ["write", &edit.path, "--from", HELPER_INPUT];
-            let lines = self.runner.run(&words, Some(text.as_bytes())).await?;
-            ensure_success(self.runner.description(), lines)?;
+            self.runner.execute_with_input(&words, text).await?;
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use kubernetes::helper_pod::PROGRAM;
 use machine::HELPER_NAME;
 use node_helper::Outcome;
 
-use super::runner::{HelperRunner, ensure_success};
+use super::runner::HelperRunner;
 use crate::NodeError;
 
 /// The helper's process name in a pod and on a machine.
@@ -23,12 +23,11 @@ pub(crate) fn any_found(lines: &[Outcome]) -> bool {
 }
 
 pub async fn any_running(runner: &dyn HelperRunner) -> Result<bool, NodeError> {
-    let lines = runner.run(&COUNT_COMMAND, None).await?;
-    Ok(any_found(&ensure_success(runner.description(), lines)?))
+    Ok(any_found(&runner.query(&COUNT_COMMAND).await?))
 }
 
 /// Kills all lock holders and waits until they have exited.
 pub async fn kill_all(runner: &dyn HelperRunner) -> Result<(), NodeError> {
     let args: Vec<&str> = COUNT_COMMAND.into_iter().chain(["--end"]).collect();
-    ensure_success(runner.description(), runner.run(&args, None).await?).map(drop)
+    runner.execute(&args).await
 }

@@ -32,11 +32,15 @@ pub struct MachineRunner {
 }
 
 impl MachineRunner {
-    fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
-        NodeError::Unexpected {
-            place: self.description.clone(),
-            why: why.to_string(),
+    pub fn new(description: impl Into<String>, machine: Arc<dyn Machine>) -> Self {
+        Self {
+            description: description.into(),
+            machine,
         }
+    }
+
+    fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
+        NodeError::unexpected(&self.description, why)
     }
 
     async fn with_deadline<T>(
@@ -61,9 +65,8 @@ impl MachineRunner {
     ) -> Result<String, NodeError> {
         for candidate in candidates(program, path) {
             let args = ["exec", &candidate, "--version"];
-            let output = self
-                .with_deadline(self.machine.run_helper(&args, /* input */ &[]))
-                .await?;
+            let call = self.machine.run_helper(&args, /* input */ &[]);
+            let output = self.with_deadline(call).await?;
             if output.code == Some(0) {
                 return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
             }

@@ -11,4 +11,4 @@ mod runner;
 
 pub use connections::Connections;
 pub use machine::MachineRunner;
-pub use runner::{HelperRunner, ensure_success};
+pub use runner::{HelperRunner, ensure_success, find_stat, reports_absent};

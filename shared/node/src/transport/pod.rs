@@ -21,6 +21,7 @@ use node_helper::Outcome;
 use super::machine::{DEADLINE, REQUEST_AGENT_ARGS};
 use super::{Connections, HelperRunner, MachineRunner, lock_holders};
 use crate::NodeError;
+use crate::paths::is_at_or_below;
 
 const NAMESPACE: &str = "kube-system";
 /// How often a read is tried with the short deadline, before a last attempt with the full one.
@@ -102,11 +103,7 @@ impl PodRunner {
             return Err(HelperPodError::NoResponse { node });
         };
         self.connections.put((), Arc::clone(&machine));
-        let runner = MachineRunner {
-            description: self.description.clone(),
-            machine,
-        };
-        Ok((runner, output))
+        Ok((MachineRunner::new(&self.description, machine), output))
     }
 
     /// Sends a request that is safe to repeat. An API server that disappears never answers, so the
@@ -166,16 +163,12 @@ impl HelperRunner for PodRunner {
 
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
         // Find the image's `PATH` in the first 64 KiB of the helper's own environment.
-        let (runner, output) = self
-            .send_with_retries(&["cat", "/proc/self/environ", "0", "65536"])
-            .await?;
+        let args = ["cat", "/proc/self/environ", "0", "65536"];
+        let (runner, output) = self.send_with_retries(&args).await?;
         let environment = String::from_utf8_lossy(&output.stdout);
-        let path = environment
-            .split('\0')
-            .find_map(|pair| pair.strip_prefix("PATH="));
-        runner
-            .version_in_image(program, path.unwrap_or_default())
-            .await
+        let mut variables = environment.split('\0');
+        let path = variables.find_map(|pair| pair.strip_prefix("PATH="));
+        runner.version_in_image(program, path.unwrap_or("")).await
     }
 
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
@@ -192,9 +185,7 @@ impl HelperRunner for PodRunner {
             }
             // The holder failed and exited. Test the lock in the pod that serves requests to learn why.
             Err(HelperPodError::Ended { .. }) => {
-                let mut test = args.to_vec();
-                test.push("--test");
-                let output = self.run(&test, None).await?;
+                let output = self.run(&[args, &["--test"]].concat(), None).await?;
                 // If the lock has become free, the caller can try again.
                 let free = matches!(output.first(), Some(Outcome::Lock { .. }));
                 Ok(if free { Vec::new() } else { output })
@@ -227,34 +218,23 @@ fn pod_name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String
 /// Adds the directories that are not already inside one in `all`.
 pub fn add_mount_dirs(all: &mut BTreeSet<String>, folders: &[String]) {
     for folder in folders {
-        let is_within = |known: &String| {
-            let rest = folder.strip_prefix(known.trim_end_matches('/'));
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
-        if !all.iter().any(is_within) {
+        if !all.iter().any(|known| is_at_or_below(folder, known)) {
             all.insert(folder.clone());
         }
     }
 }
 
 fn is_repeatable(args: &[&str]) -> bool {
-    args.split(|word| *word == "--").all(|command| {
-        command
-            .first()
-            .is_some_and(|name| REPEATABLE.contains(name))
-    })
+    let mut names = args.split(|word| *word == "--").map(|words| words.first());
+    names.all(|name| name.is_some_and(|name| REPEATABLE.contains(name)))
 }
 
 impl From<HelperPodError> for NodeError {
     fn from(error: HelperPodError) -> Self {
-        match error.refusal_id() {
-            Some(id) => Self::Refused(Box::new(Refusal::new(
-                id,
-                error.to_string(),
-                error.hint().unwrap_or_default(),
-            ))),
-            None => Self::Access(Box::new(ShownError::from(error))),
-        }
+        let Some(id) = error.refusal_id() else {
+            return Self::Access(Box::new(ShownError::from(error)));
+        };
+        Refusal::new(id, error.to_string(), error.hint().unwrap_or_default()).into()
     }
 }
 

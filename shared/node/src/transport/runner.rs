@@ -4,7 +4,7 @@
 //! node. `shared/helper/program/src/commands` documents its commands.
 
 use async_trait::async_trait;
-use node_helper::Outcome;
+use node_helper::{Kind, Outcome, Stat};
 
 use crate::NodeError;
 
@@ -18,6 +18,26 @@ pub trait HelperRunner {
     /// line of output, including that of a failed command. The helper can read `content` at
     /// [`HELPER_INPUT`](machine::HELPER_INPUT).
     async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError>;
+
+    /// Runs commands that must succeed, and returns their output.
+    async fn query(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        ensure_success(self.description(), self.run(args, None).await?)
+    }
+
+    /// Runs commands that must succeed.
+    async fn execute(&self, args: &[&str]) -> Result<(), NodeError> {
+        self.query(args).await.map(drop)
+    }
+
+    async fn execute_with_input(&self, args: &[&str], input: &str) -> Result<(), NodeError> {
+        let lines = self.run(args, Some(input.as_bytes())).await?;
+        ensure_success(self.description(), lines).map(drop)
+    }
+
+    /// Whether the path is known to be absent. A failed `stat` gives false.
+    async fn is_missing(&self, path: &str) -> Result<bool, NodeError> {
+        Ok(reports_absent(&self.run(&["stat", path], None).await?))
+    }
 
     /// The helper's image, if it can differ from the member's.
     fn image(&self) -> Option<&str> {
@@ -52,6 +72,20 @@ pub trait HelperRunner {
     async fn stop_lock_holder(&self) -> Result<(), NodeError>;
 }
 
+/// Whether any `stat` in the helper's output found nothing.
+pub fn reports_absent(lines: &[Outcome]) -> bool {
+    let mut lines = lines.iter();
+    lines.any(|line| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent))
+}
+
+/// Finds the result of `stat PATH` in the helper's output.
+pub fn find_stat<'a>(lines: &'a [Outcome], path: &str) -> Option<&'a Stat> {
+    lines.iter().find_map(|line| match line {
+        Outcome::Stat(stat) if stat.path == path => Some(stat),
+        _ => None,
+    })
+}
+
 /// Converts the first failure in the helper's output to an error.
 pub fn ensure_success(place: &str, lines: Vec<Outcome>) -> Result<Vec<Outcome>, NodeError> {
     for line in &lines {
@@ -71,12 +105,9 @@ pub fn ensure_success(place: &str, lines: Vec<Outcome>) -> Result<Vec<Outcome>, 
                 });
             }
             Outcome::Usage => {
-                return Err(NodeError::Unexpected {
-                    place: place.to_owned(),
-                    why:
-                        "the node helper is from another release and does not support this command"
-                            .to_owned(),
-                });
+                let why =
+                    "the node helper is from another release and does not support this command";
+                return Err(NodeError::unexpected(place, why));
             }
             _ => {}
         }

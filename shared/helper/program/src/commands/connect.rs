@@ -20,10 +20,7 @@ pub fn run(args: Command) -> i32 {
         .get(1)
         .and_then(|text| core::str::from_utf8(text.to_bytes()).ok())
         .and_then(|text| text.parse::<IpAddr>().ok());
-    let port = args
-        .get(2)
-        .and_then(|text| files::parse_number(text, 10))
-        .and_then(|port| u16::try_from(port).ok());
+    let port = args.number(2).and_then(|port| u16::try_from(port).ok());
     let socket = match (address, port, args.get(1)) {
         (Some(address), Some(port), _) => open_tcp(SocketAddr::new(address, port)),
         (_, _, Some(path)) if path.to_bytes().starts_with(b"/") => open_unix(path),

@@ -14,12 +14,9 @@ use crate::files;
 use crate::line::Line;
 
 pub fn run(args: Command) -> i32 {
-    let (Some(from), Some(to), Some(offset), Some(length)) = (
-        args.get(1),
-        args.get(2),
-        args.get(3).and_then(|text| files::parse_number(text, 10)),
-        args.get(4).and_then(|text| files::parse_number(text, 10)),
-    ) else {
+    let (Some(from), Some(to), Some(offset), Some(length)) =
+        (args.get(1), args.get(2), args.number(3), args.number(4))
+    else {
         return super::usage(b"copy-part");
     };
     let line = Line::new("copy-part")
@@ -48,12 +45,8 @@ fn copy(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Res
             // The file has shrunk since the caller measured it.
             return Err((from, "read", Errno::IO));
         }
-        files::write_at(
-            &target,
-            chunk.get(..read).unwrap_or_default(),
-            offset + done,
-        )
-        .map_err(|error| (to, "write", error))?;
+        let bytes = chunk.get(..read).unwrap_or_default();
+        files::write_at(&target, bytes, offset + done).map_err(|error| (to, "write", error))?;
         done += read as u64;
     }
     files::sync(&target).map_err(|error| (to, "fsync", error))

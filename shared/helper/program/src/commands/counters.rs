@@ -41,21 +41,13 @@ pub fn run(_: &CStr, args: Command) -> Result<()> {
 fn print_file(path: &Path) -> Result<()> {
     // The last byte is never filled, so the text always ends with a NUL.
     let mut buffer = [0; 16384];
-    let file = rustix::fs::open(
-        path.as_c_str(),
-        OFlags::RDONLY | OFlags::NONBLOCK,
-        Mode::empty(),
-    );
-    if file
-        .and_then(|file| files::read_at(&file, &mut buffer[..16383], 0))
-        .is_err()
-    {
+    let flags = OFlags::RDONLY | OFlags::NONBLOCK;
+    let file = rustix::fs::open(path.as_c_str(), flags, Mode::empty());
+    let read = file.and_then(|file| files::read_at(&file, &mut buffer[..16383], 0));
+    if read.is_err() {
         return Ok(());
     }
     print(path.as_c_str().to_bytes_with_nul())?;
-    print(
-        CStr::from_bytes_until_nul(&buffer)
-            .unwrap_or(c"")
-            .to_bytes_with_nul(),
-    )
+    let text = CStr::from_bytes_until_nul(&buffer).unwrap_or(c"");
+    print(text.to_bytes_with_nul())
 }

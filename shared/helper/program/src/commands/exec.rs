@@ -18,7 +18,5 @@ pub fn run(args: Command) -> i32 {
     Line::new("exec")
         .text("path", program.to_bytes())
         .number("words", args.len() as u64)
-        .failure("execve", error)
-        .print();
-    crate::FAILED
+        .fail("execve", error)
 }

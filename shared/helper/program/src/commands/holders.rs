@@ -25,14 +25,8 @@ const POLL_INTERVAL: Timespec = Timespec {
 pub fn run(args: Command) -> i32 {
     let line = Line::new("holders");
     match holders(args) {
-        Ok(found) => {
-            line.flag("ok", true).number("found", found).print();
-            crate::SUCCESS
-        }
-        Err(error) => {
-            line.failure("end", error).print();
-            crate::FAILED
-        }
+        Ok(found) => line.flag("ok", true).number("found", found).succeed(),
+        Err(error) => line.fail("end", error),
     }
 }
 

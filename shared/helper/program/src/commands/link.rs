@@ -14,7 +14,6 @@ use rustix::net::sockopt::{self, Timeout};
 use rustix::net::{AddressFamily, SendFlags, SocketType};
 
 use crate::arguments::Command;
-use crate::files;
 use crate::line::Line;
 use crate::system::tcp_info;
 
@@ -25,6 +24,9 @@ const CONNECT_MILLISECONDS: [u64; 9] = [150, 150, 150, 150, 150, 150, 150, 150, 
 /// a plain HTTP server waits for the end of the line.
 const RECORD_HEADER: [u8; 5] = [0x16, 3, 1, 0x40, 0];
 const SMALL_PACKETS: usize = 150;
+// How long to wait for the acknowledgement of the small packets, and of the large one.
+const SMALL_ACK_TICKS: usize = 50;
+const LARGE_ACK_TICKS: usize = 120;
 const TICK: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 10_000_000,
@@ -47,9 +49,7 @@ pub fn run(address: &CStr, args: Command) -> Result<()> {
         .to_str()
         .ok()
         .and_then(|text| text.parse::<IpAddr>().ok());
-    let port = args
-        .get(2)
-        .and_then(|text| u16::try_from(files::parse_number(text, 10)?).ok());
+    let port = args.number(2).and_then(|port| u16::try_from(port).ok());
     let outcome: &[u8] = match connect(address.zip(port).ok_or(Errno::INVAL)?.into()) {
         Ok(socket) => return measure(&socket),
         Err(Errno::CONNREFUSED) => b"refused",
@@ -94,13 +94,13 @@ fn measure(socket: &OwnedFd) -> Result<()> {
         send(b"x")?;
         pause();
     }
-    let has_small_arrived = is_acknowledged(socket, 50)?;
+    let has_small_arrived = is_acknowledged(socket, SMALL_ACK_TICKS)?;
     let (info, info_length) = tcp_info(socket)?;
     let filler = [b'x'; 12_000];
     let mut has_large_arrived = None;
     if has_small_arrived {
         send(&filler[..filler.len().min(info[SND_MSS] as usize)])?;
-        has_large_arrived = Some(is_acknowledged(socket, 120)?);
+        has_large_arrived = Some(is_acknowledged(socket, LARGE_ACK_TICKS)?);
     }
     let round_trip = info[if info_length > MIN_RTT { MIN_RTT } else { RTT }];
     let mut line = Line::new("link")

@@ -17,18 +17,14 @@ pub fn run(args: Command) -> i32 {
     // bbolt opens for reading and writing; a lock on a network file system may need that too.
     let file = match rustix::fs::open(path, OFlags::RDWR | OFlags::CLOEXEC, Mode::empty()) {
         Ok(file) => file,
-        Err(error) => {
-            line.failure("open", error).print();
-            return crate::FAILED;
-        }
+        Err(error) => return line.fail("open", error),
     };
     match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => line.flag("ok", true).flag("held", true).print(),
         Err(error) => {
-            line.flag("held_by_another", error == Errno::WOULDBLOCK)
-                .failure("flock", error)
-                .print();
-            return crate::FAILED;
+            return line
+                .flag("held_by_another", error == Errno::WOULDBLOCK)
+                .fail("flock", error);
         }
     }
     if args.flag(c"--test") {

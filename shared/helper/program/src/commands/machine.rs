@@ -29,8 +29,7 @@ pub fn run(args: Command, command: fn(&CStr, Command) -> Result<()>) -> i32 {
 }
 
 fn number(args: Command, index: usize) -> Result<u64> {
-    let text = args.get(index).ok_or(Errno::INVAL)?;
-    files::parse_number(text, 10).ok_or(Errno::INVAL)
+    args.number(index).ok_or(Errno::INVAL)
 }
 
 /// `cat FILE OFFSET LIMIT`: prints at most LIMIT bytes, starting at OFFSET.

@@ -17,12 +17,8 @@ pub fn run(args: Command) -> i32 {
     let made = match rustix::fs::mkdir(path, Mode::from_raw_mode(0o700)) {
         Ok(()) => true,
         Err(Errno::EXIST) => false,
-        Err(error) => {
-            line.failure("mkdir", error).print();
-            return crate::FAILED;
-        }
+        Err(error) => return line.fail("mkdir", error),
     };
     let _ = files::sync_parent(path.to_bytes());
-    line.flag("ok", true).flag("made", made).print();
-    crate::SUCCESS
+    line.flag("ok", true).flag("made", made).succeed()
 }

@@ -89,15 +89,7 @@ fn usage(name: &[u8]) -> i32 {
 /// Prints the result of a command that uses two paths, and returns its exit code.
 fn report_result(line: Line, result: Result<(), PathError>) -> i32 {
     match result {
-        Ok(()) => {
-            line.flag("ok", true).print();
-            crate::SUCCESS
-        }
-        Err((path, tried, error)) => {
-            line.text("fault", path.to_bytes())
-                .failure(tried, error)
-                .print();
-            crate::FAILED
-        }
+        Ok(()) => line.flag("ok", true).succeed(),
+        Err((path, tried, error)) => line.text("fault", path.to_bytes()).fail(tried, error),
     }
 }

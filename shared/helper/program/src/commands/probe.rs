@@ -23,14 +23,8 @@ pub fn run(args: Command) -> i32 {
     };
     let line = Line::new("probe").text("path", directory.to_bytes());
     match probe(directory, args.option(c"--like")) {
-        Ok(full) => {
-            line.flag("ok", true).flag("full", full).print();
-            crate::SUCCESS
-        }
-        Err((tried, error)) => {
-            line.failure(tried, error).print();
-            crate::FAILED
-        }
+        Ok(full) => line.flag("ok", true).flag("full", full).succeed(),
+        Err((tried, error)) => line.fail(tried, error),
     }
 }
 

@@ -19,20 +19,17 @@ pub fn run(args: Command) -> i32 {
     let failed = |tried: &str, error: Errno| {
         Line::new("read")
             .text("path", path.to_bytes())
-            .failure(tried, error)
-            .print();
-        crate::FAILED
+            .fail(tried, error)
     };
     let file = match rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty()) {
         Ok(file) => file,
         Err(Errno::NOENT) if args.flag(c"--if-there") => {
-            Line::new("read")
+            return Line::new("read")
                 .text("path", path.to_bytes())
                 .flag("ok", true)
                 .number("bytes", 0)
                 .flag("absent", true)
-                .print();
-            return crate::SUCCESS;
+                .succeed();
         }
         Err(error) => return failed("open", error),
     };
@@ -60,6 +57,5 @@ pub fn run(args: Command) -> i32 {
         .text("path", path.to_bytes())
         .flag("ok", true)
         .number("bytes", total as u64)
-        .print();
-    crate::SUCCESS
+        .succeed()
 }

@@ -17,28 +17,15 @@ pub fn run(args: Command) -> i32 {
     };
     let line = Line::new("release").text("path", path.to_bytes());
     let bytes = path.to_bytes();
-    let name = bytes
-        .iter()
-        .rposition(|byte| *byte == b'/')
-        .and_then(|slash| bytes.get(slash + 1..))
-        .unwrap_or(bytes);
-    if !name.starts_with(OWNED_PREFIX) {
-        line.failure("not ours", Errno::PERM).print();
-        return crate::FAILED;
+    if !files::file_name(bytes).starts_with(OWNED_PREFIX) {
+        return line.fail("not ours", Errno::PERM);
     }
     match rustix::fs::unlink(path) {
         Ok(()) => {
             let _ = files::sync_parent(bytes);
-            line.flag("ok", true).flag("was_there", true).print();
-            crate::SUCCESS
+            line.flag("ok", true).flag("was_there", true).succeed()
         }
-        Err(Errno::NOENT) => {
-            line.flag("ok", true).flag("was_there", false).print();
-            crate::SUCCESS
-        }
-        Err(error) => {
-            line.failure("unlink", error).print();
-            crate::FAILED
-        }
+        Err(Errno::NOENT) => line.flag("ok", true).flag("was_there", false).succeed(),
+        Err(error) => line.fail("unlink", error),
     }
 }

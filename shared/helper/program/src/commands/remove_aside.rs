@@ -26,8 +26,7 @@ pub fn run(args: Command) -> i32 {
     };
     let line = Line::new("remove-aside").text("path", path.to_bytes());
     if !is_aside(path.to_bytes()) && !is_copy(path.to_bytes()) {
-        line.failure("not set aside", Errno::PERM).print();
-        return crate::FAILED;
+        return line.fail("not set aside", Errno::PERM);
     }
     let mut removed = remove(path);
     for _ in 0..MAX_RETRIES {
@@ -38,10 +37,7 @@ pub fn run(args: Command) -> i32 {
     }
     match removed {
         Ok(()) | Err(Errno::NOENT) => line.flag("ok", true).print(),
-        Err(error) => {
-            line.failure("remove", error).print();
-            return crate::FAILED;
-        }
+        Err(error) => return line.fail("remove", error),
     }
     crate::SUCCESS
 }

@@ -14,19 +14,12 @@ pub fn run(args: Command) -> i32 {
         .text("from", from.to_bytes())
         .text("to", to.to_bytes());
     if let Err(error) = files::rename_no_replace(from, to) {
-        line.failure("rename", error).print();
-        return crate::FAILED;
+        return line.fail("rename", error);
     }
     let synced =
         files::sync_parent(to.to_bytes()).and_then(|()| files::sync_parent(from.to_bytes()));
     match synced {
-        Ok(()) => {
-            line.flag("ok", true).print();
-            crate::SUCCESS
-        }
-        Err(error) => {
-            line.failure("fsync", error).print();
-            crate::FAILED
-        }
+        Ok(()) => line.flag("ok", true).succeed(),
+        Err(error) => line.fail("fsync", error),
     }
 }

@@ -15,12 +15,9 @@ use crate::files;
 use crate::line::Line;
 
 pub fn run(args: Command) -> i32 {
-    let (Some(from), Some(to), Some(offset), Some(length)) = (
-        args.get(1),
-        args.get(2),
-        args.get(3).and_then(|text| files::parse_number(text, 10)),
-        args.get(4).and_then(|text| files::parse_number(text, 10)),
-    ) else {
+    let (Some(from), Some(to), Some(offset), Some(length)) =
+        (args.get(1), args.get(2), args.number(3), args.number(4))
+    else {
         return super::usage(b"same");
     };
     let line = Line::new("same")
@@ -51,10 +48,8 @@ fn compare(
     while done < length {
         let wanted = usize::try_from(length - done).unwrap_or(source_buffer.len());
         let wanted = wanted.min(source_buffer.len());
-        let (chunk, other) = (
-            source_buffer.get_mut(..wanted).unwrap_or_default(),
-            target_buffer.get_mut(..wanted).unwrap_or_default(),
-        );
+        let chunk = source_buffer.get_mut(..wanted).unwrap_or_default();
+        let other = target_buffer.get_mut(..wanted).unwrap_or_default();
         let read = files::read_at(&source, &mut *chunk, offset + done)
             .map_err(|error| (from, "read", error))?;
         let read_back = files::read_at(&target, &mut *other, offset + done)

@@ -12,23 +12,18 @@ pub fn run(args: Command) -> i32 {
     };
     let line = Line::new("space").text("path", path.to_bytes());
     match rustix::fs::statvfs(path) {
-        Ok(stats) => {
-            line.flag("ok", true)
-                .number("free_bytes", stats.f_bavail.saturating_mul(stats.f_frsize))
-                .number("total_bytes", stats.f_blocks.saturating_mul(stats.f_frsize))
-                .number("free_inodes", stats.f_favail)
-                .flag("in_memory", is_in_memory(path))
-                .flag(
-                    "read_only",
-                    stats.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY),
-                )
-                .print();
-            crate::SUCCESS
-        }
-        Err(error) => {
-            line.failure("statvfs", error).print();
-            crate::FAILED
-        }
+        Ok(stats) => line
+            .flag("ok", true)
+            .number("free_bytes", stats.f_bavail.saturating_mul(stats.f_frsize))
+            .number("total_bytes", stats.f_blocks.saturating_mul(stats.f_frsize))
+            .number("free_inodes", stats.f_favail)
+            .flag("in_memory", is_in_memory(path))
+            .flag(
+                "read_only",
+                stats.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY),
+            )
+            .succeed(),
+        Err(error) => line.fail("statvfs", error),
     }
 }
 

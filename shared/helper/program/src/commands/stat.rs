@@ -17,14 +17,8 @@ pub fn run(args: Command) -> i32 {
     };
     let line = Line::new("stat").text("path", path.to_bytes());
     match add_metadata(line, rustix::fs::CWD, path) {
-        (line, Ok(())) => {
-            line.flag("ok", true).print();
-            crate::SUCCESS
-        }
-        (line, Err(error)) => {
-            line.failure("stat", error).print();
-            crate::FAILED
-        }
+        (line, Ok(())) => line.flag("ok", true).succeed(),
+        (line, Err(error)) => line.fail("stat", error),
     }
 }
 
@@ -41,16 +35,12 @@ pub fn add_metadata(line: Line, base_dir: impl AsFd, path: &CStr) -> (Line, Resu
         FileType::Symlink => b"symlink",
         _ => b"other",
     };
+    // `st_blocks` counts units of 512 bytes.
+    let blocks = u64::try_from(stat.st_blocks).unwrap_or(0);
     let mut line = line
         .text("kind", kind)
         .number("size_bytes", u64::try_from(stat.st_size).unwrap_or(0))
-        .number(
-            // `st_blocks` counts units of 512 bytes.
-            "disk_bytes",
-            u64::try_from(stat.st_blocks)
-                .unwrap_or(0)
-                .saturating_mul(512),
-        )
+        .number("disk_bytes", blocks.saturating_mul(512))
         .number("mode", u64::from(stat.st_mode & 0o7777))
         .number("uid", u64::from(stat.st_uid))
         .number("gid", u64::from(stat.st_gid))
@@ -59,20 +49,11 @@ pub fn add_metadata(line: Line, base_dir: impl AsFd, path: &CStr) -> (Line, Resu
         .number("links", u64::from(stat.st_nlink as u32))
         .signed("modified_seconds", stat.st_mtime);
     // STATX_ATTR_MOUNT_ROOT needs Linux 5.8. Without it, the caller compares device numbers.
-    if let Ok(statx) = rustix::fs::statx(
-        &base_dir,
-        path,
-        AtFlags::SYMLINK_NOFOLLOW,
-        StatxFlags::BASIC_STATS,
-    ) {
-        if statx
-            .stx_attributes_mask
-            .contains(StatxAttributes::MOUNT_ROOT)
-        {
-            line = line.flag(
-                "mount_point",
-                statx.stx_attributes.contains(StatxAttributes::MOUNT_ROOT),
-            );
+    let flags = AtFlags::SYMLINK_NOFOLLOW;
+    if let Ok(statx) = rustix::fs::statx(&base_dir, path, flags, StatxFlags::BASIC_STATS) {
+        let mount_root = StatxAttributes::MOUNT_ROOT;
+        if statx.stx_attributes_mask.contains(mount_root) {
+            line = line.flag("mount_point", statx.stx_attributes.contains(mount_root));
         }
         // Even root cannot remove a file after `chattr +i` or `+a`.
         let immutable = StatxAttributes::IMMUTABLE | StatxAttributes::APPEND;

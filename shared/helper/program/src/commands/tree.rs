@@ -43,19 +43,14 @@ pub fn run(args: Command) -> i32 {
     })();
     let line = Line::new("tree").text("path", root.to_bytes());
     match walked {
-        Ok(()) => {
-            line.flag("ok", true)
-                .number("entries", walk.entries)
-                .number("size_bytes", walk.size_bytes)
-                .number("disk_bytes", walk.disk_bytes)
-                .number("other_file_systems", walk.other_file_systems)
-                .print();
-            crate::SUCCESS
-        }
-        Err(error) => {
-            line.failure("walk", error).print();
-            crate::FAILED
-        }
+        Ok(()) => line
+            .flag("ok", true)
+            .number("entries", walk.entries)
+            .number("size_bytes", walk.size_bytes)
+            .number("disk_bytes", walk.disk_bytes)
+            .number("other_file_systems", walk.other_file_systems)
+            .succeed(),
+        Err(error) => line.fail("walk", error),
     }
 }
 

@@ -9,6 +9,5 @@ pub fn run() -> i32 {
         .flag("ok", true)
         .number("protocol", crate::PROTOCOL)
         .text("architecture", core::env!("HELPER_ARCH").as_bytes())
-        .print();
-    crate::SUCCESS
+        .succeed()
 }

@@ -29,15 +29,18 @@ pub fn run(args: Command) -> i32 {
     let like = args.option(c"--like").unwrap_or(path);
     let line = Line::new("write").text("path", path.to_bytes());
     match write(path, source, mode, like, args.flag(c"--new")) {
-        Ok(bytes) => {
-            line.flag("ok", true).number("bytes", bytes).print();
-            crate::SUCCESS
-        }
-        Err((tried, error)) => {
-            line.failure(tried, error).print();
-            crate::FAILED
-        }
+        Ok(bytes) => line.flag("ok", true).number("bytes", bytes).succeed(),
+        Err((tried, error)) => line.fail(tried, error),
     }
+}
+
+/// Returns `.NAME.kubectl-etcd-new` next to `path`. The kubelet ignores names that start with a dot.
+fn temporary_path(path: &[u8]) -> Result<Path, Errno> {
+    let mut temporary = Path::new(files::parent(path))?;
+    temporary.push(b".")?;
+    temporary.append(files::file_name(path))?;
+    temporary.append(b".kubectl-etcd-new")?;
+    Ok(temporary)
 }
 
 fn write(
@@ -50,20 +53,7 @@ fn write(
     let from = rustix::fs::open(source, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty())
         .map_err(|error| ("open source", error))?;
     let reference = rustix::fs::statat(rustix::fs::CWD, like, AtFlags::empty()).ok();
-    // The temporary name is `.NAME.kubectl-etcd-new`. The kubelet ignores names that start with a dot.
-    let mut temporary =
-        Path::new(files::parent(path.to_bytes())).map_err(|error| ("path", error))?;
-    temporary.push(b".").map_err(|error| ("path", error))?;
-    let name = path.to_bytes();
-    let name = name
-        .iter()
-        .rposition(|byte| *byte == b'/')
-        .and_then(|slash| name.get(slash + 1..))
-        .unwrap_or(name);
-    temporary.append(name).map_err(|error| ("path", error))?;
-    temporary
-        .append(b".kubectl-etcd-new")
-        .map_err(|error| ("path", error))?;
+    let temporary = temporary_path(path.to_bytes()).map_err(|error| ("path", error))?;
     let _ = rustix::fs::unlink(temporary.as_c_str());
     let file = rustix::fs::open(
         temporary.as_c_str(),
@@ -81,11 +71,7 @@ fn write(
             )
             .map_err(|error| ("chown", error))?;
         }
-        let mode = mode.or_else(|| {
-            reference
-                .as_ref()
-                .map(|reference| reference.st_mode & 0o7777)
-        });
+        let mode = mode.or_else(|| reference.as_ref().map(|stat| stat.st_mode & 0o7777));
         rustix::fs::fchmod(&file, Mode::from_raw_mode(mode.unwrap_or(0o600)))
             .map_err(|error| ("chmod", error))?;
         rustix::fs::fsync(&file).map_err(|error| ("fsync", error))?;

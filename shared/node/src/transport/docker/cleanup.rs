@@ -38,10 +38,7 @@ pub fn track(engine: &Engine, name: &str) {
 /// Records that the create request has returned, even if it failed.
 pub fn mark_created(name: &str) {
     TRACKED.with_borrow_mut(|tracked| {
-        for container in tracked
-            .iter_mut()
-            .filter(|container| container.name == name)
-        {
+        for container in tracked.iter_mut().filter(|entry| entry.name == name) {
             container.has_create_returned = true;
         }
     });
@@ -64,10 +61,8 @@ pub async fn remove_and_wait(engine: &Engine, container: &str) -> Result<(), Eng
     let (volumes, force, until_removed) = (true, true, true);
     let removed = match engine.remove_container(container, volumes, force).await {
         Err(EngineError::InConflict { .. }) => {
-            let waited = engine
-                .wait_container(container, until_removed, REMOVAL_DEADLINE)
-                .await;
-            waited.map(drop)
+            let removal = engine.wait_container(container, until_removed, REMOVAL_DEADLINE);
+            removal.await.map(drop)
         }
         removed => removed,
     };
@@ -81,21 +76,14 @@ pub async fn remove_and_wait(engine: &Engine, container: &str) -> Result<(), Eng
 /// container that could not be removed, with the error.
 pub async fn remove_all() -> Vec<(String, EngineError)> {
     let tracked = TRACKED.take();
-    if tracked
-        .iter()
-        .any(|container| !container.has_create_returned)
-    {
+    if tracked.iter().any(|entry| !entry.has_create_returned) {
         // The engine may still be creating a container.
         tokio::time::sleep(CREATE_WAIT).await;
     }
     let mut failed = Vec::new();
-    for container in tracked {
-        if let Err(error) = remove_and_wait(&container.engine, &container.name).await {
-            let description = format!(
-                "container \"{}\" on {}",
-                container.name,
-                container.engine.host()
-            );
+    for TrackedContainer { engine, name, .. } in tracked {
+        if let Err(error) = remove_and_wait(&engine, &name).await {
+            let description = format!("container \"{name}\" on {}", engine.host());
             failed.push((description, error));
         }
     }

@@ -126,10 +126,7 @@ impl DockerRunner<'_> {
     async fn holder_result(&self, holder: &str) -> Result<Vec<Outcome>, NodeError> {
         for _ in 0..HOLDER_POLLS {
             let lines = self.engine.logs_tail(holder, /* lines */ 10, None).await?;
-            let text: String = lines
-                .iter()
-                .map(|line| format!("{}\n", line.text))
-                .collect();
+            let text = Vec::from_iter(lines.into_iter().map(|line| line.text)).join("\n");
             let output = node_helper::parse(&text).map_err(|error| self.unexpected(error))?;
             if !output.is_empty() {
                 return Ok(output);
@@ -149,10 +146,7 @@ impl DockerRunner<'_> {
             Some(connection) => connection,
             None => self.start_agent(&REQUEST_AGENT_ARGS).await?,
         };
-        let runner = MachineRunner {
-            description: self.description.clone(),
-            machine,
-        };
+        let runner = MachineRunner::new(&self.description, machine);
         let result = request(&runner).await;
         match &result {
             Ok(_) => self.connections.put(helper, runner.machine),
@@ -225,25 +219,20 @@ impl DockerRunner<'_> {
             },
         });
         let created = self.engine.create_container(Some(name), &request).await?;
-        let uploaded = match tar_with_helper(&self.helper_binary) {
-            Ok(tar) => self.engine.put_archive(&created.id, "/", tar).await,
-            Err(error) => {
-                let _ = cleanup::remove_and_wait(self.engine, &created.id).await;
-                return Err(self.unexpected(error));
-            }
+        let upload = async {
+            let tar = tar_with_helper(&self.helper_binary).map_err(|why| self.unexpected(why))?;
+            let uploaded = self.engine.put_archive(&created.id, "/", tar).await;
+            uploaded.map_err(NodeError::from)
         };
-        if let Err(error) = uploaded {
+        if let Err(error) = upload.await {
             let _ = cleanup::remove_and_wait(self.engine, &created.id).await;
-            return Err(error.into());
+            return Err(error);
         }
         Ok(created.id)
     }
 
     fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
-        NodeError::Unexpected {
-            place: self.description.clone(),
-            why: why.to_string(),
-        }
+        NodeError::unexpected(&self.description, why)
     }
 }
 
