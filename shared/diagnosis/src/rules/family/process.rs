@@ -198,12 +198,13 @@ fn displaced_data(
         .with_remedy("Then replace one member at a time.");
     let mut finding = view.advise_replacement(finding, member);
     let remedy = &mut finding.remedy;
-    remedy
-        .text
-        .insert_str(0, "Do not restart it. Save a snapshot now. etcd soon exits if its data directory is missing, so rename that back if you can, or else replace that member first. ");
-    remedy
-        .commands
-        .insert(0, view.commands().snapshot_command());
+    let first = "Do not restart it. Save a snapshot now. etcd soon exits if its data directory is \
+                 missing, so rename that back if you can, or else replace that member first. ";
+    remedy.text.insert_str(0, first);
+    let choices = remedy.choices.iter_mut().map(|choice| &mut choice.commands);
+    for commands in choices.chain([&mut remedy.commands]) {
+        commands.insert(0, view.commands().snapshot_command());
+    }
     Some(finding)
 }
 
