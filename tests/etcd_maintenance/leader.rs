@@ -42,15 +42,17 @@ fn the_leadership_moves_only_to_a_healthy_voter() {
 #[test]
 fn an_interrupted_transfer_that_isolated_a_voter_is_moved_back() {
     let lab = ServiceLab::up("move-back", &[Style::Etcdadm; 3]).unwrap();
-    let access = format!("--ssh ubuntu@{}", lab.node(0).address);
+    // Each observation waits this long for the isolated member.
+    let access = format!("--command-timeout 8s --ssh ubuntu@{}", lab.node(0).address);
     let user = User::new(access, &lab.directory().join("bin"));
-    user.expect(&user.replace("move-leader n1 --yes"), 0, &[]);
     for (command, code) in [("resume", 3), ("rollback", 0)] {
-        until("the followers' connection", PATIENCE, || {
-            let output = user.run(&user.replace("move-leader n2 --yes"));
-            (output.code == Some(0)).then_some(()).ok_or(output.stderr)
-        })
-        .unwrap();
+        for name in ["n1", "n2"] {
+            until("the followers' connection", PATIENCE, || {
+                let output = user.run(&user.replace(&format!("move-leader {name} --yes")));
+                (output.code == Some(0)).then_some(()).ok_or(output.stderr)
+            })
+            .unwrap();
+        }
         let run = reopen_last_run(&user);
         for (node, peer) in [(1, 2), (2, 1)] {
             let rule = format!("iptables -A INPUT -s {} -j DROP", lab.node(peer).address);
@@ -69,7 +71,10 @@ fn an_interrupted_transfer_that_isolated_a_voter_is_moved_back() {
         );
         lab.wait_healthy().unwrap();
         for node in [1, 2] {
-            lab.shell(node, "iptables -F INPUT").unwrap();
+            // A restart reconnects at once, whereas TCP would wait for its next retransmission.
+            lab.shell(node, "iptables -F INPUT; systemctl restart etcd")
+                .unwrap();
+            lab.wait_healthy().unwrap();
         }
     }
 }

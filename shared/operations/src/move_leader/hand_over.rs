@@ -5,7 +5,7 @@
 //! The checks cannot always prevent this, because etcd can report a link between two followers as
 //! connected although it drops every packet.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use base::error::ShownError;
@@ -22,6 +22,8 @@ use crate::steps::ClusterOperation as _;
 /// etcd abandons a transfer after one election timeout, but the request would keep waiting.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const CONFIRMATION_SECONDS: u32 = 15;
+/// How long a voter may take to follow the new leader. Its clients cannot use it meanwhile.
+const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The cluster just before the transfer. It is stored so that a resumed run can still move back.
 #[derive(Debug, Serialize, Deserialize)]
@@ -66,7 +68,10 @@ impl Step<LeaderMove> for HandOver {
     }
 
     async fn run(&self, operation: &mut LeaderMove) -> Result<(), Failure> {
-        operation.recheck().await?;
+        // An interrupted run may have made the transfer, and so may an election during the check.
+        if !self.successor_leads(operation) {
+            operation.recheck().await?;
+        }
         let request_error = match self.successor_leads(operation) {
             true => None,
             false => {
@@ -83,9 +88,11 @@ impl Step<LeaderMove> for HandOver {
             .caused_by(cause)
             .with_hint(format!("Check the cluster:\n  {health}"));
         // Only the members' own view decides, because the response can be lost.
+        let began = Instant::now();
         let confirmed = engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
             operation.observe(/* with_hashes */ false).await?;
-            Ok((!self.is_done(operation)).then(|| problem.clone()))
+            let is_overdue = self.successor_leads(operation) && began.elapsed() > FOLLOW_TIMEOUT;
+            Ok((!self.is_done(operation) && !is_overdue).then(|| problem.clone()))
         })
         .await;
         let Some(sentence) = self.move_back_if_isolated(operation).await? else {
