@@ -117,9 +117,11 @@ impl HandOver {
     fn isolated_voter<'a>(&self, operation: &'a LeaderMove) -> Option<&'a str> {
         let (view, record) = (operation.view(), operation.record.as_ref()?);
         let isolated = view.voters().find(|voter| {
-            record.healthy_voters.contains(&voter.id())
-                && voter.answers_as_listed
-                && voter.leader() != Some(self.to)
+            // A voter can know its leader without receiving entries. The previous leader has just
+            // reached its successor, and may fail a read only because it is slow.
+            let follows = voter.leader() == Some(self.to)
+                && (voter.health.is_healthy() || voter.id() == record.leader);
+            record.healthy_voters.contains(&voter.id()) && voter.answers_as_listed && !follows
         });
         isolated.map(|voter| voter.label())
     }

@@ -72,7 +72,13 @@ impl LeaderMove {
             old_id: successor.map(MemberView::id),
             ..Run::new(Kind::MoveLeader, "move-leader")
         };
-        let context = environment.context(cluster, environment.resume_or_begin(run)?);
+        // Without a name, the command must find its run although the fastest follower has changed.
+        let mut unfinished = environment.unfinished_runs(Kind::MoveLeader)?.into_iter();
+        let run = match unfinished.find(|other| name.is_none() && other.cluster == run.cluster) {
+            Some(interrupted) => interrupted,
+            None => environment.resume_or_begin(run)?,
+        };
+        let context = environment.context(cluster, run);
         Self::new(context, observation).await
     }
 
@@ -127,6 +133,15 @@ impl LeaderMove {
         }
         let is_unmeasured = view.fsync_time(&successor).is_none();
         is_unmeasured.then(|| format!("The speed of the disk of {name} could not be measured."))
+    }
+
+    fn unhealthy_voter_warnings(&self) -> Vec<String> {
+        let view = self.view();
+        let warnings = view.voters().filter_map(|voter| {
+            let reason = voter.health.reason()?;
+            Some(format!("member {} is unhealthy: {reason}", voter.label()))
+        });
+        warnings.collect()
     }
 
     pub(super) fn successor_name(&self) -> &str {
@@ -230,11 +245,17 @@ impl Operation for LeaderMove {
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
-        if let Some(to) = self.context.run().old_id
-            && self.foreign_lock.is_none()
-            && let Some(sentence) = (HandOver { to }).move_back_if_isolated(self).await?
-        {
-            return Ok((Outcome::Withdrawn, format!("the run is closed: {sentence}")));
+        let run = self.context.run();
+        if let Some(to) = run.old_id.filter(|_| self.foreign_lock.is_none()) {
+            if self.context.cluster.etcdctl().is_none() && !self.view().has_diverged() {
+                self.context.lock_for_rollback().await?;
+            }
+            if let Some(result) = (HandOver { to }).move_back_if_isolated(self).await? {
+                return Ok((Outcome::Withdrawn, format!("the run is closed: {result}")));
+            }
+        }
+        for warning in self.unhealthy_voter_warnings() {
+            self.context.warn(&warning);
         }
         let sentence = "the run is closed, and the leadership stays where it is";
         Ok((Outcome::Withdrawn, sentence.to_owned()))
@@ -253,13 +274,8 @@ impl Operation for LeaderMove {
         let from = previous_leader.map_or_else(String::new, |leader| format!(" from \"{leader}\""));
         let next =
             "A later election can move it again, so also correct the cause if a member is slow.";
-        let view = self.view();
-        let warnings = view.voters().filter_map(|voter| {
-            let reason = voter.health.reason()?;
-            Some(format!("member {} is unhealthy: {reason}", voter.label()))
-        });
         Ok(Report {
-            warnings: warnings.collect(),
+            warnings: self.unhealthy_voter_warnings(),
             subject: format!("the leadership{from} to \"{name}\""),
             result: "every healthy voter follows it".to_owned(),
             details: json!({ "leader": name, "previous_leader": previous_leader }),
