@@ -26,3 +26,9 @@ pub fn is_stamp(text: &str) -> bool {
             _ => c.is_ascii_digit(),
         })
 }
+
+/// Returns the stamp in the id of a recovery, which has the form `STAMP-recovery-NUMBER`.
+pub fn of_recovery(run: &str) -> Option<&str> {
+    let (stamp, number) = run.split_once("-recovery-")?;
+    (is_stamp(stamp) && number.parse::<u64>().is_ok()).then_some(stamp)
+}

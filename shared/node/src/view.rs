@@ -279,6 +279,10 @@ pub struct MemberDefinition {
     pub restart_maximum: i64,
     /// Whether the process was running or restarting.
     pub was_running: bool,
+    /// Whether the process ran on data that had been deleted or moved. A rollback must not start it
+    /// again, because it would use whatever is in the data directory.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub had_displaced_data: bool,
 }
 
 /// The file in the data directory from which another user can resume the run.

@@ -6,7 +6,8 @@ use base::error::ShownError;
 use engine::command::Continuation;
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::Run;
-use engine::{Environment, Kind, Operation, command};
+use engine::{Environment, Kind, Operation, Options, command};
+use node::LOCK_FILE;
 
 use crate::defrag::Defrag;
 use crate::move_leader::LeaderMove;
@@ -79,6 +80,9 @@ impl Unfinished<'_> {
                 "`--destroyed` only applies to a recovery or a removal",
             ));
         }
+        if let Some(stamp) = base::stamp::of_recovery(name).filter(|_| run.is_none()) {
+            return Err(missing_recovery_error(name, stamp, &environment.options));
+        }
         if continuation != Continuation::Resume {
             // A rollback reads nothing from `--aside-dir`, which may be gone.
             environment.options.aside_dir = None;
@@ -106,4 +110,19 @@ impl Unfinished<'_> {
             }
         }
     }
+}
+
+/// A recovery keeps no record on the nodes, so another machine cannot take it over.
+fn missing_recovery_error(run: &str, stamp: &str, options: &Options) -> ShownError {
+    let message = format!("this machine has no journal of an unfinished recovery {run}");
+    ShownError::usage(message).with_hint(format!(
+        "Run this command as the user and on the machine that started it. If that journal is lost, \
+         make sure that the recovery is no longer running, and remove the file {LOCK_FILE} from \
+         the data directory of each node. Then follow one choice.\n\
+         choice A: If the recovered cluster runs, join each other node in turn:\n  {}\n\
+         or choice B: If it was never started, recover again. On a node that has \
+         member.before-{stamp}, first move `member` aside and give that directory its name:\n  {}",
+        options.command("node NAME"),
+        options.command("recover --dry-run"),
+    ))
 }

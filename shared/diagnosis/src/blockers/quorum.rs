@@ -284,9 +284,13 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
 /// Refuses to give up a working member's files while other voters run on deleted or moved ones.
 pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> {
     let target = candidate.view.member_of(&candidate.target)?;
+    let is_needed = target.is_voter() && target.health.is_healthy();
+    if let Some(refusal) = survivors_about_to_exit(candidate).filter(|_| is_needed) {
+        return Some(refusal);
+    }
     let is_displaced = |member: &MemberView<'_>| member.displaced_database().is_some();
     let displaced = labels(candidate.survivors().filter(|member| is_displaced(member)));
-    let is_sound_voter = target.is_voter() && target.health.is_healthy() && !is_displaced(target);
+    let is_sound_voter = is_needed && !is_displaced(target);
     if displaced.is_empty() || !is_sound_voter || candidate.view.has_wrong_data(target.id()) {
         return None;
     }
@@ -297,6 +301,17 @@ pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> 
     let remedy = format!("Replace {displaced} first.");
     let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
     Some(refusal.with_commands(candidate.health_command()))
+}
+
+fn survivors_about_to_exit(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let will_exit =
+        |member: &&MemberView<'_>| member.host().is_some_and(|it| it.data_directory_missing);
+    let names = labels(candidate.survivors().filter(will_exit));
+    let sentence =
+        format!("the data directory of {names} is missing, so etcd is about to exit there");
+    let remedy = "Rename that directory back if it was moved. Otherwise, check again in a minute.";
+    let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
+    (!names.is_empty()).then(|| refusal.with_commands(candidate.health_command()))
 }
 
 fn second_voter_would_stall(candidate: &Candidate<'_>) -> Option<Refusal> {

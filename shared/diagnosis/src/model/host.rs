@@ -28,6 +28,10 @@ pub struct HostFacts {
     /// The kernel's path for the database that etcd has open, if it was deleted or renamed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub displaced_database: Option<String>,
+    /// Whether nothing has taken the place of the displaced data. etcd then exits within 30 seconds,
+    /// when it next looks for old files to purge.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub data_directory_missing: bool,
     /// The id of the recovery whose lock is in the data directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_run: Option<String>,

@@ -99,6 +99,11 @@ fn quorum_lost_summary(view: &ClusterView<'_>) -> String {
             quorum.unknown_voters
         ));
     }
+    let separate = labels(view.voters().filter(|voter| view.has_own_quorum(voter)));
+    if !separate.is_empty() {
+        text +=
+            &format!(", but a separate cluster on {separate} may accept them, so stop its clients");
+    }
     text
 }
 

@@ -85,7 +85,12 @@ impl Recovery {
                 "resume that run or roll it back. If neither is possible, remove the file {LOCK_FILE} from the data directory of each node"
             ),
         );
-        refuse(refusal.with_commands([self.context.options.resume_command(&lock.run)]))
+        // Every other operation needs a quorum to resume.
+        let command = match base::stamp::of_recovery(&lock.run) {
+            Some(_) => self.context.options.resume_command(&lock.run),
+            None => self.context.options.rollback_command(&lock.run),
+        };
+        refuse(refusal.with_commands([command]))
     }
 
     /// Refuses if a member fails because of its node or settings, which a recovery does not change.

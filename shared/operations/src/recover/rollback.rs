@@ -12,6 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::Recovery;
 use super::plan::rejoins;
 use crate::member_files::files::read_history;
+use crate::steps::restart_hazard;
 
 impl Recovery {
     /// Whether the new cluster was started, or that was attempted.
@@ -142,7 +143,10 @@ impl Recovery {
         }
         for (position, node) in self.locked_nodes() {
             if let Some(saved) = self.saved_definition(position)? {
-                node.manager.restore(&saved).await?;
+                match restart_hazard(&self.context, self.members[position].name(), &saved) {
+                    Some(hazard) => self.context.warn(&hazard),
+                    None => node.manager.restore(&saved).await?,
+                }
             }
             node.manager.release().await?;
         }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use base::error::ShownError;
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::recovery::{BaseData, Database, Loss};
+use diagnosis::view::ClusterView;
 use engine::journal::{Event, Journal, load_definition};
 use engine::{Failure, StepId, refuse};
 use etcd_api::EtcdClient;
@@ -45,7 +46,12 @@ impl Recovery {
             let journal = Journal::open(&runs_dir, &self.context.lock_holder.run)?;
             // A resumed run keeps the saved definition, because stopping the member may have changed it.
             if self.saved_definition(position)?.is_none() {
-                journal.save_definition(&node.manager.definition(&self.new_start(node)).await?)?;
+                let mut definition = node.manager.definition(&self.new_start(node)).await?;
+                let view = ClusterView::new(&self.observation);
+                let member = view.member_of(&self.members[position].record.target);
+                definition.had_displaced_data =
+                    member.is_some_and(|it| it.displaced_database().is_some());
+                journal.save_definition(&definition)?;
             }
         }
         Ok(())

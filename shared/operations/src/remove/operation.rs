@@ -123,6 +123,9 @@ impl Operation for Removal {
         self.context.lock_for_rollback().await?;
         self.observe_uncached(/* with_hashes */ false).await?;
         self.rollback_refusal().map_or(Ok(()), engine::refuse)?;
+        if let Some(hazard) = self.restart_hazard() {
+            return Ok((Outcome::Withdrawn, format!("withdrawn: {hazard}")));
+        }
         if let Some((node, definition)) = self.context.node.as_ref().zip(self.definition.as_ref()) {
             self.context.check_lock_not_lost().await?;
             node.restore(definition).await?;
@@ -135,6 +138,9 @@ impl Operation for Removal {
     }
 
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
+        if self.restart_hazard().is_some() {
+            return Ok(None);
+        }
         let has_changed =
             self.context.is_locked() || self.definition.is_some() || self.state.node.lock.is_some();
         if has_changed && self.can_roll_back() {

@@ -7,7 +7,7 @@ use engine::journal::Outcome;
 use engine::{Failure, StepId, refuse};
 
 use super::Replacement;
-use crate::steps::{ClusterOperation as _, remove_member};
+use crate::steps::{ClusterOperation as _, MemberOperation as _, remove_member};
 
 impl Replacement {
     fn has_begun(&self, step: StepId) -> bool {
@@ -46,7 +46,7 @@ impl Replacement {
 
     /// Restores the old member if that is still possible, and returns whether it was.
     pub(super) async fn restore_if_listed(&mut self) -> Result<bool, Failure> {
-        if self.is_rejoin {
+        if self.is_rejoin || self.restart_hazard().is_some() {
             return Ok(false);
         }
         // Once the removal has begun, a new observation is required, because the last may still list the
@@ -75,6 +75,9 @@ impl Replacement {
         self.observe_uncached(/* with_hashes */ true).await?;
         let name = self.state.target.name.clone();
         if self.can_restore() {
+            if let Some(hazard) = self.restart_hazard() {
+                return Ok((Outcome::Withdrawn, format!("withdrawn: {hazard}")));
+            }
             self.restore().await?;
             let sentence = format!("rolled back: \"{name}\" is as it was before");
             return Ok((Outcome::RolledBack, sentence));

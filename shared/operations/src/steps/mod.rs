@@ -9,7 +9,7 @@ mod snapshot;
 use async_trait::async_trait;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{MemberId, Refusal, RefusalId};
-use engine::{Failure, Operation};
+use engine::{Context, Failure, Operation, StepId};
 use node::view::NodeView;
 use node::{JoinSettings, MemberDefinition, RunRecord};
 
@@ -96,6 +96,31 @@ pub(crate) trait MemberOperation: ClusterOperation {
 
     /// Whether the data on the node already belongs to that successor.
     fn has_successor_data(&self) -> bool;
+
+    /// Why a rollback must leave the member stopped, if it must.
+    fn restart_hazard(&self) -> Option<String> {
+        restart_hazard(
+            self.context(),
+            &self.context().run().member,
+            self.definition()?,
+        )
+    }
+}
+
+/// Explains why the member `name` cannot be restored once the run has begun to stop it.
+pub(crate) fn restart_hazard(
+    context: &Context,
+    name: &str,
+    saved: &MemberDefinition,
+) -> Option<String> {
+    let may_be_stopped = context.run().furthest >= Some(StepId::Stop);
+    (saved.had_displaced_data && may_be_stopped).then(|| {
+        format!(
+            "\"{name}\" was not started again, because its data had been deleted or moved while it \
+             ran. Do not start it yourself. For the next step, run:\n  {}",
+            context.options.health_command()
+        )
+    })
 }
 
 /// Whether a refusal may no longer apply in a moment.

@@ -181,6 +181,8 @@ impl<O: MemberOperation> Step<O> for Save {
         let (context, run) = (operation.context(), operation.context().run());
         context.check_before_change().await?;
         let mut definition = self.node.definition(&operation.new_start()).await?;
+        let member = operation.candidate().member().cloned();
+        definition.had_displaced_data = member.is_some_and(|it| it.displaced_database().is_some());
         // An earlier run may have stopped the member and disabled its restarts. Save the original policy.
         if !definition.was_running && !operation.view().restarts_by_itself {
             let runs = load_runs(&context.options.runs_dir)?;

@@ -276,6 +276,10 @@ fn advise_start(
              removes all other members.",
         );
     }
+    if let Some(run) = view.observation.unfinished_recovery().filter(|_| is_down) {
+        let finding = finding.with_remedy("Do not start it. Resume the unfinished recovery.");
+        return finding.with_command(view.commands().resume_command(run));
+    }
     if let Some(hazard) = process.start_hazard() {
         let text = format!(
             "Do not start it: {hazard}. Replace the member instead, or resume its unfinished replacement or recovery."

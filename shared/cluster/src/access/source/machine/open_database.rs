@@ -20,6 +20,7 @@ const SWAP_TIME: Duration = Duration::from_millis(500);
 pub(super) struct Displaced {
     config: EtcdConfig,
     pub path: String,
+    pub is_directory_missing: bool,
 }
 
 impl Displaced {
@@ -50,7 +51,20 @@ async fn check_process(machine: &dyn Machine, pid: u32) -> Option<Displaced> {
     let maps = machine.read_text(&file).await.ok()?;
     let is_lasting = mapped_database(&maps) == Some(path.as_str())
         && (path.ends_with(DELETED) || was_renamed(machine, pid, &config, &path).await?);
-    is_lasting.then_some(Displaced { config, path })
+    let is_directory_missing = is_directory_missing(machine, pid, &config).await;
+    is_lasting.then_some(Displaced {
+        config,
+        path,
+        is_directory_missing,
+    })
+}
+
+async fn is_directory_missing(machine: &dyn Machine, pid: u32, config: &EtcdConfig) -> bool {
+    let Some(directory) = config.get("data-dir").filter(|it| it.starts_with('/')) else {
+        return false;
+    };
+    let snap = format!("/proc/{pid}/root{directory}/member/snap");
+    matches!(identify(machine, snap).await, Some((Kind::Absent, _)))
 }
 
 /// Returns the database in `/proc/PID/maps`. After a snapshot from the leader, the deleted one stays

@@ -115,10 +115,8 @@ pub(super) async fn recovery_run(
     let path = format!("{data_dir}/{}", StorageFacts::LOCK_FILE);
     let text = machine.as_ref().read_text(&path).await.ok()?;
     let lock: Value = serde_json::from_str(&text).ok()?;
-    // The id of a recovery has the form `STAMP-recovery-NUMBER`.
     let run = lock["run"].as_str()?;
-    let (stamp, number) = run.split_once("-recovery-")?;
-    (base::stamp::is_stamp(stamp) && number.parse::<u64>().is_ok()).then(|| run.to_owned())
+    base::stamp::of_recovery(run).map(|_| run.to_owned())
 }
 
 async fn is_absent(machine: &dyn Machine, path: &str) -> bool {

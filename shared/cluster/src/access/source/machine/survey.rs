@@ -50,7 +50,9 @@ pub async fn survey(
     let displaced = displaced.unwrap_or_default();
     for process in &mut survey.processes {
         if let Some(database) = displaced.iter().find(|it| it.belongs_to(process)) {
-            process.host.get_or_insert_default().displaced_database = Some(database.path.clone());
+            let host = process.host.get_or_insert_default();
+            host.displaced_database = Some(database.path.clone());
+            host.data_directory_missing = database.is_directory_missing;
         }
     }
     let reads = survey.processes.iter_mut().map(async |process| {
