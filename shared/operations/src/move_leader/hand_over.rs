@@ -142,7 +142,10 @@ impl HandOver {
         operation.observe(/* with_hashes */ true).await?;
         let view = operation.view();
         if let Some(blocker) = view.leadership_blocker(view.member(previous)) {
-            return Ok(Some(format!("{problem}, and {}", blocker.sentence)));
+            return Ok(Some(format!(
+                "{problem}, but the leadership was not moved back: {}",
+                blocker.sentence
+            )));
         }
         Ok(Some(match request_transfer(operation, previous).await? {
             None => format!("{problem}, so the leadership was moved back"),

@@ -246,19 +246,22 @@ impl Operation for LeaderMove {
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
         let run = self.context.run();
+        let mut result = None;
         if let Some(to) = run.old_id.filter(|_| self.foreign_lock.is_none()) {
             if self.context.cluster.etcdctl().is_none() && !self.view().has_diverged() {
                 self.context.lock_for_rollback().await?;
             }
-            if let Some(result) = (HandOver { to }).move_back_if_isolated(self).await? {
-                return Ok((Outcome::Withdrawn, format!("the run is closed: {result}")));
+            result = HandOver { to }.move_back_if_isolated(self).await?;
+        }
+        let result = result.unwrap_or_else(|| {
+            for warning in self.unhealthy_voter_warnings() {
+                self.context.warn(&warning);
             }
-        }
-        for warning in self.unhealthy_voter_warnings() {
-            self.context.warn(&warning);
-        }
-        let sentence = "the run is closed, and the leadership stays where it is";
-        Ok((Outcome::Withdrawn, sentence.to_owned()))
+            "the leadership stays where it is".to_owned()
+        });
+        let health = self.context.options.health_command();
+        let sentence = format!("the run is closed: {result}. Check the cluster:\n  {health}");
+        Ok((Outcome::Withdrawn, sentence))
     }
 
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
@@ -298,10 +301,9 @@ impl ClusterOperation for LeaderMove {
     fn refusals(&self) -> Vec<Refusal> {
         let blocker = self.view().leadership_blocker(self.successor().as_ref());
         let lock = self.foreign_lock.iter().filter(|_| self.has_work);
-        blocker
-            .into_iter()
-            .chain(lock.map(LockHolder::refusal))
-            .collect()
+        let status = || [self.context.options.command("status")];
+        let lock = lock.map(|holder| holder.refusal().with_commands(status()));
+        blocker.into_iter().chain(lock).collect()
     }
 
     /// After a hash has timed out, more would only add load to a slow cluster. They are then requested
