@@ -59,6 +59,7 @@ enum LogState<'a> {
 }
 
 impl<'a> LogState<'a> {
+    /// Returns the worst state that applies.
     fn from_report(report: &'a FilesReport) -> Self {
         let is_damage = |severity| severity == Severity::Damage;
         let wal = report.wal.as_ref();
@@ -81,6 +82,7 @@ impl<'a> LogState<'a> {
     }
 }
 
+/// Adds the advice for a damaged database: warnings, then repairs, then a check of the hardware.
 fn add_damage_steps(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>) {
     let mut step = |text: &str| steps.push(text.to_owned());
     if report.files == FilesKind::Snapshot {
@@ -131,6 +133,7 @@ fn add_damage_steps(report: &FilesReport, database: &DbReport, steps: &mut Vec<S
     }
 }
 
+/// Advises whether the WAL lets the member start. `None` for a sound log without a last entry.
 fn log_step(log: &LogState<'_>, report: &FilesReport) -> Option<String> {
     let replace = "replace it while the others have quorum: `kubectl etcd-replace node NAME`";
     match log {
@@ -157,7 +160,7 @@ fn log_step(log: &LogState<'_>, report: &FilesReport) -> Option<String> {
     }
 }
 
-/// Explains how to restore a member from a sound database.
+/// Explains how to restore from a sound database. A data directory with a sound log needs no steps.
 fn restore_steps(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
     let database = report.database.as_ref();
     let Some(database) = database.filter(|database| database.can_be_restored_from) else {

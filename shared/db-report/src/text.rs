@@ -19,6 +19,7 @@ const SHOWN_FAULTS: usize = 20;
 const SHOWN_PREFIXES: usize = 5;
 const SHOWN_EXAMPLES: usize = 5;
 
+/// Renders the verdict, a section for each kind of file, and the next steps.
 pub fn render(report: &FilesReport) -> String {
     let mut out = Output::default();
     let path = format!("{}: ", report.path);
@@ -67,6 +68,7 @@ fn split_command(step: &str) -> (&str, Option<&str>) {
     }
 }
 
+/// Writes the database's checksum, meta pages and state, then its faults and unreachable data.
 fn render_database(out: &mut Output, database: &DbReport) {
     out.heading("database");
     if database.changed_while_read {
@@ -119,6 +121,7 @@ fn describe_meta_page(meta: &MetaPage) -> String {
     }
 }
 
+/// Writes what the database holds: sizes, keys, hashes, raft position, members and alarms.
 fn render_state(out: &mut Output, state: &DbState) {
     let sizes = &state.sizes;
     out.line(&format!(
@@ -162,6 +165,7 @@ fn render_state(out: &mut Output, state: &DbState) {
     out.line(&format!("records by bucket: {}", buckets.join(", ")));
 }
 
+/// Describes the hash that `etcdctl endpoint hashkv` would report, or why there is none.
 fn describe_hash(outcome: &HashOutcome) -> String {
     match outcome {
         HashOutcome::Computed(hash) => format!(
@@ -188,6 +192,7 @@ fn describe_hash(outcome: &HashOutcome) -> String {
     }
 }
 
+/// Writes the revisions, the key counts and the largest key prefixes.
 fn render_content(out: &mut Output, content: &KeyContent) {
     let at_revision = if content.keys_revision == content.current_revision {
         String::new()
@@ -223,6 +228,7 @@ fn render_content(out: &mut Output, content: &KeyContent) {
     }
 }
 
+/// Writes a database fault: its position, its description and the messages that etcd gives for it.
 fn render_fault(out: &mut Output, fault: &Fault) {
     let page = fault
         .page
@@ -268,6 +274,7 @@ fn describe_place(fault: &Fault) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
+/// Writes which keys the damage made unreachable, and whether the previous commit is sound.
 fn render_lost(out: &mut Output, lost: &LostData, database: &DbReport) {
     out.heading("unreachable data");
     let state = database.state.as_ref();
@@ -330,6 +337,7 @@ fn render_lost(out: &mut Output, lost: &LostData, database: &DbReport) {
     }
 }
 
+/// Writes the log's verdict, member, size, range of entries and faults.
 fn render_wal(out: &mut Output, wal: &WalReport) {
     out.0.push('\n');
     let title = (Some(Style::Heading), "write-ahead log: ");

@@ -53,11 +53,11 @@ pub fn kubectl_with(flags: &[String], words: &str) -> String {
 /// Returns the flags that `known` maps to another program's names, with their values.
 /// A value follows `=` or a space within the same element of `flags`, or is the next element.
 fn translate_flags<'k>(flags: &[String], known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
-    let mut given: Vec<(&str, String)> = Vec::new();
+    let mut translated: Vec<(&str, String)> = Vec::new();
     let mut awaits_value = false;
     for word in flags {
         if !word.starts_with("--") {
-            if let Some((_, value)) = given.last_mut().filter(|_| awaits_value) {
+            if let Some((_, value)) = translated.last_mut().filter(|_| awaits_value) {
                 value.clone_from(word);
             }
             awaits_value = false;
@@ -66,9 +66,9 @@ fn translate_flags<'k>(flags: &[String], known: &[(&str, &'k str)]) -> Vec<(&'k 
         let (name, value) = word.split_once(['=', ' ']).unwrap_or((word, ""));
         let theirs = known.iter().find(|(ours, _)| *ours == name);
         awaits_value = theirs.is_some() && value.is_empty();
-        given.extend(theirs.map(|(_, theirs)| (*theirs, value.to_owned())));
+        translated.extend(theirs.map(|(_, theirs)| (*theirs, value.to_owned())));
     }
-    given
+    translated
 }
 
 /// Builds commands that reach the members in the same way as the observation did.
@@ -126,15 +126,16 @@ impl Commands<'_> {
         format!("{command} --ssh '{{address}}'")
     }
 
-    /// A command that runs as root on a node, or on this machine if `node` is `None`.
+    /// Runs `command` as root on `node` over ssh, or locally if `node` is `None` or access is
+    /// local.
     pub(crate) fn on_node(&self, node: Option<&str>, command: &str) -> String {
         let Some(node) = node.filter(|_| self.0.access.via != Via::Local) else {
             return format!("sudo {command}");
         };
         let mut processes = self.0.members.iter().filter_map(|m| m.process.as_ref());
-        let known = processes.find(|process| process.node.as_deref() == Some(node));
-        let known = known.and_then(|process| self.ssh_host(process));
-        let host = quote(&known.map_or_else(|| self.ssh_destination(node), str::to_owned));
+        let process = processes.find(|process| process.node.as_deref() == Some(node));
+        let reached = process.and_then(|process| self.ssh_host(process));
+        let host = quote(&reached.map_or_else(|| self.ssh_destination(node), str::to_owned));
         // The remote shell removes one level of quoting.
         if command.contains(['\'', '$']) {
             return format!("ssh {host} sudo {}", quote(command));
@@ -199,6 +200,7 @@ impl Commands<'_> {
         self.on_host(process, &format!("{command} {}", quote(&process.name)))
     }
 
+    /// Returns the command that shows the last 100 lines of the process's log.
     pub(crate) fn log_command(&self, process: &ProcessObservation) -> String {
         // A process that was found through local files has no engine or API server to ask.
         let file = process.log.value().map(|log| log.source.as_str());
@@ -289,7 +291,7 @@ impl Commands<'_> {
         }
     }
 
-    /// `etcdctl …` to the member with this id.
+    /// Like `etcdctl_command`, but takes an id. An unknown id gives a bare `etcdctl` command.
     pub fn etcdctl(&self, to: Option<MemberId>, arguments: &str) -> String {
         match self.member(to) {
             Some(member) => self.etcdctl_command(member, arguments),
@@ -374,13 +376,13 @@ impl Commands<'_> {
         if !settings.iter().any(|(name, _)| *name == "ETCDCTL_CERT") {
             // On a node, the local member's certificate works for all members. kubeadm mounts it at the
             // same path in the container as on the node.
-            let mut here = self.0.members.iter().filter_map(|m| m.process.as_ref());
+            let mut processes = self.0.members.iter().filter_map(|m| m.process.as_ref());
             let is_local = self.0.access.via == Via::Local;
-            let own = here.find(|process| {
+            let local_process = processes.find(|process| {
                 process.seen_on == THIS_MACHINE || is_local && process.is_kubelet_managed()
             });
-            let own = own.map(certificates).unwrap_or_default();
-            settings.extend(own.into_iter().map(|file| (file.variable, file.path)));
+            let files = local_process.map(certificates).unwrap_or_default();
+            settings.extend(files.into_iter().map(|file| (file.variable, file.path)));
         }
         let api = optional_setting("ETCDCTL_API", takes_api_variable(member).then_some("3"));
         let mut variables = format!("{api}ETCDCTL_ENDPOINTS={endpoint}");
@@ -464,7 +466,7 @@ impl Commands<'_> {
         Vec::from_iter(chain_if_any(commands))
     }
 
-    /// The member's container, where a command can run in it.
+    /// The member's running process, if exec or ssh can run etcdctl beside it.
     fn exec_target<'a>(&self, member: &'a MemberObservation) -> Option<&'a ProcessObservation> {
         let process = member.process.as_ref()?;
         // A process that was found only through local files cannot be entered.
@@ -523,8 +525,8 @@ fn writable_directory(process: &ProcessObservation) -> &str {
         return "";
     }
     let config = process.config.config_file.as_deref().map(Path::new);
-    let beside = config.and_then(Path::parent).and_then(Path::to_str);
-    let folder = process.config.get("data-dir").or(beside);
+    let config_directory = config.and_then(Path::parent).and_then(Path::to_str);
+    let folder = process.config.get("data-dir").or(config_directory);
     folder.unwrap_or_default().trim_end_matches('/')
 }
 
@@ -540,16 +542,17 @@ struct TlsFile {
     path: String,
 }
 
+/// Returns the TLS files that etcdctl needs, from etcd's settings or else from RKE2's layout.
 fn certificates(process: &ProcessObservation) -> Vec<TlsFile> {
     // RKE2 has etcd's settings in SERVER/db/etcd/config and these files in SERVER/tls/etcd (docs.rke2.io).
     let file = process.config.config_file.as_deref();
     let server = file.and_then(|file| file.strip_suffix("/db/etcd/config"));
     let file = |variable: &'static str, flag: &'static str, setting: &str, name: &str| {
-        let fixed = server.map(|server| format!("{server}/tls/etcd/{name}"));
+        let rke2_path = server.map(|server| format!("{server}/tls/etcd/{name}"));
         Some(TlsFile {
             variable,
             flag,
-            path: process.config.get(setting).map(quote).or(fixed)?,
+            path: process.config.get(setting).map(quote).or(rke2_path)?,
         })
     };
     let files = [
@@ -583,6 +586,7 @@ fn split_pod_name(name: &str) -> (&str, &str) {
     name.split_once('/').unwrap_or(("kube-system", name))
 }
 
+/// Whether to set `ETCDCTL_API=3`. etcdctl needs it before 3.4, and warns about it from 3.6 on.
 fn takes_api_variable(member: &MemberObservation) -> bool {
     member
         .version()

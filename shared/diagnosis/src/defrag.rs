@@ -24,7 +24,7 @@ const LEASE_SECONDS: u64 = 10;
 const MAX_LAG_ENTRIES: u64 = 1_000;
 
 impl MemberView<'_> {
-    /// The bytes in use. Directly after a compaction, etcd can report far too many.
+    /// The bytes in use, or the file size if unknown. Just after a compaction it can be too high.
     pub fn bytes_in_use(&self) -> u64 {
         let status = self.observed.status.value();
         let in_use = status.map(|status| status.db_size_in_use_bytes);
@@ -38,14 +38,13 @@ impl MemberView<'_> {
         Some(bytes.unsigned_abs())
     }
 
-    /// Whether the database fills 90% of the quota, so that a disarmed NOSPACE alarm would soon
-    /// return.
+    /// Whether the database fills 90% of the quota, so a disarmed NOSPACE alarm would soon return.
     pub fn is_nearly_full(&self) -> bool {
         self.quota_bytes()
             .is_some_and(|quota| self.database_bytes() >= quota / 10 * 9)
     }
 
-    /// Whether the next write raises the alarm.
+    /// Whether the next write raises the NOSPACE alarm. False if the quota is only a guess.
     pub fn is_at_quota(&self) -> bool {
         !is_quota_guessed(self)
             && self
@@ -58,8 +57,7 @@ impl MemberView<'_> {
         self.observed.status.value().is_some_and(may_shrink)
     }
 
-    /// Whether the health check reports a finding that a defragmentation of this member may
-    /// resolve.
+    /// Whether the health check reports a finding that defragmenting this member may resolve.
     pub fn needs_defrag(&self) -> bool {
         let status = self.observed.status.value();
         status.is_some_and(|status| {
@@ -73,8 +71,7 @@ impl MemberView<'_> {
         Duration::from_secs(self.bytes_in_use() / USUAL_BYTES_PER_SECOND + 1)
     }
 
-    /// Whether any client is defragmenting the member. Early releases of 3.4 and 3.5 lack this
-    /// metric.
+    /// Whether any client is defragmenting the member. Early 3.4 and 3.5 releases lack the metric.
     fn is_being_defragmented(&self) -> bool {
         let metrics = self.observed.metrics.value();
         metrics.and_then(|it| it.now.values.get("etcd_disk_defrag_inflight")) > Some(&0.0)
@@ -103,7 +100,7 @@ impl ClusterView<'_> {
             |member: &MemberView<'_>| Some(member.observed.status.value()?.raft_applied_index);
         let indexes = self.responding_members().filter_map(applied);
         let newest = indexes.max().unwrap_or(0);
-        applied(member).is_none_or(|own| newest.saturating_sub(own) > MAX_LAG_ENTRIES)
+        applied(member).is_none_or(|index| newest.saturating_sub(index) > MAX_LAG_ENTRIES)
     }
 
     /// Whether k3s could exit during the member's defragmentation on a slow disk.
@@ -112,13 +109,14 @@ impl ClusterView<'_> {
             && member.bytes_in_use() / SLOW_BYTES_PER_SECOND >= LEASE_SECONDS
     }
 
-    /// Whether a learner would keep raising the alarm after the voters are defragmented.
+    /// Whether a learner would keep raising NOSPACE after the voters are defragmented.
     pub(crate) fn is_full_learner(&self, member: &MemberView<'_>) -> bool {
         member.observed.is_learner()
             && member.is_nearly_full()
             && (self.has_nospace_alarm() || member.may_shrink())
     }
 
+    /// Refuses while a learner is nearly full, and says how to remove it.
     pub(crate) fn full_learner_refusal(&self) -> Option<Refusal> {
         let learner = self
             .responding_members()
@@ -144,8 +142,7 @@ impl ClusterView<'_> {
         Some(Refusal::new(RefusalId::LearnerFull, sentence, remedy).with_commands(commands))
     }
 
-    /// Names the members whose size the health check reports, but which a defragmentation does not
-    /// help.
+    /// Warns of members that stay too large: learners, and those whose live data nears the quota.
     pub fn remaining_size_warning(&self) -> Option<String> {
         let stays_big = |member: &&MemberView<'_>| match member.needs_defrag() {
             true => member.observed.is_learner(),
@@ -210,7 +207,7 @@ impl ClusterView<'_> {
             refuse(RefusalId::MemberUnhealthy, &sentence, remedy);
         }
         blockers.extend(self.full_learner_refusal());
-        // During the alarm, a member that differs can only be replaced after the defragmentation.
+        // NOSPACE blocks a replacement, so differing data must not also block the defragmentation.
         if !self.has_nospace_alarm() {
             blockers.extend(candidate.data_mismatch_refusal());
         }
@@ -218,6 +215,7 @@ impl ClusterView<'_> {
         blockers
     }
 
+    /// Refuses if the member's etcd release has a defragmentation bug that could affect it now.
     fn defrag_defect(&self, member: &MemberView<'_>) -> Option<Refusal> {
         let version = member.observed.version()?;
         let refuse_on = |releases: Releases, risk: &str, other_remedy: &str| {

@@ -30,6 +30,7 @@ pub fn edit_container(
     } else {
         request.reuse_volumes();
     }
+    // With `--publish-all`, a port that only the old image exposes must stay published.
     if changes.image.is_some() {
         request.keep_published_ports(&source);
     }

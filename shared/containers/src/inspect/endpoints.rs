@@ -37,13 +37,14 @@ pub(super) fn requested(source: &InspectSource) -> Vec<Endpoint> {
         return Vec::new();
     }
     let networks = pairs(&container["NetworkSettings"]["Networks"]);
-    let mode_name = source.names_by_id.get(mode).and_then(Value::as_str);
+    // The mode selects the primary network: by name, by ID, or as the engine's default network.
+    let mode_network = source.names_by_id.get(mode).and_then(Value::as_str);
     let is_primary = |name: &str, endpoint: &Value| {
         let id = text(&endpoint["NetworkID"]);
         let is_default_network = (mode == "default" && matches!(name, "bridge" | "nat" | "podman"))
             || (mode == "bridge" && name == "podman");
         let is_short_or_full_id = mode.len() >= 12 && id.starts_with(mode);
-        name == mode || mode_name == Some(name) || is_default_network || is_short_or_full_id
+        name == mode || mode_network == Some(name) || is_default_network || is_short_or_full_id
     };
     let mut endpoints = Vec::new();
     for (name, endpoint) in networks {
@@ -101,8 +102,9 @@ fn mac_address(source: &InspectSource, endpoint: &Value, primary: bool) -> Strin
     let requested_mac = text(&container["Config"]["MacAddress"]);
     let reported_mac = text(&endpoint["MacAddress"]);
     let has_run = text(&container["State"]["Status"]) != "created";
-    let attached = !text(&endpoint["EndpointID"]).is_empty() || (source.engine.podman && has_run);
-    match (primary, attached) {
+    let may_be_generated =
+        !text(&endpoint["EndpointID"]).is_empty() || (source.engine.podman && has_run);
+    match (primary, may_be_generated) {
         (true, _) if !requested_mac.is_empty() => requested_mac.to_owned(),
         (_, true) => String::new(),
         (_, false) => reported_mac.to_owned(),

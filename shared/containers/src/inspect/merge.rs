@@ -47,7 +47,8 @@ pub(super) fn merge_command(request: &CommandLine, image: &CommandLine) -> Comma
     result
 }
 
-/// Returns the smallest request that produces `result` on `image`, or `Err` with the closest one.
+/// Returns the smallest request that merges with `image` to give `result`, the container's command
+/// line. If none does, `Err` holds the request that sets both parts explicitly.
 pub(super) fn requested_command(
     result: &CommandLine,
     image: &CommandLine,
@@ -98,8 +99,8 @@ pub(super) fn env_name(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(name, _)| name)
 }
 
-/// Returns the user's variables, which are the shortest prefix of `result` that merges with `image`
-/// to give `result`. Also returns the image's variables that the container lacks.
+/// Returns the user's variables and the image's variables that the container lacks. The user's are
+/// the shortest prefix of `result` that merges with `image` to give `result`, or else all of it.
 pub(super) fn requested_env(result: &[String], image: &[String]) -> (Vec<String>, Vec<String>) {
     for length in 0..=result.len() {
         let request = &result[..length];

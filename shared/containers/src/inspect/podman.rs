@@ -102,13 +102,12 @@ fn resolve_network_mode(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
     }
 }
 
-/// Recovers the capabilities that the user added and dropped. Podman 4.3 reports capabilities relative
-/// to Docker's defaults, so those in [`DOCKER_ONLY_CAPABILITIES`] appear as dropped by default, and not
-/// at all if the user added them. Newer versions omit them by default, so their absence alone does not
-/// show that they were added.
+/// Recovers the capabilities that the user added and dropped. Podman 4.3 lists each of
+/// [`DOCKER_ONLY_CAPABILITIES`] as dropped unless the user added it. Newer versions do not list
+/// them by default, so absence from `CapDrop` alone does not show that the user added one.
 fn convert_capabilities(host: &mut Map<String, Value>, source: &InspectSource) {
     let unprefixed = |name: &str| name.trim_start_matches("CAP_").to_owned();
-    let lists = |names: &[&str], name: &str| names.iter().any(|other| unprefixed(other) == name);
+    let has_cap = |names: &[&str], name: &str| names.iter().any(|other| unprefixed(other) == name);
     let is_docker_only =
         |name: &&str| DOCKER_ONLY_CAPABILITIES.contains(&unprefixed(name).as_str());
     let mut dropped = texts(map_get(host, "CapDrop"));
@@ -116,12 +115,12 @@ fn convert_capabilities(host: &mut Map<String, Value>, source: &InspectSource) {
     // `BoundingCaps` lists the granted capabilities. Without it, a dropped Docker-only capability shows
     // that this Podman reports like 4.3, so the ones that it does not list as dropped were added.
     let may_be_granted = |name: &str| match source.container.get("BoundingCaps") {
-        Some(granted) => lists(&texts(granted), name),
+        Some(granted) => has_cap(&texts(granted), name),
         None => dropped.iter().any(is_docker_only),
     };
     if !is_true(map_get(host, "Privileged")) {
         for name in DOCKER_ONLY_CAPABILITIES {
-            if may_be_granted(name) && !lists(&dropped, name) && !lists(&added, name) {
+            if may_be_granted(name) && !has_cap(&dropped, name) && !has_cap(&added, name) {
                 added.push(name);
             }
         }

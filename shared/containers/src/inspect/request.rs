@@ -64,7 +64,8 @@ impl CreateRequest {
         if source.engine.is_saved_podman() {
             podman_saved::convert(&mut request, container);
         }
-        // Podman lists every exposed port in `PortBindings`, and saved data may be Podman's.
+        // Do this only for a live Docker engine. Podman lists unpublished ports in `PortBindings`
+        // too, and saved output, which has no API version, may be Podman's.
         if source.engine.api.is_some() && !source.engine.podman {
             request.publish_bare_ports();
         }
@@ -98,6 +99,7 @@ impl CreateRequest {
         if !new_binds.is_empty() {
             *binds = Value::Array(new_binds);
         }
+        // A volume that was requested in `Mounts` gets its name there, not in `Binds`.
         for volume in volumes {
             if let Some(index) = volume.mount
                 && let Some(Value::Array(mounts)) = self.host_config.get_mut("Mounts")
@@ -142,7 +144,7 @@ impl CreateRequest {
         Value::Object(body)
     }
 
-    /// Selects the image by name if the name still refers to it, or else by ID.
+    /// Selects the image by name, or by ID if a live engine shows that the name has moved.
     fn select_image(&mut self, source: &InspectSource) {
         let reference = text(&source.container["Config"]["Image"]);
         let id = text(&source.container["Image"]);
@@ -245,7 +247,7 @@ impl CreateRequest {
             stored_line.entrypoint = None;
         }
         let image_line = CommandLine::new(&image["Entrypoint"], &image["Cmd"]);
-        let (user_line, exact) = match requested_command(&stored_line, &image_line) {
+        let (user_line, is_exact) = match requested_command(&stored_line, &image_line) {
             Ok(line) => (line, true),
             Err(closest) => (closest, false),
         };
@@ -257,7 +259,7 @@ impl CreateRequest {
             let why = format!("the image sets {name} and the container does not");
             self.add_loss("Config.Env", &why);
         }
-        if !exact {
+        if !is_exact {
             let why = "no combination of entrypoint and command reproduces it with this image";
             self.add_loss("Config.Cmd", why);
         }
@@ -270,9 +272,12 @@ impl CreateRequest {
         let shares_network = mode.starts_with("container:");
         let hostname = text(map_get(&self.config, "Hostname"));
         let short_id = self.id.get(..12).unwrap_or(&self.id);
-        let is_host_name = mode == "host" && source.engine.host_name.as_deref() == Some(hostname);
+        // Omit a host name that the user did not choose: it comes from the host or from another
+        // container, or it is the engine's default, the short ID.
+        let is_machine_name =
+            mode == "host" && source.engine.host_name.as_deref() == Some(hostname);
         let shares_uts = text(map_get(host, "UTSMode")) == "host";
-        if shares_network || shares_uts || is_host_name || hostname == short_id {
+        if shares_network || shares_uts || is_machine_name || hostname == short_id {
             self.config.shift_remove("Hostname");
         } else if mode == "host" && source.engine.api.is_none() && !hostname.is_empty() {
             // Saved output does not name the host, so there is nothing to compare with.

@@ -120,6 +120,7 @@ fn parse(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
                 Ok(Some(Value::Array(list))) => objects.extend(list),
                 Ok(object) => objects.extend(object),
                 Err(error) => {
+                    // The parser counts lines from the start of this document, not of the input.
                     let line = text.lines().count() - rest.lines().count() + 1;
                     return Err(not_json(match line {
                         1 => error.to_string(),
@@ -135,7 +136,7 @@ fn parse(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
         rest = rest.trim_start();
     }
     if objects.is_empty() {
-        // Report the syntax error instead, if there is one.
+        // If the text is not JSON at all, its syntax error says more than "no container".
         serde_json::from_str::<Value>(&text).map_err(|error| not_json(error.to_string()))?;
         return Err(InspectError::NotInspect {
             origin: origin(),

@@ -42,6 +42,7 @@ pub(super) fn normalize(object: &mut Value) -> Result<(), Mismatch> {
 
 /// Splits an entrypoint that `podman inspect` before version 5 joined with spaces. `Path` and `Args`
 /// show where its elements end.
+/// Returns `None` if the entrypoint is not a string, or does not match `Path` and `Args`.
 fn split_entrypoint(object: &Value) -> Option<Value> {
     let joined = object["Config"]["Entrypoint"].as_str()?;
     if joined.is_empty() {

@@ -24,6 +24,7 @@ pub struct EngineFacts {
 }
 
 impl EngineFacts {
+    /// Reads the facts from `docker info`. A missing or empty field gives `None`.
     pub fn from_info(info: &Value, api: Option<(u16, u16)>) -> Self {
         let non_empty =
             |key: &str| Some(text(&info[key]).to_owned()).filter(|text| !text.is_empty());
@@ -103,7 +104,7 @@ impl InspectSource {
         self.container.get_mut("Config")?.as_object_mut()
     }
 
-    /// Whether the container has this name, or an ID that starts with it. An ID prefix needs 4 or more digits.
+    /// Whether `name` is the container's name, or at least the first 4 digits of its ID.
     pub fn is_named(&self, name: &str) -> bool {
         text(&self.container["Name"]).trim_start_matches('/') == name.trim_start_matches('/')
             || (name.len() >= 4 && text(&self.container["Id"]).starts_with(name))

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //! A `docker run` command as structured data, before it is rendered as text.
 
-/// One option of the command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunOption {
     /// The long name with its dashes.
@@ -93,8 +92,9 @@ impl RunSpec {
         !self.connects.is_empty()
     }
 
-    /// Adapts the options to `docker run` if `is_run` is set, or else to `docker create`, which has no
-    /// `--detach`. `docker run` always detaches, so that Ctrl-C or a closed terminal cannot stop it.
+    /// Adapts the options to `docker run` if `is_run` is set, or else to `docker create`. A run
+    /// always gets `--detach`, so that Ctrl-C or a closed terminal cannot stop the container.
+    /// `docker create` has no `--detach`, so the effects of omitting it are recorded as losses.
     pub fn adapt_to_verb(&mut self, is_run: bool) {
         if is_run && !self.detach {
             self.detach = true;

@@ -66,6 +66,7 @@ pub(super) fn subtract_system_paths(host_config: &mut Map<String, Value>) {
     }
 }
 
+/// Compares both path lists with the known defaults. A null list means the engine's default.
 pub(super) fn system_paths_of(host_config: &Map<String, Value>) -> SystemPaths {
     let host = |key: &str| map_get(host_config, key);
     let (masked, readonly) = (host("MaskedPaths"), host("ReadonlyPaths"));

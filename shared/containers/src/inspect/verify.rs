@@ -33,15 +33,15 @@ pub fn differing_fields(sent: &CreateRequest, created: &InspectSource) -> Vec<St
         }
     }
     for endpoint in &sent.endpoints {
-        let found = actual.endpoints.iter().find(|candidate| {
+        let actual_endpoint = actual.endpoints.iter().find(|candidate| {
             candidate.network == endpoint.network
                 || (!candidate.network_id.is_empty() && candidate.network_id == endpoint.network_id)
         });
         let name = format!("NetworkSettings.Networks[{}]", endpoint.network);
-        match found {
+        match actual_endpoint {
             None => fields.push(format!("{name} is missing")),
-            Some(found) => fields.extend(
-                differing_settings(&endpoint.settings, &found.settings)
+            Some(actual_endpoint) => fields.extend(
+                differing_settings(&endpoint.settings, &actual_endpoint.settings)
                     .into_iter()
                     .map(|key| format!("{name}.{key}")),
             ),
@@ -85,6 +85,7 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
             Value::Object(requested),
             Value::Object(stored),
         ) => {
+            // The image may add entries, so look for extra keys in `derived`, which omits those.
             let mut derived_keys = derived.as_object().into_iter().flat_map(Map::keys);
             let has_unrequested_key = derived_keys.any(|key| !requested.contains_key(key));
             !has_unrequested_key
@@ -100,6 +101,7 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
     }
 }
 
+/// Compares two values, treating all empty values, such as null and `[]`, as equal.
 fn is_same(a: &Value, b: &Value) -> bool {
     a == b || (is_empty(a) && is_empty(b))
 }

@@ -25,7 +25,7 @@ pub fn assigned_ports(container: &Value) -> Vec<String> {
     descriptions
 }
 
-/// Omits an empty port and 0, which ask the engine to choose one.
+/// Returns the bindings' host ports, except `""` and `0`, which ask the engine to choose one.
 fn host_ports(bindings: &Value) -> BTreeSet<&str> {
     let ports = list(bindings).iter().map(|entry| text(&entry["HostPort"]));
     ports.filter(|port| !matches!(*port, "" | "0")).collect()

@@ -16,18 +16,18 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
     const REMOVED: u64 = 2;
     let kind = |change: &Value| change.get("Kind").and_then(Value::as_u64);
     let path = |change: &Value| change.get("Path")?.as_str().map(str::to_owned);
-    let list = || changes.as_array().into_iter().flatten();
+    let all_changes = || changes.as_array().into_iter().flatten();
     let mounts = container.get("Mounts").and_then(Value::as_array);
     let mount_points: Vec<&str> = mounts
         .into_iter()
         .flatten()
         .filter_map(|mount| mount.get("Destination")?.as_str())
         .collect();
-    let added: BTreeSet<String> = list()
+    let added: BTreeSet<String> = all_changes()
         .filter(|change| kind(change) == Some(ADDED))
         .filter_map(path)
         .collect();
-    let changed_paths: BTreeSet<String> = list().filter_map(path).collect();
+    let changed_paths: BTreeSet<String> = all_changes().filter_map(path).collect();
     let is_ancestor = |path: &str, descendant: &str| {
         descendant
             .strip_prefix(path)
@@ -44,16 +44,16 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
     let is_mount_parent = |path: &str| mount_points.iter().any(|dir| is_ancestor(path, dir));
     let has_added_ancestor = |path: &str| {
         let mut parent = path;
-        while let Some((above, _)) = parent.rsplit_once('/') {
-            // A mount's parent is not listed, so it cannot stand for its contents.
-            if added.contains(above) && !is_mount_parent(above) {
+        while let Some((ancestor, _)) = parent.rsplit_once('/') {
+            // The result omits a mount's parent directory, so its files must be listed themselves.
+            if added.contains(ancestor) && !is_mount_parent(ancestor) {
                 return true;
             }
-            parent = above;
+            parent = ancestor;
         }
         false
     };
-    list()
+    all_changes()
         .filter(|change| kind(change) != Some(REMOVED))
         .filter_map(|change| Some((kind(change)?, path(change)?)))
         // A directory is reported as changed whenever its contents change.

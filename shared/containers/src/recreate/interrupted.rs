@@ -27,7 +27,8 @@ pub async fn is_already_applied(
 
 /// Returns a container's original name, even if an interrupted run renamed it.
 pub async fn original_name(engine: &Engine, container: &str) -> Result<String, ShownError> {
-    // Check this first. The engine treats an unknown name such as `db` as an ID prefix, which could
+    // If an interrupted run left containers for this name, it is the original name. Check this
+    // before inspecting: the engine reads an unknown name such as `db` as an ID prefix, which could
     // match another container.
     if !leftovers(engine, container).await?.is_empty() {
         return Ok(container.to_owned());
@@ -44,18 +45,18 @@ pub async fn refuse_last_copy(
     name: &str,
     leftover_containers: &[Leftover],
 ) -> Result<(), ShownError> {
-    // `leftovers` lists old containers first, so this matches only if there is none.
-    let Some(Leftover::UnstartedNew(next)) = leftover_containers.first() else {
+    // Old containers come first in the list, so this matches only if no old container is left.
+    let Some(Leftover::UnstartedNew(new_name)) = leftover_containers.first() else {
         return Ok(());
     };
-    let next = temporary_new_name(next);
+    let new_name = temporary_new_name(new_name);
     match engine.inspect_named(name).await {
         Ok(_) => Ok(()),
         Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
-            "\"{name}\" no longer exists, and the replacement from an earlier run was never started: \"{next}\""
+            "\"{name}\" no longer exists, and the replacement from an earlier run was never started: \"{new_name}\""
         ))
         .with_hint(format!(
-            "inspect it with `docker-inspect-run {next}`; to use it, run `docker rename {next} \
+            "inspect it with `docker-inspect-run {new_name}`; to use it, run `docker rename {new_name} \
              {name}` and `docker start {name}`"
         ))),
         Err(error) => Err(error.into()),

@@ -18,7 +18,6 @@ pub struct OldContainerName {
     pub policy: String,
     /// `MaximumRetryCount`.
     pub retries: i64,
-    /// Whether the container was running.
     pub was_running: bool,
     /// A prefix of the new container's ID.
     pub new_id: String,
@@ -42,7 +41,6 @@ pub struct NewContainerName {
     pub machine_id: String,
 }
 
-/// Returns the new container's temporary name.
 pub fn temporary_new_name(next: &NewContainerName) -> String {
     format!("{}-next-{}.{}", next.name, next.time, next.machine_id)
 }

@@ -10,6 +10,7 @@ use super::names::parse_final_old_name;
 use super::recover::ran_since;
 
 /// Returns the names of the old versions of `containers` that are safe to remove.
+/// Skips one that ran after it was replaced, and fails if one is a container's last copy.
 pub async fn removable_old_versions(
     engine: &Engine,
     containers: &[String],

@@ -82,7 +82,7 @@ pub async fn connect_missing_networks(
 
 /// The networks beyond the first that `current` is not connected to.
 fn missing_endpoints<'a>(request: &'a CreateRequest, current: &Value) -> Vec<&'a Endpoint> {
-    let connected = |endpoint: &Endpoint| {
+    let is_joined = |endpoint: &Endpoint| {
         let networks = current["NetworkSettings"]["Networks"].as_object();
         networks.into_iter().flatten().any(|(name, settings)| {
             *name == endpoint.network
@@ -91,7 +91,7 @@ fn missing_endpoints<'a>(request: &'a CreateRequest, current: &Value) -> Vec<&'a
         })
     };
     let additional = request.endpoints.iter().skip(1);
-    additional.filter(|endpoint| !connected(endpoint)).collect()
+    additional.filter(|endpoint| !is_joined(endpoint)).collect()
 }
 
 #[cfg(test)]

@@ -5,9 +5,9 @@
 use base::error::ShownError;
 use serde_json::Value;
 
-/// Refuses a container that an orchestrator would replace, and returns a warning for one that a
-/// Compose file or a systemd unit may define. A Compose container is refused unless the old container will
-/// be removed (`removes_old`), because its labels cannot be changed and would keep it in the project.
+/// Refuses a container that Swarm or Kubernetes would replace. Returns a warning if a Compose file
+/// or a systemd unit may define it, and otherwise `None`. A Compose container is refused unless
+/// `removes_old` is set: labels cannot be changed, so the old container would stay in the project.
 pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String>, ShownError> {
     let label = |name: &str| container["Config"]["Labels"][name].as_str();
     if label("com.docker.swarm.task.id").is_some() {

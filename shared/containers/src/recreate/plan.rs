@@ -19,7 +19,6 @@ pub struct AutoRemoved {
     pub command: String,
 }
 
-/// Describes the re-creation of one container.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Plan {
     pub old_id: String,

@@ -33,7 +33,7 @@ impl Leftover {
     pub fn stamp_and_machine(&self) -> (&str, &str) {
         match self {
             Self::OldContainer(old) => (&old.time, &old.machine_id),
-            Self::UnstartedNew(next) => (&next.time, &next.machine_id),
+            Self::UnstartedNew(new) => (&new.time, &new.machine_id),
         }
     }
 }
@@ -54,13 +54,13 @@ pub async fn leftovers(engine: &Engine, name: &str) -> Result<Vec<Leftover>, Eng
 
 fn leftovers_in(list: &[Value], name: &str) -> Vec<Leftover> {
     let mut found = Vec::new();
-    for (current, state) in list.iter().flat_map(names_and_states) {
-        if let Some(old) = parse_temporary_old_name(current).filter(|old| old.name == name) {
+    for (full_name, state) in list.iter().flat_map(names_and_states) {
+        if let Some(old) = parse_temporary_old_name(full_name).filter(|old| old.name == name) {
             found.push(Leftover::OldContainer(old));
         } else if state == "created"
-            && let Some(next) = parse_temporary_new_name(current).filter(|next| next.name == name)
+            && let Some(new) = parse_temporary_new_name(full_name).filter(|new| new.name == name)
         {
-            found.push(Leftover::UnstartedNew(next));
+            found.push(Leftover::UnstartedNew(new));
         }
     }
     // Handle the old container first, because its rollback also removes the new one.
@@ -88,20 +88,21 @@ pub(super) async fn remove_orphans(engine: &Engine, finished_run: &OldContainerN
     }
 }
 
+/// Names the unstarted replacements and `--rm` copies with `finished_run`'s container and machine.
 fn orphans(list: &[Value], finished_run: &OldContainerName) -> Vec<String> {
     let is_same_origin =
         |name: &str, machine: &str| name == finished_run.name && machine == finished_run.machine_id;
-    let is_temporary = |current: &str| {
-        parse_temporary_new_name(current)
-            .is_some_and(|next| is_same_origin(&next.name, &next.machine_id))
-            || parse_temporary_old_name(current).is_some_and(|old| {
+    let is_temporary = |full_name: &str| {
+        parse_temporary_new_name(full_name)
+            .is_some_and(|new| is_same_origin(&new.name, &new.machine_id))
+            || parse_temporary_old_name(full_name).is_some_and(|old| {
                 old.policy == AUTO_REMOVE && is_same_origin(&old.name, &old.machine_id)
             })
     };
     let names = list.iter().flat_map(names_and_states);
     names
-        .filter(|(current, state)| *state == "created" && is_temporary(current))
-        .map(|(current, _)| current.to_owned())
+        .filter(|(full_name, state)| *state == "created" && is_temporary(full_name))
+        .map(|(full_name, _)| full_name.to_owned())
         .collect()
 }
 
@@ -167,7 +168,7 @@ fn decide(old: &OldContainerName, observed: &Observed) -> Result<Resolution, Amb
     }
     match name_holder {
         None => Ok(Resolution::RollBack),
-        // This is the new container, or an unfinished rollback of a container with `--rm`.
+        // It never ran: it is the new container, or comes from an unfinished `--rm` rollback.
         Some(container)
             if run_state(container) == RunState::Unused && (auto_remove || is_new(container)) =>
         {
@@ -181,6 +182,7 @@ fn created_at(container: &Value) -> Option<Timestamp> {
     container.get("Created")?.as_str()?.parse().ok()
 }
 
+/// Explains the ambiguity, with the commands for each choice that the user has.
 fn refusal(old: &OldContainerName, ambiguity: Ambiguity) -> RecreateError {
     let name = old.name.clone();
     let temporary_name = temporary_old_name(old);
@@ -219,13 +221,13 @@ pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), Recr
     for leftover in leftovers {
         match leftover {
             Leftover::OldContainer(old) => match choose_resolution(engine, old).await? {
-                Resolution::RollBack => rollback(engine, old, None).await?,
+                Resolution::RollBack => rollback(engine, old, /* plan */ None).await?,
                 Resolution::Complete => {
                     retry_transient(async || complete(engine, old).await).await?
                 }
             },
-            Leftover::UnstartedNew(next) => {
-                if_exists(remove_stopped(engine, &temporary_new_name(next)).await)?;
+            Leftover::UnstartedNew(new) => {
+                if_exists(remove_stopped(engine, &temporary_new_name(new)).await)?;
             }
         }
     }
@@ -253,8 +255,8 @@ async fn complete(engine: &Engine, old: &OldContainerName) -> Result<(), EngineE
     engine.rename_container(&temporary_name, &final_name).await
 }
 
-/// Allows for clock skew, and for a crashing container that restarts between the timestamp in its
-/// name and its stop.
+/// A start this soon after the replacement is not attributed to a user. It may be clock skew, or a
+/// crashing container that restarted just before it was stopped.
 const START_MARGIN: Duration = Duration::from_secs(60);
 
 /// Returns whether someone started a kept container after it was replaced at `time`.

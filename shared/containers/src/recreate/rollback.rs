@@ -141,8 +141,8 @@ async fn remove_new(
 ) -> Result<(), EngineError> {
     let new = if_exists(engine.inspect_container(&old.new_id).await)?;
     if new.is_some_and(|new| run_state(&new) == RunState::Running) {
-        // Stop it gracefully, because it may be writing to the old container's volumes.
-        match engine.stop_container(&old.new_id, None).await {
+        // It may be writing to the old volumes, so try a graceful stop before the forced removal.
+        match engine.stop_container(&old.new_id, /* grace */ None).await {
             Err(error) if is_transient(&error) => return Err(error),
             _ => {}
         }
@@ -172,7 +172,7 @@ async fn restore_auto_removed(
 ) -> Result<(), EngineError> {
     let copy = temporary_old_name(old);
     let existing = if_exists(engine.inspect_named(&old.name).await)?;
-    // A container that never ran comes from an earlier rollback, and may be incomplete.
+    // If it has run, it needs no request. Otherwise an earlier rollback may have left it half done.
     let has_run = existing
         .as_ref()
         .is_some_and(|container| run_state(container) != RunState::Unused);
@@ -181,8 +181,8 @@ async fn restore_auto_removed(
         Some(saved) => Some(saved.clone()),
         None => request_from_copy(engine, &copy).await?,
     };
-    // The original may have just stopped and be about to be removed. If it disappears below, the error
-    // makes the caller retry, which creates it again.
+    // The original may be stopping, which removes it. If it disappears after the start below, this
+    // function fails with "not found", and the caller's retry creates the container again.
     let is_original = existing.is_some() && request.is_none();
     let id = match (existing, request) {
         (Some(existing), request) => {

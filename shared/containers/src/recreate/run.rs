@@ -177,7 +177,7 @@ async fn create_new_container(
     let mut attempt = 0;
     loop {
         let time = stamp(Timestamp::now());
-        let next = temporary_new_name(&NewContainerName {
+        let temporary_name = temporary_new_name(&NewContainerName {
             name: plan.name.clone(),
             time: time.clone(),
             machine_id: plan.machine_id.clone(),
@@ -191,14 +191,14 @@ async fn create_new_container(
             tokio::time::sleep(NEXT_STAMP_DELAY).await;
             continue;
         }
-        match create(engine, &next, &request, plan.all_networks).await {
+        match create(engine, &temporary_name, &request, plan.all_networks).await {
             Ok(new) => return Ok((time, new)),
             Err(EngineError::InConflict { .. }) if attempt < CREATE_ATTEMPTS => {
                 tokio::time::sleep(NEXT_STAMP_DELAY).await;
             }
             Err(error) => {
                 // The failed creation may have left a container. Only the original error is reported.
-                let _ = remove_stopped(engine, &next).await;
+                let _ = remove_stopped(engine, &temporary_name).await;
                 return Err(error);
             }
         }
@@ -220,9 +220,10 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
         };
         let inspected = engine.inspect_container(id).await?;
         let is_set = |state: &str| inspected.pointer(state).and_then(Value::as_bool) == Some(true);
+        // A container that has never restarted cannot have hit that bug, so its error is final.
         let never_restarted = inspected.get("RestartCount") == Some(&json!(0));
         if is_set("/State/Restarting") {
-            engine.stop_container(id, None).await?;
+            engine.stop_container(id, /* grace */ None).await?;
         } else if is_transient(&error) || never_restarted {
             return Err(error);
         }
@@ -232,7 +233,7 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
     engine.rename_container(id, name).await
 }
 
-/// Replaces the old container with the new one, which has been created but not started.
+/// Replaces the old container with the unstarted new one, and checks that it matches the request.
 async fn swap_containers(
     engine: &Engine,
     plan: &Plan,
@@ -301,7 +302,7 @@ async fn retire_old_container(
         progress(&format!("stopping the old container \"{}\"", plan.name));
     }
     // Stop it even if `plan.was_running` is false, because someone may have started it since.
-    match engine.stop_container(&plan.old_id, None).await {
+    match engine.stop_container(&plan.old_id, /* grace */ None).await {
         Err(EngineError::NotFound { .. }) if plan.auto_removed.is_some() => {}
         other => other.map_err(failed_at("stopping the old container"))?,
     }
@@ -376,7 +377,7 @@ async fn finish(
     Ok(Recreated { id, old, warnings })
 }
 
-/// Polls for about one minute.
+/// Waits about one minute for the engine to remove a stopped container that has `--rm`.
 async fn wait_until_removed(engine: &Engine, id: &str) -> Result<(), EngineError> {
     for _ in 0..600 {
         match engine.inspect_container(id).await {

@@ -15,7 +15,7 @@ use crate::view::{ClusterView, MemberView, host};
 
 pub(super) const CHECKS: &[Check] = &[check_cause];
 
-/// etcd opens its ports before it reads any data, so they are open long before this.
+/// The time that etcd gets to open its ports. It opens them before it reads any data.
 const LISTENS_WITHIN_SECONDS: i64 = 30;
 
 struct Cause {
@@ -46,8 +46,8 @@ pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Ref
     Some(view.with_repair_precaution(member, refusal))
 }
 
-/// Whether a stopped member was denied access to data that its user now owns. Only a start would
-/// update its log, and without a quorum a start is not advised until the files have been checked.
+/// Whether a stopped member's logged permission error is outdated, because its user now has access.
+/// Only a start would update the log, and a start without a quorum is unsafe before a file check.
 fn has_regained_access(member: &MemberView<'_>) -> bool {
     let cause = member.log().and_then(|log| log.diagnosis.cause.as_ref());
     let process = member.observed.process.as_ref();
@@ -61,6 +61,7 @@ fn has_regained_access(member: &MemberView<'_>) -> bool {
     member.process_state() == ProcessState::Exited && has_access && was_denied_permission
 }
 
+/// The blocker form of [`would_fail`]. It allows for a resumed run, and skips the ownership checks.
 fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     // The old member is gone, so a refusal would protect nothing and its log is outdated.
     if candidate.is_resumed && candidate.removes.is_none() {
@@ -80,6 +81,7 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(refusal)
 }
 
+/// Refuses an unhealthy member for the first cause found in its runtime, node, address or network.
 fn would_fail_refusal(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -143,17 +145,17 @@ fn moved_node_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<C
 /// Returns the cause that the health check reports from the member's log, if it has this origin.
 fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Option<Cause> {
     let log = member.log()?;
-    let found = log.diagnosis.cause.as_ref()?;
-    // A fatal message that the process survived, or an error before it was stopped, is not why it is down.
+    let cause = log.diagnosis.cause.as_ref()?;
+    // A cause counts if it crashed etcd, or if it is not fatal and etcd is still running.
     let is_ongoing = is_running
         && log.diagnosis.state != MemberState::Stopped
-        && found.severity != Severity::Fatal;
-    let is_current = log.is_crash_cause(found) || is_ongoing;
+        && cause.severity != Severity::Fatal;
+    let is_current = log.is_crash_cause(cause) || is_ongoing;
     // The listen URLs may have been corrected since etcd failed to bind to them.
-    let is_repaired = found.id == "bind-addr" && member.can_listen();
-    (is_current && !is_repaired && signature(found)?.origin == origin).then(|| Cause {
-        description: found.cause.clone(),
-        remedy: format!("Its log says \"{}\". {}", found.last.text, found.remedy),
+    let is_repaired = cause.id == "bind-addr" && member.can_listen();
+    (is_current && !is_repaired && signature(cause)?.origin == origin).then(|| Cause {
+        description: cause.cause.clone(),
+        remedy: format!("Its log says \"{}\". {}", cause.last.text, cause.remedy),
     })
 }
 
@@ -163,12 +165,12 @@ fn connection_cause(
     member: &MemberView<'_>,
     is_running: bool,
 ) -> Option<Cause> {
-    let seen = member.observed;
-    let has_served = seen.answered() || member.log()?.diagnosis.state == MemberState::Serving;
+    let observed = member.observed;
+    let has_served = observed.answered() || member.log()?.diagnosis.state == MemberState::Serving;
     // An invalid certificate has its own refusal and its own override.
-    let mut handshakes = [&seen.peer_tls, &seen.client_tls].into_iter();
-    let is_invalid = handshakes.any(|tls| tls.value().is_some_and(|tls| tls.verified.is_err()));
-    if has_served || is_invalid || !view.quorum_holds() {
+    let mut handshakes = [&observed.peer_tls, &observed.client_tls].into_iter();
+    let has_bad_cert = handshakes.any(|tls| tls.value().is_some_and(|tls| tls.verified.is_err()));
+    if has_served || has_bad_cert || !view.quorum_holds() {
         return None;
     }
     logged_cause(member, Origin::Connection, is_running)
@@ -188,27 +190,29 @@ fn address_cause(
         Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
     );
     // The member list keeps the previous client URL until a member that has moved has started.
-    let asked = host(member.endpoint())?;
+    let probed_host = host(member.endpoint())?;
     let advertised = process.config.urls("advertise-client-urls");
-    let has_moved = !advertised.is_empty() && advertised.iter().all(|url| host(url) != Some(asked));
+    let has_moved =
+        !advertised.is_empty() && advertised.iter().all(|url| host(url) != Some(probed_host));
     if process.pod.is_some() || is_tunnelled || has_moved {
         return None;
     }
     let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
     let peer_port = &member.observed.peer_tls;
+    // Even a refusal or a TLS error on the peer port shows that the address is reachable.
     let peer_port_responds = peer_port.value().is_some()
         || peer_port
             .error()
             .is_some_and(|error| !unreachable.contains(&error.kind));
     let description = if member.no_response_error(&unreachable).is_some() && !peer_port_responds {
-        format!("its node was reached, but its address {asked} does not respond")
+        format!("its node was reached, but its address {probed_host} does not respond")
     } else if is_running && listens_elsewhere(view, member, process) {
-        format!("etcd is running, but its address {asked} refuses connections")
+        format!("etcd is running, but its address {probed_host} refuses connections")
     } else {
         return None;
     };
     let remedy = format!(
-        "Check that the node still has the address {asked}, that etcd listens on it, and that no \
+        "Check that the node still has the address {probed_host}, that etcd listens on it, and that no \
          firewall blocks it. To keep a new address, put it in the member's URLs and certificates, \
          and run `etcdctl member update`."
     );
@@ -224,6 +228,7 @@ fn listens_elsewhere(
     member: &MemberView<'_>,
     process: &ProcessObservation,
 ) -> bool {
+    // A refused connection proves nothing while etcd is still starting, or after it has exited.
     let has_had_time = process.started_at.is_some_and(|started| {
         view.now().duration_since(started).as_secs() > LISTENS_WITHIN_SECONDS
     });

@@ -66,10 +66,10 @@ fn first_duplicate<'a>(
 
 fn duplicate_names(candidate: &Candidate<'_>) -> Option<Refusal> {
     let others = candidate.remaining_members().filter_map(MemberView::listed);
-    let own = candidate
+    let target = candidate
         .entry()
         .map(|entry| (&candidate.target.name, entry.id));
-    let names = others.map(|entry| (&entry.name, entry.id)).chain(own);
+    let names = others.map(|entry| (&entry.name, entry.id)).chain(target);
     let (name, first, second) = first_duplicate(names.filter(|(name, _)| !name.is_empty()))?;
     let sentence = format!("members {first} and {second} are both named \"{name}\"");
     let remedy = "Restart one of them with a different `--name`.";
@@ -117,14 +117,15 @@ fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 /// Refuses if the voters hold different data, unless the target alone differs from the majority.
 pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let all = candidate.view.compare_hashes(|_| true);
-    let only_the_target = matches!(all.minority[..], [one] if one.listed() == candidate.entry());
-    if !all.differs() || (only_the_target && !candidate.survivor_hashes().differs()) {
+    let hashes = candidate.view.compare_hashes(|_| true);
+    let only_target = matches!(hashes.minority[..], [one] if one.listed() == candidate.entry());
+    if !hashes.differs() || (only_target && !candidate.survivor_hashes().differs()) {
+        // This comparison allows the replacement, but the survivors may still be known to differ.
         return candidate.data_mismatch_refusal();
     }
-    let sentence = format!("the members hold different data: {}", all.describe());
-    let names = labels(all.minority.iter().copied());
-    let remedy = match all.minority.len() {
+    let sentence = format!("the members hold different data: {}", hashes.describe());
+    let names = labels(hashes.minority.iter().copied());
+    let remedy = match hashes.minority.len() {
         0 => "Save a snapshot of each member. The health report shows how to choose the data to keep."
             .to_owned(),
         1 => format!("Save a snapshot of each member, then replace {names} first."),
@@ -178,8 +179,8 @@ fn alarm_refusal(
 ) -> Option<Refusal> {
     let alarms = candidate.view.alarms();
     let has_alarm = |member_id| alarms.contains(&Alarm { member_id, kind });
-    let raised = |member: &&MemberView<'_>| has_alarm(member.id());
-    let name = candidate.remaining_members().find(raised)?.label();
+    let is_alarmed = |member: &&MemberView<'_>| has_alarm(member.id());
+    let name = candidate.remaining_members().find(is_alarmed)?.label();
     let sentence = format!("member {name} has a {kind} alarm");
     Some(Refusal::new(id, sentence, remedy).with_commands(candidate.health_command()))
 }
@@ -199,9 +200,9 @@ fn corrupt_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
 /// Refuses if a survivor's release can panic at its next restart after this removal.
 pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
     // The cluster id is a hash of the first members' ids. If it still matches, no learner ever joined.
-    let original = cluster_id(candidate.view.listed().map(|(entry, _)| entry.id));
+    let derived_id = cluster_id(candidate.view.listed().map(|(entry, _)| entry.id));
     let removes = candidate.removes.is_some() || candidate.also_removed().next().is_some();
-    let may_remove_learner = removes && Some(original) != candidate.view.observation.cluster_id;
+    let may_remove_learner = removes && Some(derived_id) != candidate.view.observation.cluster_id;
     let defect = |version| match PANICS_AFTER_REMOVAL.fixed_in(version) {
         Some(fixed) => Some((RefusalId::Etcd350, version, fixed)),
         None if may_remove_learner => Some((
@@ -220,6 +221,7 @@ pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(id, sentence, remedy))
 }
 
+/// Refuses if the survivors' versions are unknown, or more than one minor version apart.
 fn version_skew(candidate: &Candidate<'_>) -> Option<Refusal> {
     if candidate.survivors().count() == 0 {
         return None;

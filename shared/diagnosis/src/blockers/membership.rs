@@ -47,7 +47,7 @@ pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
     managed_list_refusal("Cluster API", text, vec![command])
 }
 
-/// Appends the note about untested commands to the last step.
+/// Appends a warning to the last step if any step contains an untested command.
 fn with_caveat(mut steps: Vec<String>) -> Vec<String> {
     let line = crate::evidence::caveat(&steps.join("\n"), []);
     if let Some(last) = steps.last_mut() {
@@ -72,7 +72,7 @@ impl Candidate<'_> {
             .to_owned()
     }
 
-    /// The distribution that would undo a replacement by the plugin. `None` for a plain Docker container.
+    /// The distribution that would undo a replacement by this tool, if any. Never for plain Docker.
     pub fn managed_by(&self) -> Option<Distribution> {
         let process = self.member().and_then(|it| it.observed.process.as_ref());
         let is_container = process

@@ -33,6 +33,7 @@ use crate::view::{ClusterView, HashComparison, MemberView, Target};
 pub struct Candidate<'a> {
     pub view: ClusterView<'a>,
     pub target: Target,
+    /// The state of the target's etcd process.
     pub process: ProcessState,
     /// The entry to remove. `None` if it is gone, unstarted, or already the new one.
     pub removes: Option<MemberId>,
@@ -40,7 +41,7 @@ pub struct Candidate<'a> {
     pub is_new_member: bool,
     /// Whether the replacement has already begun.
     pub is_resumed: bool,
-    /// Whether the node holds data of this cluster under an id that nobody is known to have removed.
+    /// Whether the node has this cluster's data under an unlisted id, with no sign of its removal.
     pub has_unlisted_data: bool,
     /// `--also-remove`: names or ids.
     pub also_remove: Vec<String>,
@@ -84,6 +85,7 @@ impl<'a> Candidate<'a> {
         checks.iter().filter_map(|check| check(self)).collect()
     }
 
+    /// Whether a blocker concerns the target itself, as opposed to the quorum or the other members.
     pub(crate) fn has_target_blocker(&self) -> bool {
         let mut checks = target::CHECKS.iter().chain(cause::CHECKS);
         checks.any(|check| check(self).is_some())
@@ -184,7 +186,8 @@ impl<'a> Candidate<'a> {
         self.survivors().filter_map(|m| m.observed.version())
     }
 
-    /// Whether the new member joins as a learner.
+    /// Whether the new member joins as a learner. On RKE2 and k3s it always does. A release with
+    /// unsafe learners needs `--even-if-unsafe-learner`, which counts only if one voter remains.
     pub fn adds_learner(&self) -> bool {
         let versions = Vec::from_iter(self.survivor_versions());
         let is_safe =

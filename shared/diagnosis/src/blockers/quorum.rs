@@ -57,7 +57,7 @@ impl ClusterView<'_> {
         })
     }
 
-    /// Builds a `recover` command that reaches the nodes, because the API server needs a quorum.
+    /// Builds a `recover` command that reaches the nodes directly: the API server needs a quorum.
     pub fn recover_command_with(&self, options: &str) -> String {
         let command = &format!("kubectl etcd-replace recover{options}");
         let mut flags = self.observation.access.flags.iter();
@@ -72,7 +72,7 @@ impl ClusterView<'_> {
         }
     }
 
-    /// The refusal for any operation if members respond, but do not show their list.
+    /// Refuses any operation if members respond but the list cannot be read, so no voter is known.
     pub fn unreadable_list_refusal(&self) -> Option<Refusal> {
         let responds = self.access_refusal().is_some()
             || self.members.iter().any(|m| m.observed.cannot_serve_login());
@@ -166,6 +166,8 @@ impl ClusterView<'_> {
             );
         }
         text += " Do not remove, replace or wipe any member.";
+        // Count the voters that could form a quorum: not known to be damaged, and responding or
+        // seen.
         let present = self.voters().filter(|m| {
             !m.has_lost_its_data() && (m.answers_as_listed || m.observed.process.is_some())
         });
@@ -239,9 +241,11 @@ fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let needed = if candidate.will_add_member() {
         candidate.view.quorum.quorum
     } else {
+        // The target's new entry is already listed, so only the other voters count.
         quorum_size(others)
     };
     let healthy = candidate.survivors().count();
+    // `single_member` reports a sole voter, and `no_quorum_refusal` a quorum that is missing now.
     if healthy >= needed || others == 0 || !candidate.view.quorum_holds() {
         return None;
     }
@@ -266,6 +270,7 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
     let leader_stays = candidate
         .survivors()
         .any(|member| member.leader() == Some(member.id()));
+    // Assume the worst case, in which each disconnected pair costs one vote.
     let connected = candidate.survivors().count().saturating_sub(pairs.len());
     if leader_stays || connected >= candidate.view.quorum.quorum {
         return None;
@@ -281,16 +286,16 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
     Some(refusal.with_commands(candidate.health_command()))
 }
 
-/// Refuses to give up a working member's files while other voters run on deleted or moved ones.
+/// Refuses to give up a healthy voter while a survivor's data has been deleted or moved.
 pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> {
     let target = candidate.view.member_of(&candidate.target)?;
-    let is_needed = target.is_voter() && target.health.is_healthy();
-    if let Some(refusal) = survivors_about_to_exit(candidate).filter(|_| is_needed) {
+    let is_healthy_voter = target.is_voter() && target.health.is_healthy();
+    if let Some(refusal) = survivors_about_to_exit(candidate).filter(|_| is_healthy_voter) {
         return Some(refusal);
     }
     let is_displaced = |member: &MemberView<'_>| member.displaced_database().is_some();
     let displaced = labels(candidate.survivors().filter(|member| is_displaced(member)));
-    let is_sound_voter = is_needed && !is_displaced(target);
+    let is_sound_voter = is_healthy_voter && !is_displaced(target);
     if displaced.is_empty() || !is_sound_voter || candidate.view.has_wrong_data(target.id()) {
         return None;
     }
@@ -314,6 +319,7 @@ fn survivors_about_to_exit(candidate: &Candidate<'_>) -> Option<Refusal> {
     (!names.is_empty()).then(|| refusal.with_commands(candidate.health_command()))
 }
 
+/// Refuses to add a second voter without a safe learner phase: the quorum would need it at once.
 fn second_voter_would_stall(candidate: &Candidate<'_>) -> Option<Refusal> {
     if !candidate.will_add_member() || candidate.other_voters().count() != 1 {
         return None;

@@ -20,7 +20,7 @@ pub enum MachineAccess {
 }
 
 impl<'a> ClusterView<'a> {
-    /// The evidence that a member's process is running.
+    /// Says why the member is known to be running. `None` does not prove that it is down.
     pub fn running_evidence(&self, member: &MemberView<'_>) -> Option<String> {
         if member.answers_as_listed {
             return Some("it responds to requests".to_owned());
@@ -44,13 +44,14 @@ impl<'a> ClusterView<'a> {
         self.try_remove_command(member)?.ok()
     }
 
-    /// The `remove` command for a listed member, or the first reason why it would be refused.
+    /// The `remove` command, or the first reason to refuse it. `None` if the member is not listed.
     pub(crate) fn try_remove_command(
         &self,
         member: &MemberView<'_>,
     ) -> Option<Result<String, Box<Refusal>>> {
         let entry = member.listed()?;
         let candidate = Candidate::new(self.clone(), Target::new(Some(entry), None));
+        // If the node was not reached, the command will state with `--destroyed` that it is gone.
         let machine = match member.is_seen_on_node() {
             true => MachineAccess::Reached,
             false => MachineAccess::Destroyed,
@@ -89,6 +90,7 @@ impl Candidate<'_> {
             blockers.extend(target::newer_data_refusal(self));
             return blockers;
         };
+        // `removal_panic` reads `removes`, which is `None` for an entry that never started.
         let removing = Self {
             removes: Some(member.id()),
             ..self.clone()
@@ -136,6 +138,7 @@ impl Candidate<'_> {
             .then(|| refusal.with_commands(self.health_command()))
     }
 
+    /// Refuses if the member may still be joining, or may be running where it cannot be stopped.
     fn running_member_refusal(
         &self,
         member: &MemberView<'_>,

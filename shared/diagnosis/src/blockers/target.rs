@@ -17,13 +17,15 @@ pub(super) const CHECKS: &[Check] = &[
     invalid_certificate,
 ];
 
+/// Refuses to replace a member that works or may work, unless its data is known to be wrong.
 fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (member, view) = (candidate.member()?, &candidate.view);
+    // There is nothing to protect in an unstarted entry, this run's new member, or wrong data.
     if !member.listed()?.is_started() || candidate.is_new_member || view.has_wrong_data(member.id())
     {
         return None;
     }
-    // Such a member only works until its next start.
+    // A member whose open database was deleted or moved works only until its next start.
     if member.displaced_database().is_some() {
         return None;
     }
@@ -64,11 +66,13 @@ fn target_is_paused(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(RefusalId::ProcessPaused, sentence, remedy).with_commands(unpause))
 }
 
+/// Refuses if the process has another name than the listed member, or none of its peer URLs.
 fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (entry, target) = (candidate.entry()?, &candidate.target);
     let id = RefusalId::NotTheMember;
     let (name, urls) = (&entry.name, target.peer_urls.join(","));
     let distribution = candidate.view.observation.distribution();
+    // RKE2 and k3s give a member a new name at each join.
     let is_renamed = distribution.is_some_and(|found| found.is_same_node(name, &target.name));
     if entry.is_started() && *name != target.name && !is_renamed {
         let sentence = format!(
@@ -92,6 +96,7 @@ fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(id, sentence, remedy).with_commands([candidate.etcdctl(&update)]))
 }
 
+/// Refuses if the process at the target's address serves a cluster on other nodes.
 fn unrelated_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, member) = (&candidate.view, candidate.member()?);
     if view.responder(&candidate.target) != Responder::OtherCluster
@@ -117,6 +122,7 @@ pub(super) fn newer_data_refusal(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, member, name) = (&candidate.view, candidate.member(), &candidate.target.name);
     let cluster_revision = view.revision()?;
     let responds = view.responder(&candidate.target) != Responder::Nobody;
+    // Compare revisions only if the target responds from outside this cluster.
     let target_revision = member
         .filter(|m| responds && !m.answers_as_listed)
         .and_then(MemberView::revision);

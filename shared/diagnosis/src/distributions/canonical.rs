@@ -21,6 +21,7 @@ impl Procedures for Canonical {
 }
 
 impl MemberProcedures for Canonical {
+    /// Stops etcd, removes the member, sets its data aside, and joins it again under the same name.
     fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let RepairContext { broken, suffix, .. } = repair;
         let data = "/var/snap/k8s/common/var/lib/etcd/data/member";

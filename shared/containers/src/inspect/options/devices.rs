@@ -19,6 +19,7 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
     emit,
 };
 
+/// Adds the device options, and `--runtime` unless it is the engine's default.
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     for device in list(view.host_config("Devices")) {
         match device_value(device) {

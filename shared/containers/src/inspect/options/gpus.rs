@@ -30,7 +30,7 @@ pub(super) fn emit(request: &Value, spec: &mut RunSpec) {
     }
 }
 
-/// Returns the value of `--gpus` that produces this request (docker/cli `opts/gpus.go`).
+/// Returns the value of `--gpus` for `request` (docker/cli `opts/gpus.go`), or why there is none.
 fn gpus_value(request: &Value) -> Result<String, String> {
     let count = int(&request["Count"]);
     let devices = texts(&request["DeviceIDs"]);

@@ -15,6 +15,7 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
 
 const FIELD: &str = "Config.Healthcheck";
 
+/// Adds the health check's test, timings and retries. A zero timing or count means unset.
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     let health = view.config("Healthcheck");
     let durations = [

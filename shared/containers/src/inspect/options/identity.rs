@@ -19,6 +19,7 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
     emit,
 };
 
+/// Adds the options that identify the container and say what happens when it exits.
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     if !view.request.name.is_empty() {
         spec.add_option("--name", &view.request.name, "Name");

@@ -10,6 +10,7 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
     emit,
 };
 
+/// Adds `--log-driver` and `--log-opt`, or nothing for the default driver without options.
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.LogConfig";
     let log = view.host_config("LogConfig");

@@ -19,6 +19,7 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
     emit,
 };
 
+/// Adds an option for each mount, or records a loss if docker would misread its path.
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     for bind in texts(view.host_config("Binds")) {
         if !bind.contains(':') {

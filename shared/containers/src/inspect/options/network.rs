@@ -27,6 +27,7 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
     emit,
 };
 
+/// Adds the network options. A published port gets no `--expose`, because `--publish` implies it.
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     let mode = text(view.host_config("NetworkMode"));
     add_builtin_mode(view, mode, spec);
@@ -57,6 +58,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     }
 }
 
+/// Adds `--network` for a mode such as `host`. `network_csv` handles user-defined networks.
 fn add_builtin_mode(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
     // Engines from API 1.45 on write "bridge" for what was "default" before.
     let is_default = mode.is_empty()
@@ -79,6 +81,7 @@ fn link_value(stored: &str) -> String {
     }
 }
 
+/// Adds `--publish [IP:][HOST_PORT:]PORT` for each binding, with an IPv6 address in brackets.
 fn add_published_ports(view: &RequestView<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.PortBindings";
     for (port, bindings) in pairs(view.host_config("PortBindings")) {

@@ -12,6 +12,7 @@ use crate::inspect::spec::{NetworkConnect, RunSpec};
 
 const FIELD: &str = "NetworkSettings.Networks";
 
+/// Attaches the container to each of its networks, starting with the one that `mode` names.
 pub(super) fn emit(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
     let mut endpoints = view.request.endpoints.iter().peekable();
     let mode_endpoint = endpoints.next_if(|first| first.network == mode);
@@ -19,16 +20,16 @@ pub(super) fn emit(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
     if mode_endpoint.is_none() && is_user_defined(mode) {
         spec.add_option("--network", mode, "HostConfig.NetworkMode");
     }
-    // Several `--network` options need API 1.44 and user-defined networks.
-    let allows_several = view.facts.supports_api(1, 44) && is_user_defined(mode);
+    // Use the long form only where `--network` can repeat: from API 1.44, on user-defined networks.
+    let allows_long_form = view.facts.supports_api(1, 44) && is_user_defined(mode);
     let mac = text(view.config("MacAddress"));
     if let Some(first) = mode_endpoint {
-        add_first_endpoint(first, mode, mac, allows_several, spec);
+        add_first_endpoint(first, mode, mac, allows_long_form, spec);
     } else if !mac.is_empty() {
         spec.add_option("--mac-address", mac, "Config.MacAddress");
     }
     for endpoint in endpoints {
-        if allows_several && let Some(value) = long_form(endpoint) {
+        if allows_long_form && let Some(value) = long_form(endpoint) {
             spec.add_option("--network", value, FIELD);
         } else {
             let reconnect = false;
@@ -37,18 +38,20 @@ pub(super) fn emit(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
     }
 }
 
+/// Adds the options for the network that `mode` names. Driver options and a gateway priority have
+/// no plain option, so they need the long form or a reconnect. `mac` is `Config.MacAddress`.
 fn add_first_endpoint(
     endpoint: &Endpoint,
     mode: &str,
     mac: &str,
-    allows_several: bool,
+    allows_long_form: bool,
     spec: &mut RunSpec,
 ) {
     let settings = &endpoint.settings;
     let needs_long_form = !pairs(map_get(settings, "DriverOpts")).is_empty()
         || int(map_get(settings, "GwPriority")) != 0;
     if needs_long_form && is_user_defined(mode) {
-        if allows_several && let Some(value) = long_form(endpoint) {
+        if allows_long_form && let Some(value) = long_form(endpoint) {
             spec.add_option("--network", value, FIELD);
             add_links(settings, spec);
         } else {

@@ -57,6 +57,7 @@ fn add_env_option(entry: &str, spec: &mut RunSpec) {
     }
 }
 
+/// Adds `--entrypoint` if the request overrides the image's, and sets the words after the image.
 fn add_entrypoint_and_command(view: &RequestView<'_>, spec: &mut RunSpec) {
     let entrypoint = strings(view.config("Entrypoint"));
     let mut command = strings(view.config("Cmd")).unwrap_or_default();

@@ -71,6 +71,7 @@ const DEVICE_LISTS: &[(&str, &str, &str)] = &[
     ("--device-write-iops", "BlkioDeviceWriteIOps", "Rate"),
 ];
 
+/// Adds an option for each resource limit that is set. For most limits, 0 means unset.
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     add_memory_options(view, spec);
     let pids = int(view.host_config("PidsLimit"));
@@ -130,6 +131,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     }
 }
 
+/// Adds the memory and swap limits that are set. A swap limit of -1 means unlimited.
 fn add_memory_options(view: &RequestView<'_>, spec: &mut RunSpec) {
     let memory = int(view.host_config("Memory"));
     if memory != 0 {

@@ -32,6 +32,7 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
     emit,
 };
 
+/// Adds the privilege, namespace and sysctl options, omitting namespace modes that are the default.
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     let privileged = is_true(view.host_config("Privileged"));
     if privileged {
@@ -69,10 +70,10 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         let field = "HostConfig.Sysctls";
         if view.facts.supports_api(1, 48)
             && !view.facts.podman
-            && let Some(generic) = client::interface_sysctl(key)
+            && let Some(endpoint_sysctl) = client::interface_sysctl(key)
         {
             spec.add_loss(field, format!(
-                "this engine rejects {key} in --sysctl, so it is omitted; use --network name=NETWORK,driver-opt=com.docker.network.endpoint.sysctls={generic}={}",
+                "this engine rejects {key} in --sysctl, so it is omitted; use --network name=NETWORK,driver-opt=com.docker.network.endpoint.sysctls={endpoint_sysctl}={}",
                 text(value)
             ));
         } else if client::accepts_sysctl(key) {

@@ -59,6 +59,7 @@ fn foreground_streams(interactive: bool, attach: &[&str]) -> Streams {
     }
 }
 
+/// Adds the simplest options that reproduce the stream flags, or else records which will differ.
 fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     let interactive = is_true(view.config("OpenStdin"));
     let wanted = Streams {
@@ -79,6 +80,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     }
     if wanted == DETACHED {
         spec.detach = true;
+        // Podman does not record attached streams, so the container may have run in the foreground.
         spec.streams_unknown = view.facts.podman;
         return;
     }

@@ -64,7 +64,7 @@ pub(super) struct ArgumentScanner {
 }
 
 impl ArgumentScanner {
-    /// Advances the scan by one word.
+    /// Sets `next` from `word`. If `word` names a listed program, remembers its password option.
     pub fn advance(&mut self, word: &str) {
         self.next = if self.password_flag == Some(word) {
             ExpectedWord::Secret
@@ -85,6 +85,7 @@ impl ArgumentScanner {
     }
 
     /// Masks a secret that is attached to its option, as in `-phunter2` or `-uelastic:changeme`.
+    /// Returns `None` if `word` has neither form.
     pub fn mask_attached(&self, word: &str) -> Option<String> {
         if let Some(password_flag) = self.password_flag
             && word.starts_with(password_flag)

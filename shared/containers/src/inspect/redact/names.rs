@@ -51,7 +51,6 @@ const NOT_PASSWORDS: &[&str] = &["askpass", "bypass", "compass", "multipass", "o
 /// A name that ends with one of these words holds a location instead of a secret.
 const LOCATION_WORDS: &[&str] = &["file", "path", "dir", "folder"];
 
-/// Whether a name says that its value is a secret.
 pub(super) fn is_secret(name: &str) -> bool {
     let spaced = split_camel_case(name);
     let words: Vec<&str> = spaced

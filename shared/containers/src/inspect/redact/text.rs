@@ -15,7 +15,7 @@ const MAX_DEPTH: usize = 16;
 /// Masks passwords in URLs, and the values in `name=value`, `--name value` and `"name": value` if
 /// the name suggests a secret. It prefers masking too much to masking too little.
 pub fn mask_text(text: &str) -> String {
-    mask_nested(text, 0)
+    mask_nested(text, /* depth */ 0)
 }
 
 /// Implements [`mask_text`]. `depth` counts the enclosing quotes, values and JSON documents.
@@ -27,18 +27,20 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
     if trimmed.starts_with(['{', '['])
         && let Ok(value) = serde_json::from_str::<Value>(text)
     {
-        let new = mask_json(&value, depth + 1);
-        return if new == value {
+        let masked = mask_json(&value, depth + 1);
+        // JSON without a secret keeps its original formatting.
+        return if masked == value {
             text.to_owned()
         } else {
-            new.to_string()
+            masked.to_string()
         };
     }
     let text = mask_urls(text);
     let mut out = String::with_capacity(text.len());
+    // `scanner.next` says whether the previous word, such as `--password`, announced a secret.
     let mut scanner = ArgumentScanner::default();
     for (word, separator) in split_words(&text) {
-        let (open, unquoted, close) = split_quotes(word);
+        let (open_quote, unquoted, close_quote) = split_quotes(word);
         if word.is_empty() {
             // Two separators in a row.
         } else if scanner.next == ExpectedWord::Secret && !unquoted.starts_with('-') {
@@ -46,23 +48,23 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
             let is_scheme =
                 ["bearer", "basic", "token"].contains(&unquoted.to_lowercase().as_str());
             let shown = if is_scheme { unquoted } else { MASK };
-            out.extend([open, shown, close]);
+            out.extend([open_quote, shown, close_quote]);
             if !is_scheme {
                 scanner.next = ExpectedWord::Plain;
             }
         } else if scanner.next == ExpectedWord::Login && !unquoted.starts_with('-') {
-            out.extend([open, &mask_user(unquoted), close]);
+            out.extend([open_quote, &mask_user(unquoted), close_quote]);
             scanner.next = ExpectedWord::Plain;
         } else if let Some(masked) = scanner.mask_attached(unquoted) {
-            out.extend([open, &masked, close]);
+            out.extend([open_quote, &masked, close_quote]);
         } else {
             scanner.advance(unquoted);
             if unquoted.strip_suffix(':').is_some_and(is_secret) {
                 scanner.next = ExpectedWord::Secret;
             }
-            out.push_str(open);
+            out.push_str(open_quote);
             match unquoted.split_once('=') {
-                _ if !open.is_empty() => out.push_str(&mask_nested(unquoted, depth + 1)),
+                _ if !open_quote.is_empty() => out.push_str(&mask_nested(unquoted, depth + 1)),
                 Some((name, value)) if !value.is_empty() && is_secret(name) => {
                     out.extend([name, "=", MASK]);
                 }
@@ -74,7 +76,7 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
                 }
                 None => out.push_str(&mask_address(unquoted)),
             }
-            out.push_str(close);
+            out.push_str(close_quote);
         }
         out.push_str(separator);
         if matches!(separator, ";" | "&" | "|") {
@@ -92,7 +94,7 @@ fn split_words(text: &str) -> Vec<(&str, &str)> {
     let mut quote = None;
     for (index, c) in text.char_indices() {
         match quote {
-            Some(open) if c == open => quote = None,
+            Some(open_quote) if c == open_quote => quote = None,
             Some(_) => {}
             // A quote opens only if it is closed later, unlike the apostrophe in `it's`.
             None if matches!(c, '\'' | '"')
@@ -162,7 +164,7 @@ fn url_login(after: &str) -> Option<&str> {
 /// A user name of at least this length is treated as a token, as in `https://ghp_…@github.com`.
 const MIN_TOKEN_LENGTH: usize = 20;
 
-/// Masks the password in `user:password`.
+/// Masks the password in `user:password`, or a lone user name that is long enough to be a token.
 fn mask_login(login: &str) -> String {
     match login.split_once(':') {
         Some((_, "")) => login.to_owned(),

@@ -13,7 +13,7 @@ use super::text::{mask_nested, mask_user};
 pub fn mask_entry(entry: &str) -> String {
     match entry.split_once('=') {
         Some((name, value)) if !value.is_empty() && is_secret(name) => format!("{name}={MASK}"),
-        Some((name, value)) => format!("{name}={}", mask_nested(value, 0)),
+        Some((name, value)) => format!("{name}={}", mask_nested(value, /* depth */ 0)),
         None => entry.to_owned(),
     }
 }
@@ -41,7 +41,8 @@ pub(super) fn mask_words<'a>(
     words.into_iter().map(mask).collect()
 }
 
-/// A name with spaces is the start of a shell command, whose words are masked one by one instead.
+/// Like [`is_secret`], but false for a name with spaces. Such a name is the start of a shell
+/// command, whose words are masked one by one instead.
 fn is_secret_word(name: &str) -> bool {
     !name.contains(char::is_whitespace) && is_secret(name)
 }
@@ -59,7 +60,8 @@ pub(super) fn mask_map(map: &Map<String, Value>, depth: usize) -> Map<String, Va
     map.iter().map(mask).collect()
 }
 
-/// `depth` is how deeply `value` is nested in other text. [`mask_nested`] limits it.
+/// Masks any JSON value, reading a list of strings as a command line. `depth` is how deeply `value`
+/// is nested in other text. [`mask_nested`] limits it.
 pub(super) fn mask_json(value: &Value, depth: usize) -> Value {
     match value {
         Value::String(text) => json!(mask_nested(text, depth)),
@@ -84,7 +86,7 @@ pub fn mask_field(field: &str, value: &Value) -> Value {
             .iter()
             .map(|entry| json!(mask_entry(entry.as_str().unwrap_or_default())))
             .collect(),
-        _ => mask_json(value, 0),
+        _ => mask_json(value, /* depth */ 0),
     }
 }
 

@@ -70,6 +70,7 @@ fn escape_dollars(value: Value) -> Value {
     }
 }
 
+/// Fills `file.service` with one container's settings. `file.set` skips empty values.
 fn add_service(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeFile) {
     let config = |key: &str| map_get(&request.config, key);
     let host = |key: &str| map_get(&request.host_config, key);
@@ -160,6 +161,7 @@ fn add_environment(env: &Value, file: &mut ComposeFile) {
     file.set("environment", json!(env));
 }
 
+/// Sets `healthcheck`. The test `NONE` disables it, and a zero timing or count means unset.
 fn add_health_check(health: &Value, file: &mut ComposeFile) {
     let mut check = Map::new();
     match texts(&health["Test"]).as_slice() {
@@ -193,6 +195,8 @@ fn add_restart_policy(policy: &Value, file: &mut ComposeFile) {
     }
 }
 
+/// Joins the existing user-defined networks, or else sets `network_mode`. The default mode is
+/// written as `bridge`, because Compose would otherwise create a network for the project.
 fn add_networks(request: &CreateRequest, file: &mut ComposeFile) {
     let config = |key: &str| map_get(&request.config, key);
     let mode = text(map_get(&request.host_config, "NetworkMode"));
@@ -217,6 +221,7 @@ fn add_networks(request: &CreateRequest, file: &mut ComposeFile) {
     file.set("mac_address", config("MacAddress").clone());
 }
 
+/// Lists the ports with a host binding under `ports`, and all others under `expose`.
 fn add_ports(request: &CreateRequest, file: &mut ComposeFile) {
     let host = |key: &str| map_get(&request.host_config, key);
     let mut ports = Vec::new();
@@ -258,7 +263,7 @@ fn add_ports(request: &CreateRequest, file: &mut ComposeFile) {
     }
 }
 
-/// Must follow [`add_networks`], which collects the links of each network.
+/// Adds DNS settings, hosts and links. Call it after [`add_networks`], which fills `file.links`.
 fn add_name_resolution(request: &CreateRequest, file: &mut ComposeFile) {
     let host = |key: &str| map_get(&request.host_config, key);
     file.set("dns", host("Dns").clone());

@@ -46,6 +46,7 @@ const UNSUPPORTED_FIELDS: &[&str] = &[
     "IOMaximumIOps",
 ];
 
+/// Adds the container's limits, devices and privileges to the service, omitting engine defaults.
 pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeFile) {
     let host = |key: &str| map_get(&request.host_config, key);
     for (key, field) in COPIED_FIELDS {
@@ -105,6 +106,7 @@ pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut Compo
     add_devices(request, file);
 }
 
+/// Sets `security_opt`. An inline seccomp profile and custom system paths are recorded as losses.
 fn add_security_options(request: &CreateRequest, file: &mut ComposeFile) {
     let mut options: Vec<Value> = list(map_get(&request.host_config, "SecurityOpt")).to_vec();
     let is_inline_profile = |option: &Value| {
@@ -143,6 +145,7 @@ fn add_ulimits(ulimits: &Value, file: &mut ComposeFile) {
     file.set("ulimits", Value::Object(map));
 }
 
+/// Sets `blkio_config` to the container's I/O weight and its limits for each device.
 fn add_block_io_limits(request: &CreateRequest, file: &mut ComposeFile) {
     let host = |key: &str| map_get(&request.host_config, key);
     let mut config = Map::new();
@@ -167,6 +170,7 @@ fn add_block_io_limits(request: &CreateRequest, file: &mut ComposeFile) {
     file.set("blkio_config", Value::Object(config));
 }
 
+/// Lists host devices under `devices`, and device requests, such as GPUs, under `deploy`.
 fn add_devices(request: &CreateRequest, file: &mut ComposeFile) {
     let host = |key: &str| map_get(&request.host_config, key);
     let mut devices = Vec::new();
@@ -178,28 +182,28 @@ fn add_devices(request: &CreateRequest, file: &mut ComposeFile) {
     }
     file.set("devices", json!(devices));
     let mut requests = Vec::new();
-    for wanted in list(host("DeviceRequests")) {
+    for device_request in list(host("DeviceRequests")) {
         let mut entry = Map::new();
-        if !is_empty(&wanted["Driver"]) {
-            entry.insert("driver".to_owned(), wanted["Driver"].clone());
+        if !is_empty(&device_request["Driver"]) {
+            entry.insert("driver".to_owned(), device_request["Driver"].clone());
         }
-        match int(&wanted["Count"]) {
+        match int(&device_request["Count"]) {
             0 => {}
             -1 => drop(entry.insert("count".to_owned(), json!("all"))),
             count => drop(entry.insert("count".to_owned(), json!(count))),
         }
-        if !is_empty(&wanted["DeviceIDs"]) {
-            entry.insert("device_ids".to_owned(), wanted["DeviceIDs"].clone());
+        if !is_empty(&device_request["DeviceIDs"]) {
+            entry.insert("device_ids".to_owned(), device_request["DeviceIDs"].clone());
         }
-        let capabilities = list(&wanted["Capabilities"]);
+        let capabilities = list(&device_request["Capabilities"]);
         if capabilities.len() > 1 {
             let why = "compose accepts only one list of capabilities";
             file.add_loss("HostConfig.DeviceRequests", why);
         }
         let first = capabilities.first().map(texts).unwrap_or_default();
         entry.insert("capabilities".to_owned(), json!(first));
-        if !pairs(&wanted["Options"]).is_empty() {
-            entry.insert("options".to_owned(), wanted["Options"].clone());
+        if !pairs(&device_request["Options"]).is_empty() {
+            entry.insert("options".to_owned(), device_request["Options"].clone());
         }
         requests.push(Value::Object(entry));
     }

@@ -12,6 +12,7 @@ use crate::inspect::json::{
 use crate::inspect::options::unknown_keys;
 use crate::inspect::paths::same_path;
 
+/// Adds the container's mounts. Named volumes are marked external, so that Compose reuses them.
 pub(super) fn add(request: &CreateRequest, file: &mut ComposeFile) {
     let host = |key: &str| map_get(&request.host_config, key);
     let mut volumes = Vec::new();

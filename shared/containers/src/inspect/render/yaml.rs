@@ -11,6 +11,7 @@ pub(super) fn write(value: &Value) -> String {
     out
 }
 
+/// Writes `value` on lines of its own, indented by `depth` levels.
 fn write_block(value: &Value, depth: usize, out: &mut String) {
     let indent = "  ".repeat(depth);
     match value {
