@@ -126,6 +126,7 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
     report
 }
 
+/// Blocks the upgrade if a member's minor version or patch release cannot go to the target.
 fn check_versions(report: &mut UpgradeReport, assessment: &Assessment, target: UpgradeTarget) {
     let mut versions = BTreeMap::<_, Vec<&str>>::new();
     for (_, member) in assessment.observation.listed() {
@@ -311,6 +312,7 @@ impl UpgradeReport {
         false
     }
 
+    /// Blocks on v2 requests in the WAL and, for 3.6, on v2 keys or differing member lists.
     fn check_v2(&mut self, target: UpgradeTarget, v2: &V2Store, data: &DataDirectory) {
         if v2.wal_requests > 0 {
             let title = format!(
@@ -328,6 +330,7 @@ impl UpgradeReport {
             let title = format!("the v2 store contains {keys}, so etcd {target} would not start");
             self.add_blocker(item("v2-keys", title, V2_KEYS_REMEDY));
         }
+        // Changing or damaged files could show a difference between the lists that is not real.
         if data.changed_while_read || data.is_damaged {
             return;
         }
@@ -337,10 +340,10 @@ impl UpgradeReport {
             None => "missing",
         };
         for id in BTreeSet::from_iter(v2.members.keys().chain(data.v3_members.keys())) {
-            let (old, new) = (role(&v2.members, id), role(&data.v3_members, id));
-            if old != new {
+            let (v2_role, v3_role) = (role(&v2.members, id), role(&data.v3_members, id));
+            if v2_role != v3_role {
                 let title = format!(
-                    "member {id} is {old} in the v2 store but {new} in the v3 store, which {target} uses"
+                    "member {id} is {v2_role} in the v2 store but {v3_role} in the v3 store, which {target} uses"
                 );
                 let remedy = format!(
                     "Update to {} or a later patch release, which repairs the v3 store at startup. Then check again.",

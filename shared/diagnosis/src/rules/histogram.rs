@@ -126,7 +126,7 @@ pub(super) fn p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> {
 fn buckets(metrics: &Metrics, name: &str) -> Buckets {
     let prefix = format!("{name}_bucket{{");
     let before = earlier_sample(metrics).map(|(before, _)| before);
-    let mut found: Buckets = BTreeMap::new();
+    let mut by_labels: Buckets = BTreeMap::new();
     for (series, now) in &metrics.now.values {
         let rest = series.strip_prefix(&prefix);
         let Some((labels, bound)) = rest.and_then(|it| split_bound(it.strip_suffix('}')?)) else {
@@ -134,9 +134,9 @@ fn buckets(metrics: &Metrics, name: &str) -> Buckets {
         };
         let earlier = before.and_then(|b| b.values.get(series)).unwrap_or(&0.0);
         let count = (now - earlier).max(0.0);
-        found.entry(labels).or_default().push((bound, count));
+        by_labels.entry(labels).or_default().push((bound, count));
     }
-    found
+    by_labels
 }
 
 /// `To="a",le="0.5"` → (`To="a"`, 0.5).
@@ -174,7 +174,8 @@ fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
     Some(value)
 }
 
-/// Returns the value that `rank` observations do not exceed.
+/// Returns the value that `rank` observations do not exceed, interpolated within its bucket. The
+/// `+Inf` bucket has no width to interpolate in, so it yields its lower bound.
 fn value_at(buckets: &[(f64, f64)], rank: f64) -> Option<f64> {
     let (mut lower_bound, mut count_below) = (0.0, 0.0);
     for (bound, count) in buckets {

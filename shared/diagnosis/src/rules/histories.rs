@@ -86,7 +86,8 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
 }
 
 impl ClusterView<'_> {
-    /// Offers a recovery from each history.
+    /// Offers a recovery from each history. If a member is silent, its history is unknown, so this
+    /// advises the dry run instead.
     pub(super) fn advise_histories(&self, mut finding: Finding) -> Finding {
         let histories = self.histories();
         let answering = self.members.iter().filter(|m| m.observed.answered());
@@ -106,7 +107,7 @@ impl ClusterView<'_> {
             .with_choices(choices)
     }
 
-    /// Makes the replacement that `finding` advises one choice, and the member's own data the other.
+    /// Offers two choices: replace the member as `finding` advises, or recover from its data.
     pub(super) fn offer_recovery_from_member(
         &self,
         finding: Finding,
@@ -115,16 +116,16 @@ impl ClusterView<'_> {
         let (histories, name) = (self.histories(), member.label());
         let label = format!("Keep the data of the running cluster, and replace {name}.");
         let replace = Choice::new(label, finding.remedy.commands.clone());
-        let own = histories.iter().find(|history| history.has_member(member));
-        let main = histories
+        let member_history = histories.iter().find(|history| history.has_member(member));
+        let cluster_history = histories
             .iter()
             .find(|history| history.most_advanced().answers_as_listed);
-        let (text, choices) = match own.zip(main) {
-            Some((own, main)) => (
+        let (text, choices) = match member_history.zip(cluster_history) {
+            Some((member_history, cluster_history)) => (
                 self.choice_introduction(),
                 [
-                    replace.with_loss(describe_loss(main, [own].into_iter())),
-                    self.recovery_from(own),
+                    replace.with_loss(describe_loss(cluster_history, [member_history].into_iter())),
+                    self.recovery_from(member_history),
                 ],
             ),
             None => (
@@ -154,6 +155,7 @@ impl ClusterView<'_> {
         }
     }
 
+    /// Builds the `recovery_choice` for a known history, and adds the writes that it loses.
     fn recovery_from(&self, history: &History<'_>) -> Choice {
         let histories = self.histories();
         let others = histories

@@ -31,8 +31,8 @@ impl<'a> MemberView<'a> {
 }
 
 impl ClusterView<'_> {
-    /// What must precede the repair of a member's node. Without a quorum, the fault may be all that
-    /// keeps a member without data from forming an empty cluster.
+    /// Advises stopping a member without data before its node is repaired, or returns `None` if
+    /// there is no need. Without a quorum, the repair could let it start and form an empty cluster.
     pub(crate) fn repair_precaution(&self, member: &MemberView<'_>) -> Option<Remedy> {
         let process = member.observed.process.as_ref()?;
         let is_joining = member.listed().is_some_and(|entry| !entry.is_started());
@@ -89,6 +89,7 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
     for member in &view.members {
         let subject = member.subject();
         let is_own_storage_fault = |it: &Finding| it.subject == subject && is_storage_fault(it);
+        // A member whose data directory was not read may also be empty, so it gets a warning.
         let Some(precaution) = view.repair_precaution(member) else {
             if findings.iter().any(is_own_storage_fault) {
                 let needs_warning = |it: &Finding| it.id == LOST.id || is_own_storage_fault(it);
@@ -103,7 +104,7 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
             .filter(|it| it.subject == subject && (is_storage_fault(it) || is_outage_cause(it)))
             .map(|it| it.id.clone())
             .collect();
-        // These procedures start every member that has the fault.
+        // Replace the usual remedy, which starts every member with the fault, even this empty one.
         for finding in findings
             .iter_mut()
             .filter(|it| is_outage_cause(it) && faults.contains(&it.id))
@@ -115,6 +116,7 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
             precautions.push((subject, precaution));
         }
     }
+    // Each precaution is inserted at the front, so going backwards keeps the members' order.
     for (subject, precaution) in precautions.iter().rev() {
         for finding in findings.iter_mut().filter(|it| may_repair(it, subject)) {
             finding.remedy.text.insert_str(0, &precaution.text);
@@ -132,10 +134,12 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     let reads_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Local);
     let log_evidence_count = finding.evidence.len();
     let mut finding = match (finding.id.as_str(), ownership, file_system) {
-        ("perm", Some((directory, found)), _) => {
-            advise_ownership(view, member, finding, directory, found)
+        ("perm", Some((directory, ownership)), _) => {
+            advise_ownership(view, member, finding, directory, ownership)
         }
-        ("disk-full", _, Some(found)) => advise_freeing_space(view, member, finding, found),
+        ("disk-full", _, Some(file_system)) => {
+            advise_freeing_space(view, member, finding, file_system)
+        }
         ("perm" | "disk-full", ..) if !reads_nodes => {
             let note = "the owner and the disk usage are only read with `--ssh`";
             return finding.with_evidence("node", note);
@@ -153,6 +157,8 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     finding.with_command(start.unwrap_or_else(|| view.commands().health_command()))
 }
 
+/// Names the file that denies etcd access, and adds commands that give the data to etcd's user.
+/// Adds no command if access is correct now, or if other programs may share the directory.
 fn advise_ownership(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -206,6 +212,7 @@ fn advise_ownership(
         .with_command(view.commands().on_member(member.observed, &command))
 }
 
+/// Adds the disk usage and, if space or inodes are still short, a command that shows why.
 fn advise_freeing_space(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -279,10 +286,10 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
             continue;
         };
         let subject = member.subject();
-        let first = findings.iter_mut().find(|it| may_repair(it, &subject));
+        let first_repair = findings.iter_mut().find(|it| may_repair(it, &subject));
         // `advise` has already added these commands to a `perm` finding.
-        let first = first.filter(|it| it.id != "perm");
-        let Some((finding, ownership)) = first.zip(storage.ownership.as_ref()) else {
+        let first_repair = first_repair.filter(|it| it.id != "perm");
+        let Some((finding, ownership)) = first_repair.zip(storage.ownership.as_ref()) else {
             continue;
         };
         // This finding only collects the evidence and commands, so its rule and cause do not matter.

@@ -65,8 +65,8 @@ impl ClusterView<'_> {
         }
     }
 
-    /// Returns the `flag=value` to set first, because `etcd-replace node` identifies a process by its
-    /// peer URL and name.
+    /// Returns the `flag=value` to correct before `etcd-replace node` can run, if any. That command
+    /// identifies a process by its peer URL and name.
     fn setting_to_correct(&self, member: &MemberView<'_>) -> Option<String> {
         let (entry, config) = (member.listed()?, &member.observed.process.as_ref()?.config);
         // If this flag is missing, the settings are in a file that was not read and cannot be judged.
@@ -76,9 +76,9 @@ impl ClusterView<'_> {
             let urls = entry.peer_urls.join(",");
             return Some(format!("initial-advertise-peer-urls={urls}"));
         }
-        let named = parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
-        let own = named.iter().find(|(_, urls)| **urls == entry.peer_urls);
-        let name = own.map_or("NAME", |(name, _)| name);
+        let peers = parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
+        let own_entry = peers.iter().find(|(_, urls)| **urls == entry.peer_urls);
+        let name = own_entry.map_or("NAME", |(name, _)| name);
         let has_unique_name = config
             .get("name")
             .is_some_and(|current| self.listed().all(|(other, _)| other.name != current));
@@ -93,6 +93,7 @@ impl ClusterView<'_> {
         if !member.is_down() || !self.quorum_holds() {
             return None;
         }
+        // `Listed` means that at least one of its configured peers is a member, `Unlisted` none.
         let peers = self.initial_peers(config);
         if member.has_no_data() || member.has_failed_to_join() {
             let is_unrelated = matches!(peers, InitialPeers::Unlisted(_));
@@ -100,16 +101,17 @@ impl ClusterView<'_> {
                 "etcd is installed there without data, and it is not in the member list",
             );
         }
-        let logged = member
+        let logged_cluster = member
             .log()
             .and_then(|log| log.diagnosis.identity.cluster_id.as_ref()?.parse().ok());
-        let own_cluster = logged.or_else(|| Some(bootstrap_ids(config)?.cluster));
+        let own_cluster = logged_cluster.or_else(|| Some(bootstrap_ids(config)?.cluster));
         (own_cluster == Some(cluster) && peers == InitialPeers::Listed).then_some(
             "it was set up as a member of this cluster, and it is no longer in the member list",
         )
     }
 
-    /// Adds the members that the others' settings still name to a finding about the number of voters.
+    /// Extends a finding about the number of voters with each missing member: one that is in
+    /// another member's `--initial-cluster` but not in the member list.
     pub(super) fn explain_missing_voters(&self, mut finding: Finding) -> Finding {
         let mut choices = Vec::new();
         for missing in self.missing_members() {

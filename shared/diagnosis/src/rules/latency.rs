@@ -35,6 +35,7 @@ pub(super) struct Latency<'v, 'a> {
 }
 
 impl<'v, 'a> Latency<'v, 'a> {
+    /// Returns `None` if the member was not measured.
     pub fn from_member(member: &'v MemberView<'a>) -> Option<Self> {
         let measurement = member.observed.measurement.as_ref()?;
         let sampled = member.observed.metrics.value();
@@ -109,6 +110,7 @@ impl<'v, 'a> Latency<'v, 'a> {
     /// Whether the member was slow for so much of the time that this is a finding even without a
     /// cause.
     pub fn is_slow(&self) -> bool {
+        // "Many" is three a second, and at least ten in a short measurement.
         let many_late_heartbeats = (self.seconds * 3.0).max(10.0);
         self.slow_fsync().is_some()
             || self.slow_commit().is_some()

@@ -39,7 +39,7 @@ pub(super) const AFTER_SEPARATE_RESTORES: &[&str] = &[
 /// Raises the cause of an outage to critical, and hides its symptoms.
 pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     // The steps for a moved member include its certificates.
-    let moved: Vec<_> = findings
+    let moved_members: Vec<_> = findings
         .iter()
         .filter(|f| f.id == addresses::MOVED.id)
         .map(|finding| finding.subject.clone())
@@ -47,7 +47,7 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
     hide_consequences(
         findings,
         |f| f.id == addresses::MOVED.id,
-        |f| f.id == certificates::MISSING_ADDRESS.id && moved.contains(&f.subject),
+        |f| f.id == certificates::MISSING_ADDRESS.id && moved_members.contains(&f.subject),
     );
     if cause(view, findings).is_none() {
         return;
@@ -70,12 +70,12 @@ pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Opti
         // An OOM kill counts only if the member restarts by itself. Otherwise, its files must be checked
         // before it is started.
         let stays_down = member.process_state() == ProcessState::Exited;
-        let mut own = causes
+        let mut member_causes = causes
             .clone()
             .filter(|cause| cause.subject == member.subject());
         member.answers_as_listed
             || view.waits_for_quorum(member)
-            || (own.any(|cause| cause.id != process::OOM.id || !stays_down)
+            || (member_causes.any(|cause| cause.id != process::OOM.id || !stays_down)
                 && !member.has_lost_its_data()
                 && !member.has_no_data())
     };

@@ -52,6 +52,7 @@ pub fn is_needed(observation: &Observation) -> bool {
         .any(|it| has_stalled || it.metrics.is_none_or(|metrics| has_changed(&view, metrics)))
 }
 
+/// Whether the two samples show an election, a lost or regained leader, or a peer that returned.
 fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
     let differs = |name: &str| {
         metrics.before.as_ref().and_then(|it| it.values.get(name)) != metrics.now.values.get(name)
@@ -90,6 +91,7 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
                 measurement.has_metrics = true;
             }
         }
+        // A member that refused connections at first has started since, or is still down.
         let error = old.status.error();
         let was_listening = error.is_none_or(|it| it.kind != ProbeErrorKind::Refused);
         is_valid &= was_listening;

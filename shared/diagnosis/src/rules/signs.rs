@@ -50,12 +50,14 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
     let shows_cause = |latency: &Latency<'_, '_>| {
         latency.slow_fsync().is_some() || latency.member.leader().is_none()
     };
+    // If the delay already has an explanation, no unfinished sync is needed to explain it.
     if view.quorum_is_lost()
         || latencies.iter().any(shows_cause)
         || !links::findings(view).is_empty()
     {
         return Vec::new();
     }
+    // Every member syncs each write, so one without a sync is overdue if others made several.
     let others_sync = latencies
         .iter()
         .any(|latency| latency.fsync.is_some_and(|syncs| syncs.count >= 5.0));
@@ -93,6 +95,7 @@ pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
     {
         return true;
     }
+    // A serious cause is a known fault, unless it is slowness or could result from slowness.
     let needs_measuring = [
         disk::SLOW.id,
         disk::COMMIT_SLOW.id,
@@ -116,12 +119,14 @@ pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
         })
 }
 
+/// Whether any member's health, raft state, timings or log suggest that it is slow or cut off.
 fn has_lagging_member(view: &ClusterView<'_>) -> bool {
     let has_logged_slowness = |member: &MemberView<'_>| {
         let lines = logged_within(view, member, RECENT_SECONDS);
-        lines.iter().any(|logged| {
-            (SLOW_SIGNATURES.contains(&logged.id.as_str()) || logged.id == "peer-unhealthy")
-                && logged.count >= 3
+        lines.iter().any(|log_finding| {
+            (SLOW_SIGNATURES.contains(&log_finding.id.as_str())
+                || log_finding.id == "peer-unhealthy")
+                && log_finding.count >= 3
         })
     };
     let has_slow_round_trip = |member: &MemberView<'_>| {
@@ -146,14 +151,14 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
     ];
     // A link that fails in one direction keeps losing and regaining its connection.
     let is_flapping = |member: &MemberView<'_>| {
-        let mut ended = member
+        let mut ended_problems = member
             .log()
             .into_iter()
             .flat_map(|log| &log.diagnosis.earlier);
-        ended.any(|logged| {
-            logged.id == "peer-unhealthy"
-                && logged.count >= 3
-                && age_seconds(view, member, logged).is_some_and(|age| age <= PROBE_SECONDS)
+        ended_problems.any(|log_finding| {
+            log_finding.id == "peer-unhealthy"
+                && log_finding.count >= 3
+                && age_seconds(view, member, log_finding).is_some_and(|age| age <= PROBE_SECONDS)
         })
     };
     findings
@@ -195,6 +200,7 @@ fn has_waited(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
         || others.any(|other_ms| local_ms - other_ms >= 250.0)
 }
 
+/// Whether any member's metrics show queued proposals, slow syncs or slow requests.
 fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
     view.responding_members().any(|member| {
         let Some(metrics) = member.observed.metrics.value() else {
@@ -202,21 +208,21 @@ fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
         };
         let is_recent = window(metrics) != Window::Lifetime;
         let has_warning = || {
-            let found = disk::check_latencies(member, metrics)
+            let findings = disk::check_latencies(member, metrics)
                 .into_iter()
                 .chain(load::check_rates(view, member, metrics));
-            found.map(|it| it.severity).max() >= Some(Severity::Warning)
+            findings.map(|it| it.severity).max() >= Some(Severity::Warning)
         };
         // Whether 1 % of the syncs, or 1 % of the requests and at least five, were slow. This may cover
         // the process's whole lifetime, so it is used only if there is no log to show recent slowness.
         let has_slow_share = || {
             let slow = counter_increase(metrics, "etcd_server_slow_apply_total").unwrap_or(0.0);
-            let all = ["etcd_mvcc_range_total", "etcd_mvcc_put_total"]
+            let requests = ["etcd_mvcc_range_total", "etcd_mvcc_put_total"]
                 .map(|it| counter_increase(metrics, it));
             p99(metrics, FSYNC_METRIC)
                 .iter()
                 .any(|(_, seconds)| *seconds > SLOW_SECONDS)
-                || slow >= (all.into_iter().flatten().sum::<f64>() / 100.0).max(5.0)
+                || slow >= (requests.into_iter().flatten().sum::<f64>() / 100.0).max(5.0)
         };
         pending_proposals(member) >= Some(3.0)
             || timing(metrics, FSYNC_METRIC, "").is_some_and(|it| it.mean() >= SLOW_FSYNC_SECONDS)

@@ -9,23 +9,23 @@ use crate::model::{Probe, SkippedChecks};
 
 /// One entry for each reason and set of checks.
 pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
-    let mut all: Vec<SkippedChecks> = Vec::new();
+    let mut entries: Vec<SkippedChecks> = Vec::new();
     for (_, member) in view.listed() {
-        let own = member
+        let gaps = member
             .observed
             .answered()
             .then(|| skipped_for_member(member));
-        for skipped in own.into_iter().flatten().chain(unknown_address(member)) {
+        for skipped in gaps.into_iter().flatten().chain(unknown_address(member)) {
             let is_same = |other: &&mut SkippedChecks| {
                 other.checks == skipped.checks && other.reason == skipped.reason
             };
-            match all.iter_mut().find(is_same) {
+            match entries.iter_mut().find(is_same) {
                 Some(entry) => entry.members.extend(skipped.members),
-                None => all.push(skipped),
+                None => entries.push(skipped),
             }
         }
     }
-    all
+    entries
 }
 
 /// Reports unread node addresses, even for a silent member, whose address may have changed.
@@ -37,22 +37,23 @@ fn unknown_address(member: &MemberView<'_>) -> Option<SkippedChecks> {
     })
 }
 
+/// Lists the checks that lack their input for a member that answered, grouped by reason.
 fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
-    let seen = member.observed;
+    let observed = member.observed;
     let has_tls = member.endpoint().starts_with("https:");
-    let mut peer_urls = seen.listed.iter().flat_map(|listed| &listed.peer_urls);
+    let mut peer_urls = observed.listed.iter().flat_map(|listed| &listed.peer_urls);
     let has_peer_tls = peer_urls.any(|url| url.starts_with("https:"));
     // Each `no_*` value is the reason why that input is missing, or `None` if it was read.
-    let no_metrics = skip_reason(&seen.metrics, "/metrics");
-    let no_health = skip_reason(&seen.http_health, "/health");
+    let no_metrics = skip_reason(&observed.metrics, "/metrics");
+    let no_health = skip_reason(&observed.http_health, "/health");
     // One cause usually affects every HTTP endpoint, so /health reuses the reason of /metrics.
-    let has_own_reason = matches!(seen.http_health, Probe::Skipped { .. });
-    let shared = no_metrics.clone().filter(|_| !has_own_reason);
-    let no_health = no_health.map(|own| shared.unwrap_or(own));
-    let is_hidden = seen.process.is_none();
+    let has_own_reason = matches!(observed.http_health, Probe::Skipped { .. });
+    let shared_reason = no_metrics.clone().filter(|_| !has_own_reason);
+    let no_health = no_health.map(|own_reason| shared_reason.unwrap_or(own_reason));
+    let is_hidden = observed.process.is_none();
     let no_process =
         is_hidden.then(|| "etcd's process is not visible without access to its node".to_owned());
-    let log = seen.process.as_ref().map(|process| &process.log);
+    let log = observed.process.as_ref().map(|process| &process.log);
     let no_log = log.filter(|log| **log != Probe::NotTried);
     let no_log = no_log.and_then(|log| skip_reason(log, "the log"));
     let reasons = [
@@ -63,11 +64,11 @@ fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
         ("clock", no_health),
         (
             "server certificate",
-            skip_reason(&seen.client_tls, "the certificate").filter(|_| has_tls),
+            skip_reason(&observed.client_tls, "the certificate").filter(|_| has_tls),
         ),
         (
             "peer certificate",
-            skip_reason(&seen.peer_tls, "the peer port").filter(|_| has_peer_tls),
+            skip_reason(&observed.peer_tls, "the peer port").filter(|_| has_peer_tls),
         ),
         ("process", no_process.clone()),
         ("logs", no_process.or(no_log)),

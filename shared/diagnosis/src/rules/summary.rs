@@ -52,6 +52,7 @@ fn attention_text(findings: &[Finding]) -> String {
     }
 }
 
+/// Names the voters that are down or unknown, or the worst finding if all are healthy.
 fn degraded_summary(view: &ClusterView<'_>, findings: &[Finding]) -> String {
     let voters = view.quorum.voters;
     if view.is_slow() {
@@ -85,6 +86,7 @@ fn degraded_summary(view: &ClusterView<'_>, findings: &[Finding]) -> String {
     )
 }
 
+/// States the shortfall of voters, and warns of members that may still accept writes.
 fn quorum_lost_summary(view: &ClusterView<'_>) -> String {
     let quorum = &view.quorum;
     let mut text = format!("{}; etcd rejects writes", view.quorum_shortfall());

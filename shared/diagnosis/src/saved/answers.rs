@@ -37,7 +37,8 @@ impl Answer {
         self.status.as_ref()?.as_ref().ok()
     }
 
-    /// Returns the state that this answer shows, with a description for the report.
+    /// Returns the state that this answer shows, if any, with a description for the report. In
+    /// `status` and `health`, `None` means that the command's output was not saved.
     fn state(&self) -> Option<(SavedState, String)> {
         Some(match (&self.status, &self.health) {
             (Some(Ok(status)), None | Some(Err(_))) if status.leader.0 == 0 => (

@@ -95,6 +95,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
 /// Lists the members of the cluster whose ID occurs most often in the input. Returns `None` for a tie.
 fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
     let mut logs = Vec::from_iter(logs.iter().filter(|log| !log.is_from_other_programs()));
+    // If etcdctl reached no member, its flags may be wrong, so it counts only without logs.
     let usable = outputs
         .iter()
         .filter(|output| logs.is_empty() || output.reached_etcd());
@@ -163,9 +164,10 @@ fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> 
             .filter(|names| !names.is_empty())
     };
     // Prefer the known voters. The rest have no ID, and are probably the same voters under other names.
-    names_with_role(true).or_else(|| names_with_role(false))
+    names_with_role(/* is_voter */ true).or_else(|| names_with_role(/* is_voter */ false))
 }
 
+/// Returns the verdict and summary. Only complete, consistent input can show a healthy cluster.
 fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
     if let Some(summary) = &roster.split {
         return (Verdict::Degraded, summary.clone());
@@ -218,6 +220,7 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
     }
 }
 
+/// Returns the verdict and summary. Unreachable members alone do not prove a lost quorum.
 fn verdict_without_leader(roster: &Roster, view: &ClusterView<'_>) -> (Verdict, String) {
     let leaderless = names_in_state(roster, |state| state == SavedState::NoLeader);
     let is_lost = (leaderless.is_some() || (roster.is_complete && view.quorum_is_lost()))

@@ -55,7 +55,7 @@ fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
 /// Whether `log` shows a leader and a member list without `peer`, while `peer` still tries to reach it.
 fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
     let lists = |log: &MemberLog, id: Option<u64>| id.is_some_and(|id| log.voters.contains(&id));
-    // Otherwise one log may be from before an ordinary change of the members.
+    // The logs must overlap in time, or one may just predate an ordinary membership change.
     let are_concurrent = |loss: &Finding| {
         is_after(end_time(peer), log.leader_seen_at, SignedDuration::ZERO)
             && [loss.first.time, peer.leader_seen_at]
@@ -70,8 +70,8 @@ fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
 
 /// Prefers the name that etcd logged, unless it is etcd's default. The file name is the last resort.
 pub(super) fn member_name(log: &MemberLog) -> &str {
-    let logged = log.diagnosis.identity.name.as_ref();
-    let name = logged.filter(|name| *name != "default");
+    let logged_name = log.diagnosis.identity.name.as_ref();
+    let name = logged_name.filter(|name| *name != "default");
     name.or(log.member.as_ref())
         .or(log.files.last())
         .map_or("", String::as_str)
@@ -84,10 +84,12 @@ impl SavedMember {
 }
 
 impl Roster {
+    /// Sets each member's state from its latest log, then corrects it with the other logs.
     pub(super) fn add_logs(&mut self, logs: &[&MemberLog]) {
-        let listing = logs.iter().filter(|log| !log.voters.is_empty());
+        let logs_with_voters = logs.iter().filter(|log| !log.voters.is_empty());
         // A member that has not finished starting may have replayed only some membership changes.
-        let newest = listing.max_by_key(|log| (log.leader_seen_at.is_some(), end_time(log)));
+        let newest =
+            logs_with_voters.max_by_key(|log| (log.leader_seen_at.is_some(), end_time(log)));
         if let Some(log) = newest.filter(|_| !self.is_complete) {
             for id in log.voters.iter().copied().map(MemberId) {
                 self.index_or_insert(Some(id), &id.to_string());
@@ -96,7 +98,7 @@ impl Roster {
         }
         let mut latest = LatestLogs::new();
         for log in logs {
-            let known = latest
+            let latest_log = latest
                 .entry(self.index_or_insert(log.id.map(MemberId), member_name(log)))
                 .or_insert(log);
             // RKE2's journal has the lines of a temporary etcd, and the pod's log has the real member.
@@ -106,8 +108,8 @@ impl Roster {
                     stats.wrapper == Some(Wrapper::Journald) && stats.second_hand_lines > 0;
                 (!is_shared_journal, end_time(log))
             };
-            if preference(log) > preference(known) {
-                *known = log;
+            if preference(log) > preference(latest_log) {
+                *latest_log = log;
             }
         }
         for (position, log) in &latest {
@@ -148,9 +150,9 @@ impl Roster {
         let voters = BTreeSet::from_iter(self.voters().filter_map(|member| member.id));
         let mut names = Vec::new();
         for (position, log) in latest {
-            let own = BTreeSet::from_iter(log.voters.iter().copied().map(MemberId));
+            let log_ids = BTreeSet::from_iter(log.voters.iter().copied().map(MemberId));
             let member = &mut self.members[*position];
-            if member.state == SavedState::Working && !own.is_empty() && own != voters {
+            if member.state == SavedState::Working && !log_ids.is_empty() && log_ids != voters {
                 let detail = "has a log that ends with a different member list";
                 member.set_state(SavedState::Conflicting, detail);
                 names.push(member_name(log));
@@ -179,6 +181,7 @@ impl Roster {
             Some((*log, since))
         }));
         for (position, log) in latest {
+            // Whether `log` is still current, although `other` failed at the time `since`.
             let outlasts = |(other, since): &(&MemberLog, Option<Timestamp>)| {
                 let continues = is_after(end_time(log), *since, MAX_LOG_SKEW)
                     || is_after(log.leader_seen_at, *since, SignedDuration::ZERO);
@@ -201,6 +204,7 @@ impl Roster {
     /// they were still running.
     fn mark_unreachable(&mut self, latest: &LatestLogs<'_>) {
         for (witness_position, witness) in latest {
+            // A learner or a former member is no witness. A log without an ID may be a voter's.
             if !self.members[*witness_position].is_voter && witness.id.is_some() {
                 continue;
             }
@@ -246,6 +250,7 @@ impl Roster {
     }
 }
 
+/// Returns the state that this log alone shows, with a description for the report.
 fn state_from_own_log(log: &MemberLog) -> (SavedState, String) {
     let diagnosis = &log.diagnosis;
     let cause = diagnosis.cause.as_ref();

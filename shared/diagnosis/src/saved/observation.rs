@@ -41,6 +41,7 @@ fn answered<T>(value: T) -> Probe<T> {
 }
 
 impl Roster {
+    /// Builds an observation with made-up probes. A member without an ID is given a serial number.
     pub(super) fn observation(&self, alarms: &[Alarm]) -> Observation {
         // Without a member list, an unknown ID does not show that the alarm's member was removed. Such an
         // alarm gets the ID 0, which names no member.

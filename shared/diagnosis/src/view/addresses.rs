@@ -110,6 +110,7 @@ impl<'a> ClusterView<'a> {
         let uses_host_network = member.host().is_some_and(|host| !host.addresses.is_empty())
             && process.is_some_and(|p| p.kind != ProcessKind::DockerContainer);
         let listening = member.configured_hosts("listen-peer-urls");
+        // etcd can listen only on an address of its own node, so NAT did not provide this one.
         if uses_host_network && listening.iter().any(|host| host == address) {
             return true;
         }
@@ -174,9 +175,9 @@ impl<'a> MemberView<'a> {
     /// `host` is a name, a wildcard or a loopback address.
     fn has_address(&self, host: &str) -> Option<bool> {
         let address: IpAddr = host.parse().ok()?;
-        let own = self.node_addresses();
-        (!own.is_empty() && !address.is_loopback() && !address.is_unspecified())
-            .then(|| own.contains(&address))
+        let addresses = self.node_addresses();
+        (!addresses.is_empty() && !address.is_loopback() && !address.is_unspecified())
+            .then(|| addresses.contains(&address))
     }
 
     /// The address that has taken the place of `old`, if only one can be meant.

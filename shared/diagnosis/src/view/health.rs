@@ -99,6 +99,7 @@ pub(super) fn lists_only_itself(member: &MemberObservation) -> bool {
     list.is_some_and(|list| list.len() == 1) && member.linearizable_read.value().is_some()
 }
 
+/// Judges a failed read: unhealthy if the member is at fault, unknown if the path to it may be.
 fn health_after_error(
     observation: &Observation,
     member: &MemberObservation,

@@ -98,7 +98,7 @@ impl<'a> ClusterView<'a> {
         histories
     }
 
-    /// Whether hashes show that the running cluster has every write of the target.
+    /// Whether hashes show that the cluster's history (`main`) contains the target's (`own`).
     pub fn has_writes_of(&self, target: &Target) -> bool {
         let (histories, member) = (self.histories(), self.member_of(target));
         let own = histories

@@ -73,6 +73,7 @@ impl<'a> ClusterView<'a> {
         })
     }
 
+    /// Returns which cluster answers for the target. A split-off member counts as another cluster.
     pub fn responder(&self, target: &Target) -> Responder {
         let member = self.member_of(target);
         let Some((member, header)) = member.and_then(|m| Some((m, m.observed.header()?))) else {
@@ -96,11 +97,11 @@ impl<'a> ClusterView<'a> {
     }
 
     pub fn initial_peers(&self, config: &EtcdConfig) -> InitialPeers {
-        let own = config.urls("initial-advertise-peer-urls");
-        let mut named = parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
-        named.remove(config.get("name").unwrap_or_default());
-        let mut peers: Vec<String> = named.into_values().flatten().collect();
-        peers.retain(|url| !own.contains(url));
+        let own_urls = config.urls("initial-advertise-peer-urls");
+        let mut members = parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
+        members.remove(config.get("name").unwrap_or_default());
+        let mut peers: Vec<String> = members.into_values().flatten().collect();
+        peers.retain(|url| !own_urls.contains(url));
         let mut listed = self.listed().flat_map(|(entry, _)| &entry.peer_urls);
         match peers.first() {
             None => InitialPeers::None,

@@ -83,10 +83,10 @@ fn started_long_ago(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
 }
 
 fn fraction_of_leader_index(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<f64> {
-    let own = member.observed.status.value()?.raft_index;
+    let learner = member.observed.status.value()?.raft_index;
     let leader = leader_index(view)?;
     #[allow(clippy::cast_precision_loss)]
-    (leader > 0).then(|| own as f64 / leader as f64)
+    (leader > 0).then(|| learner as f64 / leader as f64)
 }
 
 pub(crate) fn leader_index(view: &ClusterView<'_>) -> Option<u64> {

@@ -25,7 +25,7 @@ impl ClusterView<'_> {
         if !self.observation.has_current_list() {
             return Vec::new();
         }
-        let mut found: Vec<MissingMember> = Vec::new();
+        let mut missing: Vec<MissingMember> = Vec::new();
         for member in self.responding_members() {
             let process = member.observed.process.as_ref();
             let list = process.and_then(|it| it.config.get("initial-cluster"));
@@ -39,9 +39,9 @@ impl ClusterView<'_> {
                 });
                 if let Some(host) = urls.first().and_then(|url| host(url))
                     && !is_seen
-                    && found.iter().all(|other| other.name != name)
+                    && missing.iter().all(|other| other.name != name)
                 {
-                    found.push(MissingMember {
+                    missing.push(MissingMember {
                         flag: self.access_flag_for(member, &name, host),
                         host: host.to_owned(),
                         named_by: member.label().to_owned(),
@@ -50,7 +50,7 @@ impl ClusterView<'_> {
                 }
             }
         }
-        found
+        missing
     }
 
     /// Returns a plugin command with access flags that also name the node of `missing`. `None` if
@@ -61,11 +61,11 @@ impl ClusterView<'_> {
         let command = self.commands().with_access_flags(command);
         let command = command.replace(&format!(" --via {via}"), "");
         let mut unlisted = self.members.iter().filter(|it| it.listed().is_none());
-        let is_named = unlisted.any(|it| {
-            let named = host(it.label()).and_then(|host| host.rsplit('@').next());
-            named == Some(&missing.host) || named == Some(&missing.name)
+        let is_included = unlisted.any(|it| {
+            let checked_host = host(it.label()).and_then(|host| host.rsplit('@').next());
+            checked_host == Some(&missing.host) || checked_host == Some(&missing.name)
         });
-        (!is_named).then(|| format!("{command} {flag}"))
+        (!is_included).then(|| format!("{command} {flag}"))
     }
 
     /// Builds an `--ssh` or `--docker-host` flag for another node, with the user and port that

@@ -81,7 +81,7 @@ impl<'a> ClusterView<'a> {
             members,
             quorum,
         };
-        // Without one end of each broken link, the rest are fully connected. This is a lower bound.
+        // Each broken link costs at most one voter: without one of its ends, the rest can connect.
         if view.quorum.tolerance > 0 {
             let broken = view.disconnected_followers().len() as i64;
             // These voters can exit at any time, and could not start again.

@@ -46,8 +46,8 @@ impl<'a> ClusterView<'a> {
             })
             .collect();
         // Add the members whose processes were not seen, but which an `--initial-cluster` names.
-        let named = configs.filter_map(|config| config.get("initial-cluster"));
-        for (name, peer_urls) in named.flat_map(parse_initial_cluster) {
+        let initial_clusters = configs.filter_map(|config| config.get("initial-cluster"));
+        for (name, peer_urls) in initial_clusters.flat_map(parse_initial_cluster) {
             let is_same = |it: &ListedMember| it.name == name || it.peer_urls == peer_urls;
             if !entries.iter().any(is_same) {
                 entries.push(ListedMember {
@@ -100,7 +100,7 @@ fn peer_urls(process: &ProcessObservation) -> Vec<String> {
 
 /// Whether the `--initial-cluster` of `one` has the peer URL of `other`.
 fn lists_as_peer(one: &ProcessObservation, other: &ProcessObservation) -> bool {
-    let named = parse_initial_cluster(one.config.get("initial-cluster").unwrap_or_default());
-    let mut urls = named.into_values().flatten();
+    let members = parse_initial_cluster(one.config.get("initial-cluster").unwrap_or_default());
+    let mut urls = members.into_values().flatten();
     urls.any(|url| peer_urls(other).contains(&url))
 }

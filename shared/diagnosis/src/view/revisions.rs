@@ -22,7 +22,7 @@ impl ClusterView<'_> {
         self.has_agreeing_quorum(&self.voters_ahead_of(member))
     }
 
-    /// Whether `members` include a quorum whose data is not known to differ from that of one of them.
+    /// Whether a quorum of `members` agrees with one of them, as far as `data_differs` can tell.
     pub(super) fn has_agreeing_quorum(&self, members: &[&MemberView<'_>]) -> bool {
         members.iter().any(|one| {
             let agreeing = members
@@ -94,6 +94,7 @@ fn is_behind(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
     stays_behind(revision, own, theirs)
 }
 
+/// Does the arithmetic of `is_behind`. `revision` belongs to the member whose status is `own`.
 fn stays_behind(revision: i64, own: &Status, theirs: &Status) -> Option<bool> {
     let pending = i64::try_from(theirs.raft_index.saturating_sub(own.raft_applied_index)).ok()?;
     let has_leader = own.leader.0 != 0;

@@ -60,6 +60,7 @@ mod on_unix {
             }
         }
 
+        /// Starts `dial-stdio` and pings the engine through it. `name` is the host in errors.
         pub(in crate::connect) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
             let session = self.session(name).await?;
             let mut command = session.arc_command("docker");

@@ -66,6 +66,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// Reports that the kubelet keeps stopping etcd. Other rules report a crash or lost data.
 fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let process = member.observed.process.as_ref()?;
     let facts = member.host().and_then(|host| host.kubelet.as_ref());
@@ -90,7 +91,8 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     Some(finding.with_remedy(text))
 }
 
-/// Tries the reasons for the kubelet's stops, from the most to the least certain.
+/// Tries the reasons for the kubelet's stops, from the most to the least certain. Returns `None` if
+/// the stops are only a symptom, or if no reason is found and the member is healthy again.
 fn explain_stops(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

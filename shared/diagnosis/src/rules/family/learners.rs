@@ -47,6 +47,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// Adds the next step: promote a learner that has caught up, or else start or remove it.
 fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding) -> Finding {
     // This finding replaces the `even-voters` warning, so it must be at least as severe.
     if view.quorum.voters.is_multiple_of(2) {
@@ -56,10 +57,10 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
         let removal = view
             .remove_command(member)
             .filter(|_| finding.id == STALLED.id);
-        let stopped = member.observed.process.as_ref().filter(|it| {
+        let startable_process = member.observed.process.as_ref().filter(|it| {
             it.state == ProcessState::Exited && view.may_start_members() && !member.has_no_data()
         });
-        let start = stopped.and_then(|it| view.commands().start_command(it));
+        let start = startable_process.and_then(|it| view.commands().start_command(it));
         return match (start, removal) {
             (Some(start), Some(remove)) => finding.with_choices([
                 Choice::new("Start it, so that it can catch up.", [start]),
@@ -83,6 +84,7 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
     }
 }
 
+/// Reports why the learner has stalled, or only that it is a learner if it has not stalled.
 fn learner_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     let index = index_text(view, member);
     let stalled = |cause: &str| STALLED.finding(member.subject(), cause);
@@ -123,10 +125,10 @@ fn learner_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
 }
 
 fn index_text(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
-    let own = member.observed.status.value().map(|s| s.raft_index);
-    match (own, leader_index(view)) {
-        (Some(own), Some(leader)) => format!("raft index {own}, the leader's is {leader}"),
-        (Some(own), None) => format!("raft index {own}"),
+    let learner = member.observed.status.value().map(|s| s.raft_index);
+    match (learner, leader_index(view)) {
+        (Some(learner), Some(leader)) => format!("raft index {learner}, the leader's is {leader}"),
+        (Some(learner), None) => format!("raft index {learner}"),
         _ => "no status".to_owned(),
     }
 }

@@ -58,6 +58,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let finding = FORCE_NEW
                 .finding(member.subject(), cause)
                 .with_evidence(&source, "force-new-cluster is true");
+            // A sole voter has no other voter left to remove, but it may have removed them already.
             let severity = if view.quorum.voters <= 1 {
                 findings.extend(forced_restart_finding(view, member, &source));
                 Severity::Warning

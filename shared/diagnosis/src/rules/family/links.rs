@@ -153,10 +153,10 @@ pub(super) fn are_tested(view: &ClusterView<'_>, member: &MemberView<'_>) -> boo
 /// One finding for each kind of fault, about the member that most of the faulty links share.
 pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
     let links = tested_links(view);
-    let is_lossy = |a: &Link<'_, '_>| {
-        links
-            .iter()
-            .any(|b| b.involves(a.from) && b.involves(a.to) && b.breaks(&LOSS))
+    let is_lossy_either_way = |link: &Link<'_, '_>| {
+        links.iter().any(|other| {
+            other.involves(link.from) && other.involves(link.to) && other.breaks(&LOSS)
+        })
     };
     let kinds = [
         (&REFUSED, "connections are refused"),
@@ -170,7 +170,7 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
         // only its acknowledgement been lost.
         let (faulty, others): (Vec<_>, Vec<_>) = links
             .iter()
-            .partition(|link| link.breaks(rule) && !(*rule == MTU && is_lossy(link)));
+            .partition(|link| link.breaks(rule) && !(*rule == MTU && is_lossy_either_way(link)));
         let ends = faulty.iter().flat_map(|link| [link.from, link.to]);
         let member = ends.max_by_key(|member| {
             let fault_count = faulty.iter().filter(|link| link.involves(member)).count();
@@ -179,10 +179,10 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
         let names = Vec::from_iter(faulty.iter().map(|link| link.name()));
         let cause = format!("{what} from {}", names.join(", "));
         let finding = rule.finding(member.subject(), cause);
-        let shown = faulty
+        let evidence_links = faulty
             .iter()
             .chain(others.iter().filter(|link| link.involves(member)));
-        Some(shown.fold(finding, |finding, link| {
+        Some(evidence_links.fold(finding, |finding, link| {
             let (_, measured) = link.evaluate();
             finding.with_evidence(link.name(), measured)
         }))

@@ -139,6 +139,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// Checks elections, round trips and counters over the one period that `metrics` covers.
 pub(in crate::rules) fn check_rates(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -152,6 +153,7 @@ pub(in crate::rules) fn check_rates(
     findings
 }
 
+/// Reports each peer with a slow round trip. A figure since etcd started may be old, so it is info.
 fn slow_peers(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -236,6 +238,7 @@ fn leader_changes(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding>
         Window::Seconds(seconds) => (seconds, Severity::Warning),
         Window::Lifetime => (lifetime_seconds(metrics)?, Severity::Info),
     };
+    // A shorter period counts as 15 minutes, so that a few elections are not extrapolated.
     let quarter_hours = (seconds / QUARTER_HOUR_SECONDS).max(1.0);
     if changes < 4.0 || changes / quarter_hours < 4.0 {
         return None;

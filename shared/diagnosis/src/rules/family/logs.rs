@@ -45,6 +45,7 @@ const STARTUP_SIGNATURES: &[&str] = &["db-flock", "publish", "discovery"];
 /// ranks are a separate scale from the `rank` of a finding.
 const FIRST_HARMLESS_RANK: u8 = 80;
 
+/// Reads each log according to whether its member is unlisted, healthy or unhealthy.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
         let Some(log) = member.log() else { continue };
@@ -62,10 +63,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .all_findings()
                 .filter(|f| !(has_alarm_list && ALARM_SIGNATURES.contains(&id(f))));
             let crashed = log.all_findings().any(|f| log.is_crash_cause(f));
-            for logged in relevant {
-                let mut finding = unhealthy_finding(view, member, log, logged);
+            for log_finding in relevant {
+                let mut finding = unhealthy_finding(view, member, log, log_finding);
                 // Earlier messages do not explain a crash, and would hide the line that does.
-                if crashed && !log.is_crash_cause(logged) {
+                if crashed && !log.is_crash_cause(log_finding) {
                     finding.evidence.clear();
                 }
                 findings.push(finding);
@@ -74,39 +75,40 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Reports the cause in an unhealthy member's log, with the other messages as consequences.
+/// Reports one message of an unhealthy member, ranked by how well it explains the failure. The
+/// member's finding with the highest rank is shown as the cause.
 fn unhealthy_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
-    logged: &LogFinding,
+    log_finding: &LogFinding,
 ) -> Finding {
-    let mut finding = quoting_finding(view, member, log, logged);
-    if is_harmless(logged) {
+    let mut finding = quoting_finding(view, member, log, log_finding);
+    if is_harmless(log_finding) {
         // Such a message never kept a member from running, and it explains nothing.
         finding.severity = Severity::Info;
         return finding.with_rank(rank::SYMPTOM);
     }
     // If the member was stopped deliberately, earlier errors do not explain why it is down.
-    let stopped = log.diagnosis.state == MemberState::Stopped;
+    let was_stopped = log.diagnosis.state == MemberState::Stopped;
     // Only a working member logs these, so they do not explain why it stopped working.
-    let was_still_working =
-        ["slow-heartbeat", "expensive-read"].contains(&id(logged)) && !log.is_crash_cause(logged);
+    let was_still_working = ["slow-heartbeat", "expensive-read"].contains(&id(log_finding))
+        && !log.is_crash_cause(log_finding);
     // Slowness does not explain a failed connection, and an outage also slows reads that wait for peers.
     let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
-    let is_slowness_irrelevant = id(logged).starts_with("slow-")
+    let is_slowness_irrelevant = id(log_finding).starts_with("slow-")
         && (view.waits_for_quorum(member)
             || member.process_state() == ProcessState::Exited
             || member.no_response_error(&out_of_reach).is_some());
-    let rank = if stopped || was_still_working || is_slowness_irrelevant {
+    let rank = if was_stopped || was_still_working || is_slowness_irrelevant {
         rank::SYMPTOM
-    } else if waits_for_its_disk(member, log, logged) {
+    } else if waits_for_its_disk(member, log, log_finding) {
         rank::CAUSE + 3
-    } else if concerns_other_members(logged, member.health.is_healthy()) {
+    } else if concerns_other_members(log_finding, member.health.is_healthy()) {
         rank::SYMPTOM
-    } else if log.is_crash_cause(logged) {
+    } else if log.is_crash_cause(log_finding) {
         rank::CAUSE + 24
-    } else if is_cause(log, logged) {
+    } else if is_cause(log, log_finding) {
         rank::CAUSE + 10
     } else {
         rank::CAUSE + 2
@@ -114,40 +116,41 @@ fn unhealthy_finding(
     finding.severity = Severity::Degraded;
     finding.rank = rank;
     // Both sides log a mismatch, and this member's response shows that it has the cluster's id.
-    if logged.id == identity::CLUSTER_ID_MISMATCH.id && member.answers_as_listed {
+    if log_finding.id == identity::CLUSTER_ID_MISMATCH.id && member.answers_as_listed {
         return finding
             .with_title("the member's log reports a peer with another cluster id")
             .with_remedy(
                 "Keep this member and its data as they are, and check the other members.",
             );
     }
-    if logged.id == identity::CLUSTER_ID_MISMATCH.id
-        && let Some(why) = identity::explain_from_log(view, member, logged)
+    if log_finding.id == identity::CLUSTER_ID_MISMATCH.id
+        && let Some(why) = identity::explain_from_log(view, member, log_finding)
     {
         finding.cause += &format!("; {why}");
     }
-    add_catalogue_remedy(view, member, logged, finding)
+    add_catalogue_remedy(view, member, log_finding, finding)
 }
 
 /// Whether the finding is harmless by itself, such as unexpected files in the data directory.
-fn is_harmless(logged: &LogFinding) -> bool {
-    signature(logged).is_some_and(|it| it.rank >= FIRST_HARMLESS_RANK)
-        && logged.severity < LogSeverity::Fatal
+fn is_harmless(log_finding: &LogFinding) -> bool {
+    signature(log_finding).is_some_and(|it| it.rank >= FIRST_HARMLESS_RANK)
+        && log_finding.severity < LogSeverity::Fatal
 }
 
 /// Whether a running process is unresponsive and logs that its disk is slow.
-fn waits_for_its_disk(member: &MemberView<'_>, log: &LogReading, logged: &LogFinding) -> bool {
+fn waits_for_its_disk(member: &MemberView<'_>, log: &LogReading, log_finding: &LogFinding) -> bool {
     let runs = member.process_state() == ProcessState::Running;
-    runs && log.diagnosis.state != MemberState::Crashed && id(logged) == "slow-fsync"
+    runs && log.diagnosis.state != MemberState::Crashed && id(log_finding) == "slow-fsync"
 }
 
-fn id(logged: &LogFinding) -> &str {
-    &logged.id
+fn id(log_finding: &LogFinding) -> &str {
+    &log_finding.id
 }
 
-fn is_cause(log: &LogReading, logged: &LogFinding) -> bool {
+/// Whether the log's diagnosis names this message as its main cause, even if etcd did not crash.
+fn is_cause(log: &LogReading, log_finding: &LogFinding) -> bool {
     let cause = log.diagnosis.cause.as_ref();
-    cause.is_some_and(|cause| cause.id == logged.id)
+    cause.is_some_and(|cause| cause.id == log_finding.id)
 }
 
 /// Reports a healthy member's own current problems. Fatal errors in its log have evidently ended.
@@ -155,30 +158,30 @@ fn healthy_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
-    logged: &LogFinding,
+    log_finding: &LogFinding,
 ) -> Option<Finding> {
     let is_resolved =
-        logged.severity == LogSeverity::Fatal || STARTUP_SIGNATURES.contains(&id(logged));
+        log_finding.severity == LogSeverity::Fatal || STARTUP_SIGNATURES.contains(&id(log_finding));
     // etcd 3.6 and later do not log that a mismatch was resolved, so live answers take precedence.
     let has_live_answer =
         member.observed.hash_kv.value().is_some() || member.observed.alarms.value().is_some();
-    let is_resolved = is_resolved || (id(logged) == "hash-divergence" && has_live_answer);
+    let is_resolved = is_resolved || (id(log_finding) == "hash-divergence" && has_live_answer);
     if is_resolved
-        || concerns_other_members(logged, member.health.is_healthy())
-        || ALARM_SIGNATURES.contains(&id(logged))
+        || concerns_other_members(log_finding, member.health.is_healthy())
+        || ALARM_SIGNATURES.contains(&id(log_finding))
     {
         return None;
     }
-    if let Some(earlier) = earlier::from_log(view, member, logged) {
+    if let Some(earlier) = earlier::from_log(view, member, log_finding) {
         return Some(earlier);
     }
-    let finding = quoting_finding(view, member, log, logged);
-    let severity = match equivalent_rule(member, logged) {
+    let finding = quoting_finding(view, member, log, log_finding);
+    let severity = match equivalent_rule(member, log_finding) {
         Some(rule) => rule.severity,
-        None if is_harmless(logged) => Severity::Info,
+        None if is_harmless(log_finding) => Severity::Info,
         None => Severity::Warning,
     };
-    if id(logged) == "slow-fsync" && member.responds_slowly() {
+    if id(log_finding) == "slow-fsync" && member.responds_slowly() {
         let finding = finding.with_severity(Severity::Degraded);
         return Some(finding.with_rank(rank::CAUSE + 3));
     }
@@ -211,40 +214,42 @@ fn quoting_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
-    logged: &LogFinding,
+    log_finding: &LogFinding,
 ) -> Finding {
-    let place = log.evidence_source(logged);
-    if let Some(rule) = equivalent_rule(member, logged) {
+    let place = log.evidence_source(log_finding);
+    if let Some(rule) = equivalent_rule(member, log_finding) {
         let mut finding = rule
-            .finding(member.subject(), logged.cause.clone())
-            .with_evidence(place, &logged.last.text);
-        if rule.id != logged.id {
-            finding.echoes.push(logged.into());
+            .finding(member.subject(), log_finding.cause.clone())
+            .with_evidence(place, &log_finding.last.text);
+        if rule.id != log_finding.id {
+            finding.echoes.push(log_finding.into());
         }
         return finding;
     }
     let title =
-        signature(logged).map_or("etcd stopped with an unknown message", |s| s.title.as_str());
+        signature(log_finding).map_or("etcd stopped with an unknown message", |s| s.title.as_str());
     Finding {
-        id: logged.into(),
+        id: log_finding.into(),
         severity: Severity::Degraded,
         subject: member.subject(),
         title: title.to_owned(),
         evidence: Vec::new(),
-        cause: logged.cause.clone(),
-        remedy: crate::model::Remedy::new(applicable_remedy(view, logged), []),
-        reference: logged.references.join(", "),
+        cause: log_finding.cause.clone(),
+        remedy: crate::model::Remedy::new(applicable_remedy(view, log_finding), []),
+        reference: log_finding.references.join(", "),
         echoes: Vec::new(),
         rank: rank::INDEPENDENT,
     }
-    .with_evidence(place, &logged.last.text)
+    .with_evidence(place, &log_finding.last.text)
 }
 
 /// Returns the rule for the same problem. A certificate error may concern a peer, so it only counts if
 /// the member's own handshake does not contradict it.
-fn equivalent_rule(member: &MemberView<'_>, logged: &LogFinding) -> Option<&'static Rule> {
-    let (_, rule) = EQUIVALENT_RULES.iter().find(|(id, _)| *id == logged.id)?;
-    let about_certificates = logged.id.starts_with("tls-");
+fn equivalent_rule(member: &MemberView<'_>, log_finding: &LogFinding) -> Option<&'static Rule> {
+    let (_, rule) = EQUIVALENT_RULES
+        .iter()
+        .find(|(id, _)| *id == log_finding.id)?;
+    let about_certificates = log_finding.id.starts_with("tls-");
     if about_certificates && certificates::are_verified(member) {
         return None;
     }
@@ -255,16 +260,18 @@ fn equivalent_rule(member: &MemberView<'_>, logged: &LogFinding) -> Option<&'sta
 fn add_catalogue_remedy(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
-    logged: &LogFinding,
+    log_finding: &LogFinding,
     mut finding: Finding,
 ) -> Finding {
-    finding.remedy.text = applicable_remedy(view, logged);
+    finding.remedy.text = applicable_remedy(view, log_finding);
     let is_unstarted = member.listed().is_some_and(|entry| !entry.is_started());
-    let is_cause = member.log().is_some_and(|log| log.is_crash_cause(logged));
-    if is_unstarted && is_cause && member.has_failed_to_join() && view.quorum_holds() {
+    let is_crash_cause = member
+        .log()
+        .is_some_and(|log| log.is_crash_cause(log_finding));
+    if is_unstarted && is_crash_cause && member.has_failed_to_join() && view.quorum_holds() {
         return view.advise_finishing_join(finding, member);
     }
-    let command = logged.command.as_deref().unwrap_or_default();
+    let command = log_finding.command.as_deref().unwrap_or_default();
     if !command.contains("etcd-replace node") {
         return host_faults::advise(view, member, finding);
     }
@@ -272,20 +279,22 @@ fn add_catalogue_remedy(
 }
 
 /// Returns a signature's remedy without the sentences that do not apply to this cluster.
-fn applicable_remedy(view: &ClusterView<'_>, logged: &LogFinding) -> String {
+fn applicable_remedy(view: &ClusterView<'_>, log_finding: &LogFinding) -> String {
     use Distribution::{K3s, Kubeadm, Rke1, Rke2};
     let distribution = view.observation.distribution();
     let is_ruled_out = |sentence: &str| {
-        let named = [Kubeadm, Rke1, Rke2, K3s].into_iter();
-        let mut named = named.filter(|it| sentence.contains(it.name())).peekable();
-        let is_for_others = named.peek().is_some()
-            && distribution.is_some_and(|own| named.all(|other| other != own));
+        let named_distributions = [Kubeadm, Rke1, Rke2, K3s].into_iter();
+        let mut named_distributions = named_distributions
+            .filter(|it| sentence.contains(it.name()))
+            .peekable();
+        let is_for_others = named_distributions.peek().is_some()
+            && distribution.is_some_and(|in_use| named_distributions.all(|other| other != in_use));
         is_for_others || (view.quorum_holds() && sentence.starts_with("If there is no quorum"))
     };
-    let sentences = logged.remedy.split_inclusive(". ");
+    let sentences = log_finding.remedy.split_inclusive(". ");
     let kept: String = sentences.filter(|it| !is_ruled_out(it)).collect();
     match kept.trim_end() {
-        "" => logged.remedy.clone(),
+        "" => log_finding.remedy.clone(),
         kept => kept.to_owned(),
     }
 }

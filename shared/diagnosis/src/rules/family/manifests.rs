@@ -58,10 +58,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         // If the member is healthy, this finding is independent and explains no other.
         let is_healthy = member.is_some_and(|member| member.health.is_healthy());
         // On kops, the files named after etcd run etcd-manager, so they are not reported as invalid.
-        let broken = invalid_manifests(folder, &subject).into_iter();
-        let broken = broken.filter(|_| view.observation.distribution() != Some(Distribution::Kops));
-        let found = extra_manifests(view, folder, subject.clone()).into_iter();
-        findings.extend(found.chain(broken).map(|mut finding| {
+        let invalid_findings = invalid_manifests(folder, &subject).into_iter();
+        let invalid_findings = invalid_findings
+            .filter(|_| view.observation.distribution() != Some(Distribution::Kops));
+        let extra_findings = extra_manifests(view, folder, subject.clone()).into_iter();
+        findings.extend(extra_findings.chain(invalid_findings).map(|mut finding| {
             if is_healthy {
                 finding.rank = rank::INDEPENDENT;
             }
@@ -114,6 +115,7 @@ fn manifests_conflict(one: &ManifestFile, other: &ManifestFile) -> bool {
         || share_port("listen-peer-urls", "http://localhost:2380")
 }
 
+/// Reports conflicting manifests. If one is etcd.yaml, adds commands that move the others out.
 fn extra_manifests(
     view: &ClusterView<'_>,
     folder: &ManifestFolder,
@@ -170,6 +172,7 @@ fn is_service_variable(name: &str) -> bool {
     name == "port" || name.starts_with("port-") || name.starts_with("service-")
 }
 
+/// Reports the flags that differ between etcd.yaml and the pod, if the pod's flags are known.
 fn unapplied_manifest(folder: &ManifestFolder, member: &MemberView<'_>) -> Option<Finding> {
     let process = member.observed.process.as_ref()?;
     let file = folder.files.iter().find(|file| file.name == "etcd.yaml")?;

@@ -169,6 +169,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     check_unlisted(view, findings);
 }
 
+/// Reports the endpoints and nodes that match no member. Advises joining one only if it is empty,
+/// or if the unlisted machines cannot be the real cluster.
 fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if view.answering_cluster().is_none() {
         return;
@@ -178,7 +180,7 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     // That is ruled out after a recovery, which raises the revision by `REVISION_BUMP` and leaves
     // destroyed machines out on purpose.
     let is_recovered = view.revision() >= Some(crate::recovery::REVISION_BUMP);
-    let may_be_majority = !is_recovered && unmatched.clone().count() >= view.quorum.voters;
+    let may_be_real_cluster = !is_recovered && unmatched.clone().count() >= view.quorum.voters;
     for member in unmatched {
         // A restarted member accepts connections without responding for as long as it has no quorum.
         let timeouts = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
@@ -194,21 +196,21 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         };
         let aliases = possible_aliases(view, member);
         let mut finding = NOT_LISTED.finding(member.subject(), cause);
-        let may_join = !may_be_majority || member.has_no_data();
+        let may_join = !may_be_real_cluster || member.has_no_data();
         if let Some(reason) = view.reason_to_join(member).filter(|_| may_join) {
             reason.clone_into(&mut finding.cause);
             let text =
                 "The `node` command sets any old data aside, and adds the machine as a new member.";
-            let retired = Choice::new(
+            let leave_out = Choice::new(
                 "If it should not be a member, leave it out of your access flags.",
                 [],
             );
             finding = view
                 .advise_replacement(finding.with_remedy(text), member)
-                .with_alternative("Add it to the cluster.", retired);
+                .with_alternative("Add it to the cluster.", leave_out);
         } else if !aliases.is_empty() {
             finding.cause += &format!("; it may be another address of {aliases}");
-        } else if hangs || may_be_majority {
+        } else if hangs || may_be_real_cluster {
             finding = finding.with_severity(Severity::Degraded);
         }
         findings.push(with_unlisted_evidence(view, member, finding));
@@ -254,6 +256,7 @@ fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
             .filter_map(|(_, m)| m.observed.process.as_ref());
         let is_leftover = member.observed.endpoint.is_none()
             && listed.any(|other| other.seen_on == process.seen_on);
+        // The `process` family reports a running process, and the `pods` family a failing pod.
         process.state != ProcessState::Running && process.pod.is_none() && !is_leftover
     })
 }
@@ -271,6 +274,7 @@ fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
     }))
 }
 
+/// Reports entries that no process has joined as, with advice to finish or cancel the join.
 fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member) in view.listed() {
         if listed.is_started() || member.health.is_healthy() {
@@ -303,6 +307,7 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// Reports each name and URL that several entries of the member list share.
 fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut names: BTreeMap<&str, Vec<MemberId>> = BTreeMap::new();
     let mut urls: BTreeMap<&str, Vec<MemberId>> = BTreeMap::new();
@@ -310,30 +315,30 @@ fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         if listed.is_started() {
             names.entry(&listed.name).or_default().push(listed.id);
         }
-        let mut own: Vec<_> = listed.peer_urls.iter().chain(&listed.client_urls).collect();
-        own.sort();
-        own.dedup();
+        let mut member_urls: Vec<_> = listed.peer_urls.iter().chain(&listed.client_urls).collect();
+        member_urls.sort();
+        member_urls.dedup();
         // k0s advertises a loopback client URL at every member, which is no clash.
-        own.retain(|url| !host(url).is_some_and(is_loopback));
-        for url in own {
+        member_urls.retain(|url| !host(url).is_some_and(is_loopback));
+        for url in member_urls {
             urls.entry(url).or_default().push(listed.id);
         }
     }
     // Helm charts let each member also advertise the Service, which leads to any of them. That is
     // not a conflict if each member also has a client URL of its own.
     let is_unique = |url: &String| urls.get(url.as_str()).is_some_and(|ids| ids.len() == 1);
-    let services: Vec<&str> = urls
+    let service_urls: Vec<&str> = urls
         .iter()
         .filter(|(url, ids)| {
             let mut holders = view.listed().filter(|(listed, _)| ids.contains(&listed.id));
             holders.all(|(listed, _)| {
-                listed.client_urls.iter().any(|own| own == *url)
+                listed.client_urls.iter().any(|it| it == *url)
                     && listed.client_urls.iter().any(is_unique)
             })
         })
         .map(|(url, _)| *url)
         .collect();
-    urls.retain(|url, _| !services.contains(url));
+    urls.retain(|url, _| !service_urls.contains(url));
     for (holders, rule, what) in [
         (names, DUPLICATE_NAME, "name"),
         (urls, DUPLICATE_URL, "URL"),
@@ -355,6 +360,7 @@ fn lists_differ(view: &ClusterView<'_>) -> Option<Finding> {
     (lists.len() > 1).then(|| finding.with_grouped_evidence("member list", lists))
 }
 
+/// Reports one voter, an even number or too many. An unfinished recovery may explain the number.
 fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
     // A list taken from flags may be too short: kubeadm names only the members that joined earlier.
     if view.observation.list_source == ListSource::Configuration {

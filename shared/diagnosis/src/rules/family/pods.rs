@@ -121,6 +121,7 @@ impl ClusterView<'_> {
     }
 }
 
+/// Reports a pod that the kubelet has failed for good, with the restart that makes it try again.
 fn check_rejection(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -174,6 +175,7 @@ fn recent_events<'a>(
     facts: &'a PodFacts,
     reasons: &'a [&str],
 ) -> impl Iterator<Item = &'a PodEvent> {
+    // A container that waits to restart may have no start time, so its previous start counts too.
     let previous_run = facts.last_termination.as_ref();
     let previous_start = previous_run.and_then(|end| end.started_at);
     let latest_start = process.started_at.max(previous_start);
@@ -204,6 +206,7 @@ fn cannot_start(
     Some(finding.with_evidence(evidence_source(process), evidence))
 }
 
+/// Reports repeated recent probe failures. For an unhealthy member, they rank as a symptom.
 fn check_probes(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -243,6 +246,7 @@ fn check_termination(
     Some(finding.with_evidence(evidence_source(process), evidence))
 }
 
+/// Reports an unhealthy member whose node should have a static etcd pod but has none.
 fn check_missing_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let deployment = view.observation.kubernetes.as_ref()?.etcd.as_ref()?;
     let node = member.observed.node.as_ref()?;

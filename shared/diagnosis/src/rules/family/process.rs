@@ -185,6 +185,7 @@ impl<'a> MemberView<'a> {
     }
 }
 
+/// Reports data that was moved or deleted under a running etcd, and advises a snapshot first.
 fn displaced_data(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -198,9 +199,9 @@ fn displaced_data(
         .with_remedy("Then replace one member at a time.");
     let mut finding = view.advise_replacement(finding, member);
     let remedy = &mut finding.remedy;
-    let first = "Do not restart it. Save a snapshot now. etcd soon exits if its data directory is \
+    let urgent_advice = "Do not restart it. Save a snapshot now. etcd soon exits if its data directory is \
                  missing, so rename that back if you can, or else replace that member first. ";
-    remedy.text.insert_str(0, first);
+    remedy.text.insert_str(0, urgent_advice);
     let choices = remedy.choices.iter_mut().map(|choice| &mut choice.commands);
     for commands in choices.chain([&mut remedy.commands]) {
         commands.insert(0, view.commands().snapshot_command());
@@ -208,6 +209,7 @@ fn displaced_data(
     Some(finding)
 }
 
+/// Reports a process that is paused, restarting, exited or never started, with the next step.
 fn state_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -302,6 +304,7 @@ fn advise_start(
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
+    // With force-new-cluster, the warning above must stay, and `command` is already `None`.
     if is_down && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
         return match view.quorum_is_lost() {
             true => finding.with_remedy(
@@ -345,6 +348,7 @@ fn state_text(process: &ProcessObservation) -> String {
     text
 }
 
+/// Reports an OOM kill, unless the member is healthy and has run for `SETTLED_SECONDS` since.
 fn out_of_memory(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -371,6 +375,7 @@ fn out_of_memory(
 /// A run of this length was probably ended by a reboot, and is not part of a crash loop.
 const LONG_RUN_SECONDS: i64 = 24 * 3600;
 
+/// Reports a process that runs now but may be in a crash loop.
 fn frequent_restarts(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -436,6 +441,7 @@ fn ambiguous_process(
     Some(finding)
 }
 
+/// Reports a running etcd that is not a member. It is critical if its data predates a recovery.
 fn unlisted_process(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -43,6 +43,7 @@ pub(crate) const SLOW: Rule = Rule {
     reference: "https://etcd.io/docs/latest/faq/",
 };
 
+/// Reports a slow cluster, or a lost quorum with each voter's state and the way to restore it.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(slow_cluster_finding(view));
     if !view.quorum_is_lost() {
@@ -72,11 +73,12 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         ),
         None => view.quorum_remedy(),
     };
-    let faulty = labels(view.voters().filter(|it| would_fail(view, it).is_some()));
+    // These voters have a fault that new data would not fix, so a recovery refuses to run.
+    let faulty_voters = labels(view.voters().filter(|it| would_fail(view, it).is_some()));
     let dry_run = view.recover_dry_run_command();
-    if !faulty.is_empty() && finding.remedy.commands.contains(&dry_run) {
+    if !faulty_voters.is_empty() && finding.remedy.commands.contains(&dry_run) {
         finding.remedy.text += &format!(
-            " New data does not fix the fault of {faulty}, so correct it as this report describes. \
+            " New data does not fix the fault of {faulty_voters}, so correct it as this report describes. \
              Until then, the dry run only shows the state of the files and refuses (would-fail)."
         );
     }

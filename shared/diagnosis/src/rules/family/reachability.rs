@@ -161,7 +161,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Explains a member that answered no request.
+/// Explains a member that answered no request, unless it only lacks the quorum for a login.
 fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     if member.observed.answered() || member.observed.cannot_serve_login() {
         return None;

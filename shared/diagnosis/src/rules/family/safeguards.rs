@@ -44,6 +44,7 @@ const CORRUPTION_CHECK_FLAGS: &[&str] = &[
     "initial-corrupt-check",
 ];
 
+/// Reports the restart policy for each member, and the corruption check once for the cluster.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut members_without_check = Vec::new();
     for (_, member) in view.listed() {

@@ -42,8 +42,8 @@ const UNDETERMINED: Rule = Rule {
     reference: "docs/reference/slowness.md",
 };
 
-/// The findings that a measured cause explains on its own member, and on others if they are only `Info`.
-/// `overload` is a log signature.
+/// The findings that a measured cause explains on the same member. On other members, it explains
+/// them only if their severity is `Info`. `overload` is a log signature.
 const OWN_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
 /// The findings that a measured cause explains on every member.
 const SYMPTOMS: &[&str] = &[
@@ -68,6 +68,8 @@ const TIMEOUTS: &[&str] = &[
     health_pages::READYZ.id,
 ];
 
+/// Adds the measured causes and removes the findings that they explain. If the leader is the slow
+/// member, the advice begins with moving the leadership.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let members = view.listed().map(|(_, member)| member);
     let latencies = Vec::from_iter(members.filter_map(Latency::from_member));
@@ -79,17 +81,17 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let times_out = |finding: &Finding| TIMEOUTS.contains(&finding.id.as_str());
     // An alarm also fails the health pages, so they indicate timeouts only if there is none.
     let clients_time_out = view.alarms().is_empty() && findings.iter().any(times_out);
-    let subjects = Vec::from_iter(causes.iter().map(|cause| cause.subject.clone()));
+    let slow_subjects = Vec::from_iter(causes.iter().map(|cause| cause.subject.clone()));
     for (index, cause) in causes.iter_mut().enumerate() {
-        let own = latencies
+        let subject_latency = latencies
             .iter()
             .find(|it| it.member.subject() == cause.subject);
-        let Some(own) = own.filter(|_| cause.id != UNDETERMINED.id) else {
+        let Some(subject_latency) = subject_latency.filter(|_| cause.id != UNDETERMINED.id) else {
             continue;
         };
-        set_rank(cause, own.member, clients_time_out);
+        set_rank(cause, subject_latency.member, clients_time_out);
         // A second cause on one member must not be merged into the first.
-        if subjects[..index].contains(&cause.subject) {
+        if slow_subjects[..index].contains(&cause.subject) {
             cause.rank = rank::INDEPENDENT + 9;
         }
         let symptoms = findings.extract_if(.., |finding| {
@@ -103,19 +105,19 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         cause.echoes.extend(ids.filter(|id| *id != SLOW_EARLIER.id));
         // All followers of a slow leader wait, so any measured member without a cause counts as fast.
         let is_fast = |member: &MemberView<'_>| {
-            !subjects.contains(&member.subject())
+            !slow_subjects.contains(&member.subject())
                 && Latency::from_member(member).is_some_and(|latency| latency.metrics.is_some())
         };
-        if is_leader(view, own.member)
+        if is_leader(view, subject_latency.member)
             && cause.id != bottlenecks::EXPENSIVE.id
             && !has_link_fault
             && let Some((successor, command)) = view.move_leader_command(is_fast)
         {
-            let first = format!(
+            let move_advice = format!(
                 "Every write waits for this leader, so move the leadership to {} first. ",
                 successor.label()
             );
-            cause.remedy.text.insert_str(0, &first);
+            cause.remedy.text.insert_str(0, &move_advice);
             cause.remedy.commands.insert(0, command);
         }
     }
@@ -203,6 +205,7 @@ fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<
     .then(|| load::PEER_SLOW.finding(latency.member.subject(), cause))
 }
 
+/// Reports a slow member for which no cause was found, and lists the causes that are ruled out.
 fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     // Reads wait during any election, so one that is in progress, or a single finished one, is no
     // finding.

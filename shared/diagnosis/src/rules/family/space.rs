@@ -53,6 +53,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// Reports a database near its quota. Advises a defragmentation if that may free space, and
+/// otherwise `top`, which shows what fills the database.
 fn near_quota_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -115,8 +117,7 @@ fn advise_defrag(
     finding.with_commands(would_free_space.then(|| view.commands().defrag_command()))
 }
 
-/// Whether over 10 % of the file may be free. Releases before 3.4 report no size in use, so it always
-/// may.
+/// Whether over 10 % of the file may be free. Always true before 3.4, which reports no size in use.
 pub(crate) fn may_shrink(status: &Status) -> bool {
     let in_use = share(status.db_size_in_use_bytes, status.db_size_bytes);
     in_use.is_none_or(|share| share < 0.9)
@@ -167,6 +168,7 @@ pub(crate) fn is_fragmented(status: &Status) -> bool {
     })
 }
 
+/// Reports a database with many free pages, and advises a defragmentation if that is safe.
 fn fragmentation(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -129,6 +129,7 @@ const DEFECTS: &[(&Rule, Releases, Severity, &str)] = &[
     ),
 ];
 
+/// Reports known defects, then differing storage versions, then differing minor versions.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (rule, releases, severity, cause) in DEFECTS {
         let affected = group_labels_by(view.responding_members(), |m| {
@@ -151,13 +152,13 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     let unfinished =
         |rule: &Rule| rule.finding(Subject::Cluster, "an upgrade or downgrade is unfinished");
-    let mut storage = group_labels_by(view.responding_members(), |m| {
+    let mut storage_versions = group_labels_by(view.responding_members(), |m| {
         Some(m.status.value()?.storage_version.as_str())
     });
     // Releases before 3.6 report an empty storage version.
-    storage.remove("");
-    if storage.len() > 1 {
-        findings.push(unfinished(&STORAGE_SKEW).with_grouped_evidence("status", storage));
+    storage_versions.remove("");
+    if storage_versions.len() > 1 {
+        findings.push(unfinished(&STORAGE_SKEW).with_grouped_evidence("status", storage_versions));
     }
     let versions = group_labels_by(view.responding_members(), MemberObservation::version);
     if let Some((low, high)) = versions.keys().min().zip(versions.keys().max())
