@@ -44,6 +44,8 @@ impl InspectSource {
     }
 }
 
+/// Fetches the containers, their images and the engine's facts. A container that does not exist is
+/// an error unless `skip_missing` is set.
 async fn fetch_sources(
     engine: &Engine,
     containers: &[String],
@@ -80,7 +82,7 @@ async fn fetch_sources(
             add_bounding_capabilities(engine, &mut container).await;
         }
         let image = images.get(text(&container["Image"])).cloned().flatten();
-        // If the image does not list the name that the container used, see what that name refers to now.
+        // The tag may have moved since the container was created. If so, find its current image.
         let current_image_id = match (&image, container.pointer("/Config/Image")) {
             (Some(image), Some(Value::String(reference))) if !refers_to_image(reference, image) => {
                 let current = if_exists(engine.inspect_image(reference).await)?;
@@ -133,7 +135,7 @@ async fn fetch_images(
         .await
 }
 
-/// Maps the IDs of the containers and networks that `replies` refer to, to their names.
+/// Returns the name, by ID, of each container and network that `replies` refer to.
 async fn referenced_names(
     engine: &Engine,
     replies: &[Reply],

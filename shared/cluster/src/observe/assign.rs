@@ -63,18 +63,19 @@ pub(crate) fn assign(
         members.push(MemberObservation {
             label,
             process: Some(process),
-            ..member_observation(answer, None)
+            ..member_observation(answer, /* listed */ None)
         });
     }
     for answer in probes {
-        // A silent address is kept only if the user named it. Others were guessed from flags.
+        // A silent address may only be a guess from flags. It is kept if the user named it, or if
+        // there is no member list to report instead.
         let is_named_but_unlisted =
             has_address(named, &answer.endpoint) && !is_listed(list, &answer.endpoint);
         if answer.header().is_some() || list.members.is_empty() || is_named_but_unlisted {
             let label = answer.endpoint.authority();
             members.push(MemberObservation {
                 label,
-                ..member_observation(Some(answer), None)
+                ..member_observation(Some(answer), /* listed */ None)
             });
         }
     }
@@ -121,8 +122,8 @@ fn take_member_answers(
                 });
         }
     }
-    // Members that were each restored alone with etcd's default peer URL have the same ids. Their lists
-    // differ, so such an answer is kept as another server.
+    // Servers that were each restored alone with etcd's default peer URL share their ids. Only
+    // their member lists tell them apart, so an answer with another list stays in `probes`.
     let is_separate_restore = |probes: &EndpointProbes| {
         let reported = probes.member_list.value().map(|(_, members)| members);
         list.members.len() == 1
@@ -146,6 +147,7 @@ fn label(member: &ListedMember, list: &[ListedMember]) -> String {
     }
 }
 
+/// Converts probe results to an observation. `listed` is the entry in the member list, if any.
 fn member_observation(
     answer: Option<EndpointProbes>,
     listed: Option<ListedMember>,
@@ -239,7 +241,7 @@ fn member_endpoints(member: &ListedMember, common_client_port: u16) -> Vec<Endpo
 fn common_client_port(list: &[ListedMember]) -> u16 {
     let urls = list.iter().flat_map(|member| &member.client_urls);
     let ports: BTreeSet<u16> = urls
-        .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.port))
+        .filter_map(|url| Some(Endpoint::parse(url, /* default_tls */ true).ok()?.port))
         .collect();
     match ports.first() {
         Some(port) if ports.len() == 1 => *port,

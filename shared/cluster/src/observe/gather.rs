@@ -30,8 +30,8 @@ use super::{
 use crate::access::nodes::message_with_place;
 use crate::access::{Access, SourceResult};
 
-/// After the first member has answered, how long the others may take at most before the revision
-/// for HashKV is fixed. A member that answers later is asked for the same revision.
+/// How long to wait for more answers after the first before choosing the revision for HashKV. A
+/// member that answers later is asked for the same revision.
 const HASH_REVISION_WAIT: Duration = Duration::from_millis(80);
 
 #[derive(Clone, Debug, Default)]
@@ -41,7 +41,7 @@ pub struct ObserveOptions {
     /// If set, signs of slowness start a measurement: a few seconds of sampling the metrics, read times and
     /// node load. The `Notify` is signalled when a measurement begins.
     pub investigate: Option<Arc<tokio::sync::Notify>>,
-    /// Measure for this long, even without such a sign.
+    /// Forces a measurement of this length, even without signs of slowness.
     pub sample: Option<Duration>,
     /// The cache of the previous run's metrics.
     pub samples: Option<SampleCache>,
@@ -116,12 +116,12 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         ));
     }
     // Complete each member's metrics and hash.
-    let from_api = || collector.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
+    let distribution_from_api = || collector.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
     let listeners = HttpListeners {
         prober: &collector.prober,
         nodes: &settings.nodes,
         via: report.via,
-        distribution: report.distribution.or_else(from_api),
+        distribution: report.distribution.or_else(distribution_from_api),
     };
     join_all(
         members
@@ -135,6 +135,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         if let Some((_, hash)) = hashes.find(|(url, _)| Some(url.to_string()) == member.endpoint) {
             member.hash_kv = hash.clone();
         }
+        // If this run took only one sample, compare it with the previous run's.
         if let (Some(cache), Some(id)) = (&options.samples, member.id())
             && let Probe::Answered { value, .. } = &mut member.metrics
             && value.before.is_none()
@@ -229,6 +230,7 @@ impl Collector {
         let mut kubernetes = access.kubernetes.take();
         let mut processes_open = true;
         loop {
+            // A queued response can start more probes, so record it before testing for the end.
             while let Ok(response) = self.response_receiver.try_recv() {
                 self.record_response(response);
             }
@@ -239,6 +241,7 @@ impl Collector {
             if is_idle && !processes_open && kubernetes.is_none() {
                 break;
             }
+            // The probes are done, so stop waiting for the Docker engines of unreachable hosts.
             if is_idle && processes_open {
                 access.silent_hosts.mark_silent(self.silent_hosts());
             }
@@ -303,6 +306,7 @@ impl Collector {
         }
     }
 
+    /// Probes one client endpoint of a member, and the TLS handshake of each of its peer URLs.
     fn probe_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
         let is_started = endpoints
             .iter()
@@ -332,6 +336,7 @@ impl Collector {
             self.hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
         }
         let response = Arc::new(response);
+        // A member that answers after the revisions were chosen is hashed at once.
         if let (Some(revisions), Some(header)) = (&mut self.hash_revisions, response.header) {
             let revision = revisions.entry(header.cluster_id);
             let revision = *revision.or_insert(header.revision);
@@ -426,8 +431,9 @@ impl Collector {
                 .filter(move |response| (response.members.len() == 1) == is_alone);
             members.filter_map(|response| response.header)
         };
-        // A member that started over alone can have the cluster's id, and a revision that the others have
-        // compacted. Their revision therefore overwrites its entry.
+        // A member that started over alone can have the cluster's id, and a revision that the
+        // others have compacted. So its revision is used only if no other member of that cluster
+        // answers.
         let mut revisions = common_revisions(headers(/* is_alone */ true));
         revisions.extend(common_revisions(headers(/* is_alone */ false)));
         for response in self.responses.clone() {

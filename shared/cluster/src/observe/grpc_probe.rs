@@ -47,7 +47,7 @@ impl Prober {
             )
         }
         .shared();
-        // A leader id of 0 means that the member has no leader.
+        // Cuts the read short if the member has no leader (id 0) and cannot elect one.
         let no_quorum_reason = async {
             let ((status, _), _, list) = local_calls.clone().await;
             let leaderless = status.value().filter(|status| status.leader.0 == 0)?;
@@ -119,7 +119,8 @@ async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>
     }
 }
 
-/// Makes the calls that need no quorum after a login timeout. Even a rejection shows that etcd runs.
+/// Handles a login that timed out, as it does without a quorum, by making only the calls that need
+/// no quorum. Even a rejection shows that etcd runs.
 async fn without_login(
     endpoint: &Endpoint,
     client: EtcdClient,

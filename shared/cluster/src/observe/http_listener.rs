@@ -48,6 +48,7 @@ impl HttpListeners<'_> {
             .iter()
             .filter_map(|listener| self.route(member, listener));
         let routes: Vec<_> = routes.collect();
+        // Listeners that this access method cannot reach are not a fault of the member.
         if routes.is_empty() && !listeners.is_empty() {
             let reason = || LOOPBACK_ONLY_REASON.to_owned();
             member.metrics = Probe::Skipped { reason: reason() };
@@ -74,7 +75,7 @@ impl HttpListeners<'_> {
         let client_endpoint =
             Endpoint::parse(member.endpoint.as_deref()?, /* default_tls */ true).ok()?;
         let url = member.metrics.value()?.url.strip_suffix("/metrics")?;
-        let listener = Endpoint::parse(url, true).ok()?;
+        let listener = Endpoint::parse(url, /* default_tls */ true).ok()?;
         if listener == client_endpoint || self.prober.etcdctl.is_some() {
             return self.prober.sample_metrics(&client_endpoint).await.ok();
         }
@@ -93,7 +94,8 @@ impl HttpListeners<'_> {
             urls.extend(process.config.urls("listen-metrics-urls"));
             urls.extend(process.config.urls("listen-client-http-urls"));
         }
-        // The Kubernetes API does not show the configuration file of RKE2 or k3s.
+        // Assume the default of RKE2 and k3s (`joins_automatically`), because the Kubernetes API
+        // does not show their configuration file.
         if urls.is_empty()
             && self
                 .distribution
@@ -102,7 +104,7 @@ impl HttpListeners<'_> {
             urls.push(RANCHER_METRICS_URL.to_owned());
         }
         urls.iter()
-            .filter_map(|url| Endpoint::parse(url, false).ok())
+            .filter_map(|url| Endpoint::parse(url, /* default_tls */ false).ok())
             .collect()
     }
 
@@ -114,7 +116,8 @@ impl HttpListeners<'_> {
         // Use the member's host with the listener's port. With a port-forward that also reaches a loopback
         // listener, because the host only selects the pod, and the connection ends at its loopback address.
         if !is_loopback || matches!(self.via, Via::ApiPortforward | Via::ApiHelper) {
-            let mut endpoint = Endpoint::parse(member.endpoint.as_deref()?, true).ok()?;
+            let mut endpoint =
+                Endpoint::parse(member.endpoint.as_deref()?, /* default_tls */ true).ok()?;
             (endpoint.tls, endpoint.port) = (listener.tls, listener.port);
             return Some((prober, endpoint));
         }

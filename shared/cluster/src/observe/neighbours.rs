@@ -29,7 +29,7 @@ struct ClusterAddresses {
 /// list still shares its own address with its cluster. Entries without any address are kept.
 pub(crate) fn exclude_other_clusters(
     named: &[Endpoint],
-    known: &[ListedMember],
+    cached: &[ListedMember],
     processes: &mut Vec<ProcessObservation>,
     probes: &mut Vec<EndpointProbes>,
 ) -> Option<String> {
@@ -39,15 +39,15 @@ pub(crate) fn exclude_other_clusters(
     for addresses in process_addresses.chain(probe_addresses) {
         merge_cluster(&mut clusters, addresses);
     }
-    merge_cluster(&mut clusters, ClusterAddresses::from_member_list(known));
-    // A loopback endpoint is in no cluster's addresses, but the list that it answers with is.
+    merge_cluster(&mut clusters, ClusterAddresses::from_member_list(cached));
+    // Loopback addresses are not grouped, so also match a named endpoint by its member list.
     let answers = probes
         .iter()
         .filter(|answer| named.contains(&answer.endpoint));
     let answers: Vec<ClusterAddresses> = answers.map(ClusterAddresses::from_probes).collect();
     let is_named = |cluster: &ClusterAddresses| {
-        let mut named = named.iter().map(address);
-        named.any(|address| cluster.clients.contains(&address))
+        let mut named_addresses = named.iter().map(address);
+        named_addresses.any(|address| cluster.clients.contains(&address))
             || answers.iter().any(|answer| cluster.overlaps(answer))
     };
     let preferred_port = clusters.iter().map(ClusterAddresses::port_rank).min();

@@ -149,7 +149,7 @@ fn endpoints(process: &ProcessObservation, flags: &[&str]) -> Vec<Endpoint> {
 
 pub(crate) fn peer_endpoints(member: &ListedMember) -> Vec<Endpoint> {
     let urls = member.peer_urls.iter();
-    urls.filter_map(|url| Endpoint::parse(url, true).ok())
+    urls.filter_map(|url| Endpoint::parse(url, /* default_tls */ true).ok())
         .collect()
 }
 

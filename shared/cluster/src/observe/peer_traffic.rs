@@ -26,8 +26,8 @@ pub(super) async fn measure(listeners: &HttpListeners<'_>, members: &mut [Member
     }
 }
 
-/// Polls the peers' counters of bytes received from `member`. Returns `None` if that is unnecessary or
-/// impossible.
+/// Whether any peer receives bytes from `member` within `TRAFFIC_WINDOW`. Returns `None` if the
+/// test is unnecessary or impossible.
 async fn is_heard(
     listeners: &HttpListeners<'_>,
     members: &[MemberObservation],
@@ -57,6 +57,7 @@ async fn is_heard(
     let age = Duration::try_from(Timestamp::now().duration_since(sampled_at)).unwrap_or_default();
     let deadline = Instant::now() + TRAFFIC_WINDOW.saturating_sub(age);
     loop {
+        // Checked before sampling, so that the last sample covers the whole window.
         let is_last = Instant::now() >= deadline;
         let current = peers.iter().map(|peer| listeners.resample_metrics(peer));
         let current: Option<Vec<_>> = join_all(current)

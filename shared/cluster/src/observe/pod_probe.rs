@@ -11,6 +11,7 @@ use super::{EndpointProbes, FirstResponse, Prober};
 use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
 
 impl Prober {
+    /// Runs etcdctl and reads the metrics concurrently. Calls `notify` as soon as etcdctl is done.
     pub(super) async fn probe_in_pod(
         &self,
         etcdctl: &PodEtcdctl,

@@ -420,6 +420,7 @@ impl Prober {
         }
         let endpoint = probes.endpoint.clone();
         let name = endpoint.to_string();
+        // A `PlainHttp` error already names the cause: the endpoint has the wrong scheme.
         if kind == Some(PlainHttp) {
             return;
         }

@@ -67,8 +67,8 @@ fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
         .filter_map(|result| Some((result, result.status.value()?)));
     let leaders: BTreeSet<_> = statuses.clone().map(|(_, status)| status.leader).collect();
     // A member without a quorum may be in a term of its own for as long as it is cut off.
-    let confirmed = statuses.filter(|(result, _)| result.linearizable_read.value().is_some());
-    let terms: BTreeSet<u64> = confirmed.map(|(_, status)| status.raft_term).collect();
+    let with_quorum = statuses.filter(|(result, _)| result.linearizable_read.value().is_some());
+    let terms: BTreeSet<u64> = with_quorum.map(|(_, status)| status.raft_term).collect();
     let lists = voter_probes
         .iter()
         .filter_map(|result| result.member_list.value());

@@ -38,6 +38,8 @@ pub fn choose(
             clusters.entry(header.cluster_id).or_default().push(answer);
         }
     }
+    // Drop a cluster that a recovery has replaced. Drop a lone former member too, unless it is the
+    // result of that recovery.
     let ineligible: Vec<ClusterId> = clusters
         .iter()
         .filter(|(cluster, candidate)| {
@@ -77,7 +79,8 @@ pub fn choose(
     from_configuration(processes)
 }
 
-/// Whether `old` are members that came back after their cluster was recovered as `new`.
+/// Whether `old` are members that came back after their cluster was recovered as `new`. The two
+/// then share a peer URL, and `supersedes` detects the jump in revision that a recovery adds.
 fn is_superseded(old: &[&EndpointProbes], new: &[&EndpointProbes]) -> bool {
     let revision = |answers: &[&EndpointProbes]| {
         let revisions = answers.iter().filter_map(|a| Some(a.header()?.revision));
@@ -133,6 +136,7 @@ fn most_advanced_list(
     answers.retain(|answer| !all.iter().any(|other| has_split_from(answer, other)));
     let is_confirmed = answers.iter().any(|answer| has_quorum(answer));
     answers.retain(|answer| !is_confirmed || has_quorum(answer));
+    // The endpoint only breaks ties, so that every run chooses the same member.
     let newest = answers.into_iter().max_by_key(|a| {
         let status = a.status.value();
         let applied = status.map(|s| (s.raft_term, s.raft_applied_index, s.raft_index));
@@ -228,8 +232,8 @@ fn from_configuration(processes: &[ProcessObservation]) -> ReferenceList {
     });
     // The derived id is wrong if the members joined one at a time, so the logs have to confirm it.
     // They must all agree, because a wiped member that starts over logs the derived id too.
-    let logged: Vec<_> = processes.iter().filter_map(logged_cluster).collect();
-    let is_confirmed = !logged.is_empty() && logged.iter().all(|id| *id == ids.cluster);
+    let logged_ids: Vec<_> = processes.iter().filter_map(logged_cluster).collect();
+    let is_confirmed = !logged_ids.is_empty() && logged_ids.iter().all(|id| *id == ids.cluster);
     ReferenceList {
         cluster_id: is_confirmed.then_some(ids.cluster),
         members: sorted(members.collect()),

@@ -36,9 +36,9 @@ pub(super) async fn add(
 ) {
     let view = ClusterView::new(observation);
     let may_investigate = options.investigate.is_some();
-    let automatic =
+    let automatic_window =
         || (may_investigate && signs::needs_measurement(&view)).then_some(DEFAULT_WINDOW);
-    let Some(window) = options.sample.or_else(automatic) else {
+    let Some(window) = options.sample.or_else(automatic_window) else {
         return;
     };
     if let Some(progress) = &options.investigate {
@@ -88,6 +88,7 @@ pub(super) async fn add(
             value.earlier = value.before.replace(previous);
         }
     }
+    // Sample stalled members once a second, until their metrics show the sync that held them up.
     for _ in 0..STALL_SECONDS {
         let stalled = signs::stalled_members(&ClusterView::new(observation));
         let members = observation.members.iter_mut();
@@ -142,9 +143,10 @@ async fn time_reads(client: &EtcdClient, window: Duration) -> Vec<ReadTimes> {
             );
             has_waited.then(|| began.elapsed().as_secs_f64())
         };
-        if let (Some(linearizable_seconds), Some(serializable_seconds)) =
-            tokio::join!(read(false), read(true))
-        {
+        if let (Some(linearizable_seconds), Some(serializable_seconds)) = tokio::join!(
+            read(/* is_serializable */ false),
+            read(/* is_serializable */ true)
+        ) {
             reads.push(ReadTimes {
                 linearizable_seconds,
                 serializable_seconds,

@@ -91,6 +91,7 @@ pub(super) async fn find(
     }
     let id = process.id.clone()?;
     let engine = engine(process, docker_context, call_timeout)?;
+    // The files of a local engine can be read in place, which avoids a copy.
     if engine.host().starts_with("unix://") {
         let container = engine.inspect_container(&id).await.ok()?;
         let location = location_on_host(&container, &data_dir, wal_dir.as_deref());

@@ -54,6 +54,8 @@ pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptio
     }
 }
 
+/// Locates and checks one member's files. Returns no evidence if they cannot be reached, or need a
+/// copy through Docker that `--read-db` has not allowed.
 async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidence> {
     let context = options.docker_context.as_deref();
     let search = find(candidate, &options.nodes, context, COPY_DEADLINE);
@@ -133,7 +135,7 @@ pub(super) async fn read_remote(
         if !is_sound(&report) {
             return Ok(describe_database(&report));
         }
-        // Read the newest WAL segments that together fit in the limit.
+        // The database looks sound, so check the newest WAL segments that fit in the limit.
         let mut segments = BTreeMap::new();
         let mut names = machine.list(wal).await.unwrap_or_default();
         names.retain(|name| name.ends_with(".wal"));
@@ -155,6 +157,8 @@ pub(super) async fn read_remote(
             /* progress */ &|_| (),
         );
         let faults = describe_file_faults(log.faults.iter());
+        // `compare_with_log` may have found damage in the database, so its verdict is read again. A
+        // sound database is mentioned only if there is no WAL fault to report.
         Ok(if segments.is_empty() || faults.is_empty() {
             describe_database(&report)
         } else if !is_sound(&report) {

@@ -47,8 +47,7 @@ impl MemberReader {
     ) -> Result<RangeResponse, ShownError> {
         match self {
             Self::Grpc(client) => {
-                // For etcd, a range end of one zero byte means no upper bound, and revision 0 means the
-                // latest.
+                // A range end of one zero byte means no upper bound. Revision 0 means the latest.
                 let request = RangeRequest {
                     key: page.start.clone(),
                     range_end: page.end.clone().unwrap_or_else(|| vec![0]),
@@ -73,8 +72,7 @@ impl MemberReader {
                 command.extend(end.is_none().then_some("--from-key"));
                 command.extend(["--", &start]);
                 command.extend(end.as_deref());
-                // Retry once, because a pod exec fails more often than a request, and a scan needs many of
-                // them.
+                // Retry once: a scan needs many execs, which fail more often than gRPC calls.
                 match get(etcdctl, endpoint, &command).await {
                     Err(error) if !is_compacted(&error) => get(etcdctl, endpoint, &command).await,
                     result => result,
@@ -155,7 +153,7 @@ async fn get(
 ) -> Result<RangeResponse, ShownError> {
     let output = etcdctl.protobuf(endpoint, command).await?;
     let response = RangeResponse::decode(&output[..]).map_err(unreadable_output_error)?;
-    // The count is the last field. Output that ends between two fields is still valid protobuf.
+    // Truncated output can still be valid protobuf. It then lacks the count, the last field.
     if response.header.is_none() || response.count.unsigned_abs() < response.kvs.len() as u64 {
         return Err(unreadable_output_error("it is incomplete"));
     }

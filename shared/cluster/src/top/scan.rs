@@ -22,11 +22,13 @@ pub(super) async fn count_keys(
     on_progress: &dyn Fn(u64),
 ) -> Result<(), ShownError> {
     let mut compact_revision = member.compact_revision().await?;
+    // The space in use caps the estimates below. If it is unknown, there is no cap.
     let used_bytes = report.file_bytes.unwrap_or(u64::MAX) - report.free_bytes.unwrap_or(0);
     let mut pager = Pager::new(member.page_limits(), used_bytes);
     let (mut keys, mut is_retry) = (0, false);
     while let Some(page) = pager.next_page().cloned() {
-        let response = match member.range(&page, None).await {
+        let response = match member.range(&page, /* revision */ None).await {
+            // The page may have been too large, so retry once with fewer keys.
             Err(_) if !is_retry && pager.reduce_limit() => {
                 is_retry = true;
                 continue;
@@ -36,6 +38,7 @@ pub(super) async fn count_keys(
         is_retry = false;
         let pairs_at_compaction =
             match read_versions_at_compaction(member, &response.kvs, compact_revision).await {
+                // etcd compacted again during the scan, so continue from the new compact revision.
                 Err(error) if is_compacted(&error) => {
                     compact_revision = member.compact_revision().await?;
                     read_versions_at_compaction(member, &response.kvs, compact_revision)
@@ -67,9 +70,9 @@ pub(super) async fn count_keys(
         }
         let resource = tally.resource_prefix(sizes.last().map_or(&[][..], |last| last.0));
         // Some releases stop counting at the limit.
-        let at_least = sizes.len() as u64 + u64::from(response.more);
-        let in_range = response.count.unsigned_abs().max(at_least);
-        pager.advance(&sizes, in_range, resource);
+        let min_keys_in_range = sizes.len() as u64 + u64::from(response.more);
+        let keys_in_range = response.count.unsigned_abs().max(min_keys_in_range);
+        pager.advance(&sizes, keys_in_range, resource);
         keys += sizes.len() as u64;
         on_progress(keys);
     }
@@ -110,11 +113,13 @@ fn old_revisions(pair: &KeyValue, pairs_at_compaction: &[KeyValue], compact_revi
         // A key starts at version 1, and nothing of this one has been compacted.
         _ if pair.create_revision > compact_revision => pair.version.abs_diff(1),
         Ok(index) => pair.version.abs_diff(pairs_at_compaction[index].version),
+        // The old version was not read. A changed key has at least one old revision.
         Err(_) => u64::from(pair.mod_revision > compact_revision),
     }
 }
 
-/// Adds the writes of the next `duration`, and returns the seconds that they cover.
+/// Adds the writes of the next `duration` to `tally`. Returns the seconds that they cover, or
+/// `None` if `duration` is zero.
 pub(super) async fn count_writes(
     member: &MemberReader,
     tally: &RefCell<Tally>,
@@ -123,7 +128,7 @@ pub(super) async fn count_writes(
     if duration.is_zero() {
         return Ok(None);
     }
-    let start_revision = member.revision(None).await?;
+    let start_revision = member.revision(/* at_revision */ None).await?;
     let (began, mut last_seen_revision) = (Instant::now(), start_revision);
     let mut watch = member.watch(start_revision + 1).await?;
     let deadline = Instant::now() + duration;
@@ -142,7 +147,7 @@ pub(super) async fn count_writes(
         }
     }
     drop(watch);
-    let end_revision = member.revision(None).await?;
+    let end_revision = member.revision(/* at_revision */ None).await?;
     if last_seen_revision == start_revision && end_revision > start_revision {
         return Err(ShownError::unknown(
             "the watch delivered none of the writes in time",

@@ -26,7 +26,8 @@ pub fn read_cluster(
     progress: &dyn Fn(u64),
 ) -> LocalBoxFuture<'_, Result<Report, ShownError>> {
     Box::pin(async move {
-        // If the user chose a target or a method, the kubeconfig may describe another cluster.
+        // The API server's metrics are a fallback only if the user chose no target or method.
+        // Otherwise the kubeconfig may describe another cluster.
         let origins = [
             settings.endpoints_origin,
             settings.docker_origin,
@@ -61,6 +62,7 @@ async fn from_member(
     may_use_metrics: &mut bool,
 ) -> Result<Report, ShownError> {
     let access = open(settings.clone()).await?;
+    // The etcd on this machine need not belong to the kubeconfig's cluster.
     *may_use_metrics &= access.report.via != Via::Local;
     let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
     let options = ObserveOptions {
@@ -68,6 +70,7 @@ async fn from_member(
         ..ObserveOptions::default()
     };
     let mut observation = observe(access, &options).await?;
+    // Hashes are expensive, so they are requested only if a member may hold the wrong data.
     if ClusterView::new(&observation).revisions_disagree() {
         let access = open(settings.clone()).await?;
         observation = observe(access, &ObserveOptions::default()).await?;
@@ -87,6 +90,7 @@ async fn from_member(
         }
     };
     let tally = RefCell::new(Tally::default());
+    // The outer `Ok` keeps a failed watch from cancelling the scan of the keys.
     let writes = async { Ok(scan::count_writes(&member, &tally, sample).await) };
     let keys = scan::count_keys(&member, &tally, &mut report, progress);
     let result = try_join(keys, writes).await;

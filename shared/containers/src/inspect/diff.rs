@@ -77,9 +77,9 @@ fn describe(field: &str, sides: [(&InspectSource, Option<&Value>); 2]) -> String
 fn common_prefix_and_suffix(left: &[Value], right: &[Value]) -> Option<(usize, usize)> {
     let same = |(left, right): &(&Value, &Value)| left == right;
     let prefix_len = left.iter().zip(right).take_while(same).count();
-    let rest = left.len().min(right.len()) - prefix_len;
+    let max_suffix_len = left.len().min(right.len()) - prefix_len;
     let backwards = left.iter().rev().zip(right.iter().rev());
-    let suffix_len = backwards.take(rest).take_while(same).count();
+    let suffix_len = backwards.take(max_suffix_len).take_while(same).count();
     (prefix_len + suffix_len > 0).then_some((prefix_len, suffix_len))
 }
 

@@ -36,6 +36,8 @@ pub(super) struct KnownNodes {
 }
 
 impl Opener {
+    /// Finds the members through the API, or else connects directly to the cached ones. `local`,
+    /// the etcd on this machine, only supplies certificates.
     pub(super) async fn open_api(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
         // Cached endpoints are useless without a certificate. The pods have one, so it is worth waiting
         // for a slow API server, such as one whose etcd has just recovered.
@@ -59,6 +61,7 @@ impl Opener {
         })
     }
 
+    /// Chooses a route to the members that the API listed, and starts reading their pods.
     async fn open_discovered(
         mut self,
         (target, discovery): ApiResponse,
@@ -125,6 +128,7 @@ impl Opener {
     /// Lists the nodes through the API. If this context has a cached topology, it is used when the API
     /// fails or exceeds `timeout`.
     async fn list_nodes(&mut self, timeout: Duration) -> Result<NodeSource, ShownError> {
+        // No endpoint or CA is known yet, so the context is the only cache key.
         let no_certificate_yet = TlsMaterial::default();
         let cached = self.cached_topology(&self.cache_keys(&[], &no_certificate_yet));
         let Some(mut task) = self.kube_task.take() else {

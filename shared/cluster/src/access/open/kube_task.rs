@@ -75,7 +75,7 @@ impl KubeTask {
         })
     }
 
-    /// Waits for the result until `limit`. After a timeout, the query keeps running.
+    /// Waits until `limit` after `started_at`. On a timeout, returns `None` and lets the query run.
     pub async fn result_within(
         &mut self,
         limit: Duration,
@@ -99,6 +99,7 @@ impl KubeTask {
             .is_err()
     }
 
+    /// Returns `None` if the login failed before timeouts started.
     async fn wait_for_start_time(&mut self) -> Option<Instant> {
         let began = self.started_at.wait_for(Option::is_some).await;
         began.ok().and_then(|instant| *instant)

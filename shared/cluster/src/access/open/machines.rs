@@ -67,8 +67,9 @@ impl Opener {
         let limit = self.settings.command_timeout;
         let options = self.discovery_options(/* seeds */ &[]);
         let node_survey = survey(&machine, Some(&installation), &tls, options, limit).await;
-        // Docker engines that the user named replace the local processes. Their configurations are not
-        // needed.
+        // If the user named Docker engines, their containers are reported instead of local
+        // processes. The receiver is dropped, because the endpoints and certificates are already
+        // known.
         let (config_sender, _) = mpsc::unbounded_channel();
         let seeds = node_survey.endpoints;
         let named_engines = self.query_engines(&config_sender, /* nodes */ &[], &seeds)?;
@@ -101,6 +102,8 @@ impl Opener {
             options: self.discovery_options(/* seeds */ &[]),
             connect_timeout: settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
         };
+        // A slow API server does not delay the logins: they start from the cached nodes, and are
+        // repeated below only if the list of nodes turns out to differ.
         let early_visits = self.visit_cached_nodes(&discovery).await;
         let known = match self.known_nodes(settings.has_ssh_pattern()).await {
             // An explicit host can be reached without the list of nodes.
@@ -151,7 +154,7 @@ impl Opener {
                 process_results.extend(node_survey.engine_failure);
             }
         }
-        // `--endpoints` replaces the endpoints that were found. Those from a settings file go before them.
+        // `--endpoints` replaces the discovered endpoints. A settings file only prepends its own.
         if uses_endpoints(&settings, Via::Ssh) && !hosts.is_empty() {
             self.named.endpoints = endpoints::seeds(&settings)?;
             if settings.endpoints_origin == Origin::Flag {

@@ -57,7 +57,7 @@ impl Topology {
     /// Returns the members' client endpoints.
     pub fn endpoints(&self) -> Vec<Endpoint> {
         let urls = self.members.iter().filter_map(|m| m.client_urls.first());
-        urls.filter_map(|url| Endpoint::parse(url, true).ok())
+        urls.filter_map(|url| Endpoint::parse(url, /* default_tls */ true).ok())
             .collect()
     }
 }
@@ -185,9 +185,11 @@ impl TopologyCache {
         let Some(file) = keys.file_name(cluster_id).filter(|_| !members.is_empty()) else {
             return Ok(());
         };
+        // A later run may start from any member, so every member's endpoint becomes a key.
         let mut keys = keys.clone();
         let urls = members.iter().flat_map(|member| &member.client_urls);
-        let member_keys = urls.filter_map(|url| endpoint_key(&Endpoint::parse(url, true).ok()?));
+        let member_keys = urls
+            .filter_map(|url| endpoint_key(&Endpoint::parse(url, /* default_tls */ true).ok()?));
         keys.endpoints.extend(member_keys);
         // If no node has a member, the nodes belong to another cluster.
         let has_members = observation.members.iter().any(|m| m.node.is_some());

@@ -34,6 +34,7 @@ pub fn kube_options(settings: &Settings) -> KubeOptions {
 /// Merges the flags, the environment and the settings file of the kubeconfig context.
 pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
     let environment = Environment::from_process();
+    // The file is named after the context, and finding the context needs the other settings.
     let without_file = Settings::merge(args, &environment, None)?;
     if !targets_kube_context(args, &environment) {
         return Ok(without_file);

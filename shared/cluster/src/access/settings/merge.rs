@@ -231,12 +231,12 @@ pub fn targets_kube_context(args: &AccessArgs, environment: &Environment) -> boo
     // A pattern stands for the nodes of the context.
     let mut hosts = args.docker.docker_host.iter();
     let names_engine = args.docker.docker_context.is_some() || hosts.any(|host| !host.is_pattern());
-    let forced = args.via().map(Via::from);
+    let via = args.via().map(Via::from);
     let is_exported = environment.get("ETCDCTL_ENDPOINTS").is_some();
     // Exported endpoints are ignored if a flag selects another access method.
-    let uses_exported = !has_non_etcd_flag(args) && matches!(forced, None | Some(Via::Endpoints));
+    let uses_exported = !has_non_etcd_flag(args) && matches!(via, None | Some(Via::Endpoints));
     let names_endpoints = !args.etcd.endpoints.is_empty() || (is_exported && uses_exported);
-    let names_machine = forced == Some(Via::Local) || args.ssh.iter().any(|ssh| !ssh.is_pattern());
+    let names_machine = via == Some(Via::Local) || args.ssh.iter().any(|ssh| !ssh.is_pattern());
     args.kube.any_given() || !(names_engine || names_endpoints || names_machine)
 }
 

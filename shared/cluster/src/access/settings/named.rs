@@ -24,15 +24,15 @@ pub(crate) struct NamedNode {
     pub names: Vec<String>,
 }
 
-/// Whether this access method connects to the endpoints in the settings. ssh does so only if they come from
-/// a flag or from the same source as the ssh hosts. Others may belong to another cluster.
+/// Whether this access method connects to the endpoints in the settings. With ssh, they must come
+/// from a flag or from the same source as the ssh hosts, or they could be another cluster's.
 pub(crate) fn uses_endpoints(settings: &Settings, via: Via) -> bool {
     let origin = settings.endpoints_origin;
     via == Via::Endpoints
         || via == Via::Ssh && (origin == Origin::Flag || origin == settings.ssh_origin)
 }
 
-/// Returns a note that lists what the user named and this access method does not contact.
+/// Returns a note about the named targets that this access method ignores, if there are any.
 pub(crate) fn unused_targets_note(settings: &Settings, via: Via) -> Option<String> {
     let mut unused = Vec::new();
     if !uses_endpoints(settings, via) {

@@ -63,6 +63,7 @@ impl CounterInterval {
         (growth >= 0.0).then_some(growth / self.seconds)
     }
 
+    /// Computes the load of etcd and its node. A figure is `None` if its file was not readable.
     pub fn node_load(&self, paths: &CounterPaths) -> NodeLoad {
         let etcd_proc_path = |file: &str| format!("/proc/{}/{file}", paths.pid);
         // `total` is the stall time in microseconds.

@@ -66,6 +66,7 @@ async fn find_counter_paths(
         .into_iter()
         .filter_map(|flag| config.get(flag));
     let directory = directories.find(|path| !path.is_empty()).unwrap_or(".");
+    // Resolve the directory as etcd sees it, because etcd may run in a container.
     let base = if directory.starts_with('/') {
         "root"
     } else {

@@ -259,8 +259,8 @@ pub(super) fn unset(
     }
 }
 
-/// Like [`find_occurrences`], but fails if the argument is inside a shell command, where it would
-/// override a changed variable.
+/// Like [`find_occurrences`], but fails if the argument occurs only inside a shell command. It
+/// cannot be edited there, and would override a change to its equivalent variable.
 fn find_editable(
     source: &InspectSource,
     words: &[String],

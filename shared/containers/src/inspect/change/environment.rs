@@ -48,6 +48,7 @@ pub(super) fn set(source: &mut InspectSource, name: &str, value: &str) -> Applie
     AppliedChange::new("Config.Env", from, Some(to))
 }
 
+/// Removes a variable, even one from the image. Fails if the container does not have it.
 pub(super) fn unset(source: &mut InspectSource, name: &str) -> Result<AppliedChange, InspectError> {
     let Some(from) = get(source, name) else {
         return Err(InspectError::NoMatch {

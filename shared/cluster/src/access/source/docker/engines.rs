@@ -179,7 +179,7 @@ fn split_by_cluster(containers: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<S
         if belongs {
             target_containers.push(inspect);
         } else {
-            others.push(process_from_inspect(&inspect, "").name);
+            others.push(process_from_inspect(&inspect, /* seen_on */ "").name);
         }
     }
     (target_containers, others)
@@ -219,7 +219,8 @@ pub fn spawn(
             // failure. A silent node, whose etcd port cannot be reached, must not delay the report.
             let began = Instant::now();
             let listing = etcd_containers(&target.engine, options.label.as_deref());
-            // A firewall may reject only etcd's port, and do so immediately. ssh still needs time.
+            // A firewall that rejects only etcd's port makes the host count as silent at once,
+            // although ssh may work. So the engine always gets at least the dial timeout.
             let minimum_wait = tokio::time::sleep(options.dial_timeout);
             let host_is_silent = async {
                 tokio::join!(options.silent_hosts.wait_until_silent(&place), minimum_wait)
@@ -281,6 +282,8 @@ pub async fn collect_endpoints(
             }
         }
         certificates.extend(container.tls);
+        // Set no deadline until a connection is possible. Wait only briefly if an endpoint needs no
+        // certificate, or if the CA is confirmed.
         let wait = if seeds.is_empty() {
             None
         } else if seeds.iter().any(|seed| !seed.tls)
@@ -298,6 +301,7 @@ pub async fn collect_endpoints(
     (seeds, best.map(|index| certificates.swap_remove(index)))
 }
 
+/// Sends a container's configuration to `configs`, and then its state and log to `processes`.
 async fn observe_container(
     target: &EngineTarget,
     inspect: Value,

@@ -30,6 +30,7 @@ pub(super) async fn read(
     let (mut file_system, path) = file_systems
         .into_iter()
         .min_by_key(|(usage, _)| (!usage.is_out_of_inodes, usage.free_bytes))?;
+    // Look for other large files in each directory from etcd's up to the mount point.
     let mut directories = ancestors(path, &file_system.mount_point);
     directories.retain(|directory| etcd_dirs.iter().all(|etcd_dir| etcd_dir != directory));
     let results = join_all(
@@ -40,6 +41,7 @@ pub(super) async fn read(
     .await;
     file_system.is_fully_measured = results.iter().all(|(_, is_complete)| *is_complete);
     let entries = results.into_iter().flat_map(|(entries, _)| entries);
+    // etcd's directories and their parents are not reported, because their sizes include the data.
     let holds_data = |entry: &DiskEntry| {
         etcd_dirs
             .iter()

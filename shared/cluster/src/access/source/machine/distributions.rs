@@ -42,6 +42,7 @@ pub async fn find_installation(
         detect_k0s(machine).boxed(),
     ]);
     let known = known.await.into_iter().flatten().next();
+    // kubespray and etcdadm run etcd as a plain systemd service, whose unit is still to be found.
     let may_be_service = match &known {
         Some(known) => matches!(known.distribution, Some(Kubespray | Etcdadm)),
         None => search != InstallationSearch::Distributions,
@@ -51,8 +52,8 @@ pub async fn find_installation(
     }
     let (running, debian, rpm) = tokio::join!(
         from_running_process(machine, search),
-        environment_file(machine, None, "/etc/default/etcd"),
-        environment_file(machine, None, "/etc/etcd/etcd.conf"),
+        environment_file(machine, /* distribution */ None, "/etc/default/etcd"),
+        environment_file(machine, /* distribution */ None, "/etc/etcd/etcd.conf"),
     );
     with_systemd_unit(machine, known.or(running).or(debian).or(rpm)).await
 }
@@ -72,7 +73,8 @@ async fn with_systemd_unit(
         }
     }
     services.retain(|(unit, service)| {
-        // Installing a package leaves a unit behind, even where etcd runs in another way.
+        // An installed package leaves a unit behind even if it is unused. So a unit counts only if
+        // it has a peer URL, or if it was started and no other etcd was found.
         let is_only_evidence = installation.is_none() && unit.get("ActiveState") != "inactive";
         let is_configured = service.config.get("initial-advertise-peer-urls").is_some();
         let is_same_cluster =
@@ -106,7 +108,7 @@ async fn with_systemd_unit(
     })
 }
 
-/// Reads kubeadm's manifest, also where a replacement keeps it while the member is stopped.
+/// Reads kubeadm's manifest, or the copy that a replacement keeps while the member is stopped.
 async fn detect_kubeadm(machine: &dyn Machine) -> Option<Installation> {
     for file in [
         "/etc/kubernetes/manifests/etcd.yaml",
@@ -148,9 +150,10 @@ async fn detect_rancher(
     };
     // Servers come before agents.
     units.sort_by_key(|unit| !unit.get("ExecStart").contains(" server "));
+    // If the settings cannot be loaded with the unit, try without it, and then assume the defaults.
     let server = match RancherServer::load(machine, distribution, units.first()).await {
         Ok(server) => server,
-        Err(_) => RancherServer::load(machine, distribution, None)
+        Err(_) => RancherServer::load(machine, distribution, /* unit */ None)
             .await
             .unwrap_or(defaults),
     };
@@ -259,6 +262,7 @@ async fn detect_k0s(machine: &dyn Machine) -> Option<Installation> {
     })
 }
 
+/// Detects etcd from its process. Unless `search` allows any process, it must be an etcd service.
 async fn from_running_process(
     machine: &dyn Machine,
     search: InstallationSearch,
@@ -298,8 +302,9 @@ fn client_files(directory: &str, ca: &str, pair: &str) -> [String; 3] {
     [ca, &format!("{pair}.crt"), &format!("{pair}.key")].map(|name| format!("{directory}/{name}"))
 }
 
-/// Returns the first candidate whose key exists, or else the last, so that an error names a configured
-/// file. `root` is put before each path, and is empty unless the files are read through `/proc`.
+/// Returns the paths of a client's CA, certificate and key: the first set whose key exists, or else
+/// the last set, so that an error names a configured file. `root` prefixes each path, and is empty
+/// unless the files are read through `/proc`.
 async fn find_client_files(
     machine: &dyn Machine,
     root: &str,

@@ -73,6 +73,7 @@ pub async fn processes(
     // Only the service can be reported if etcd is down, about to restart, or embedded in k3s.
     if let Some(mut service) = service {
         let is_k0s = installation.distribution == Some(Distribution::K0s);
+        // k0s runs etcd as a child process. None was found, so etcd is down although the unit runs.
         if is_k0s && service.state == ProcessState::Running {
             service.state = ProcessState::Restarting;
             service.state_text = "Not running; k0s restarts it".to_owned();
@@ -123,7 +124,7 @@ async fn observe_running(
             if server.is_suspended {
                 set_live_state(&mut process, server);
             }
-            // Prefer the server's settings. If they still include `config-file`, that file could not be read.
+            // Prefer the process's settings to the unit's, unless its `config-file` was unreadable.
             if server.config.get("config-file").is_none() {
                 process.config = server.config.clone();
             }

@@ -186,6 +186,7 @@ async fn load_certificate(
     machine: &dyn Machine,
     paths: &CertificatePaths<'_>,
 ) -> Option<CertificateFile> {
+    // No flag names the CA's key, so try the usual names: `ca-key.pem` or `ca.key`.
     let ca_key = paths.ca.and_then(|ca| match ca.strip_suffix(".pem") {
         Some(stem) => Some(format!("{stem}-key.pem")),
         None => Some(format!("{}.key", ca.strip_suffix(".crt")?)),

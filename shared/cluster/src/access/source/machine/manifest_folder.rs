@@ -53,6 +53,7 @@ fn is_pod(value: &serde_json::Value) -> bool {
     value["kind"] == "Pod" && containers.is_some_and(|containers| !containers.is_empty())
 }
 
+/// Reads etcd's manifests, including broken ones. Returns `None` if `directory` cannot be listed.
 pub async fn load(machine: &dyn Machine, directory: &str) -> Option<ManifestFolder> {
     let read = |name: String| async move {
         let path = format!("{directory}/{name}");

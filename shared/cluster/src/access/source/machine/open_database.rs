@@ -47,6 +47,7 @@ async fn check_process(machine: &dyn Machine, pid: u32) -> Option<Displaced> {
     if !path.ends_with(DELETED) && !was_renamed(machine, pid, &config, &path).await? {
         return None;
     }
+    // Check twice, because a database looks displaced for a moment while etcd installs a snapshot.
     tokio::time::sleep(SWAP_TIME).await;
     let maps = machine.read_text(&file).await.ok()?;
     let is_lasting = mapped_database(&maps) == Some(path.as_str())
@@ -76,7 +77,8 @@ fn mapped_database(maps: &str) -> Option<&str> {
         .min_by_key(|path| path.ends_with(DELETED))
 }
 
-/// Whether the configured path no longer leads to the mapped file, not even through a link.
+/// Whether the configured path no longer leads to the mapped file, not even through a link. Returns
+/// `None` if `data-dir` is not an absolute path, or a file cannot be examined.
 async fn was_renamed(
     machine: &dyn Machine,
     pid: u32,
@@ -88,15 +90,17 @@ async fn was_renamed(
     if configured == mapped {
         return Some(false);
     }
-    let (on_node, open, expected) = tokio::join!(
+    let (mapped_on_node, mapped_file, configured_file) = tokio::join!(
         identify(machine, mapped.to_owned()),
         identify(machine, format!("/proc/{pid}/root{mapped}")),
         identify(machine, format!("/proc/{pid}/root{configured}")),
     );
-    let (on_node, open, expected) = (on_node?, open?, expected?);
+    let (mapped_on_node, mapped_file, configured_file) =
+        (mapped_on_node?, mapped_file?, configured_file?);
     // An absolute link is resolved from the node's root, so etcd must see the same paths as the node.
-    let is_comparable = open.0 == Kind::File && on_node == open;
-    Some(is_comparable && matches!(expected.0, Kind::File | Kind::Absent) && expected != open)
+    let is_comparable = mapped_file.0 == Kind::File && mapped_on_node == mapped_file;
+    let is_file_or_absent = matches!(configured_file.0, Kind::File | Kind::Absent);
+    Some(is_comparable && is_file_or_absent && configured_file != mapped_file)
 }
 
 /// Returns the kind and the inode of a file.

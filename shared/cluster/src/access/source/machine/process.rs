@@ -25,10 +25,12 @@ pub struct RunningServer {
 pub async fn running_servers(machine: &dyn Machine) -> io::Result<Vec<RunningServer>> {
     let ids = machine.process_ids(&["etcd"]).await?;
     let servers = join_all(ids.into_iter().map(|pid| read_server(machine, pid))).await;
+    // `read_server` ignores read errors, and a lost connection must not look like a stopped etcd.
     machine.check_connection()?;
     Ok(servers.into_iter().flatten().collect())
 }
 
+/// Reads a process's settings and state. Returns `None` if it has exited or is only a proxy.
 pub(super) async fn read_server(machine: &dyn Machine, pid: u32) -> Option<RunningServer> {
     let [stat, cgroup, root] = ["stat", "cgroup", "root"].map(|name| format!("/proc/{pid}/{name}"));
     let (command, environment, stat, cgroup) = tokio::join!(

@@ -67,6 +67,7 @@ pub(super) async fn read(
             unit_context(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await?
         }
     };
+    // etcd must be able to enter each parent. Only those that exist on the node can be checked.
     let parents = data_dir.trim_end_matches('/').rmatch_indices('/');
     let parents: Vec<_> = parents
         .filter_map(|(end, _)| context.host_path(data_dir.get(..end)?))
@@ -116,6 +117,7 @@ pub(super) async fn recovery_run(
     let text = machine.as_ref().read_text(&path).await.ok()?;
     let lock: Value = serde_json::from_str(&text).ok()?;
     let run = lock["run"].as_str()?;
+    // Other operations write the same lock file, so accept only a recovery's run id.
     base::stamp::of_recovery(run).map(|_| run.to_owned())
 }
 
@@ -124,6 +126,7 @@ async fn is_absent(machine: &dyn Machine, path: &str) -> bool {
     metadata.is_err_and(|error| error.kind() == ErrorKind::NotFound)
 }
 
+/// Reads a unit's user. Returns `None` if the unit is sandboxed or cannot be read.
 async fn unit_context(machine: &dyn Machine, name: &str, data_dir: &str) -> Option<ProcessContext> {
     let unit = Unit::list(machine, &[name]).await.ok()?.pop()?;
     let is_set = |property| !matches!(unit.get(property), "" | "no");
@@ -140,6 +143,7 @@ async fn unit_context(machine: &dyn Machine, name: &str, data_dir: &str) -> Opti
     })
 }
 
+/// Reads a container's mounts, and its user if that is a non-root id that is valid on the node.
 async fn container_context(
     machine: &Arc<dyn Machine>,
     process: &ProcessObservation,
@@ -164,6 +168,7 @@ async fn container_context(
     })
 }
 
+/// Reads the user and the `hostPath` mounts from a static pod's manifest.
 async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Option<ProcessContext> {
     if installation.manifest_directory().is_none() {
         // RKE2 mounts the directory at the same path.

@@ -29,6 +29,8 @@ pub struct Survey {
     pub manifest_folder: Option<ManifestFolder>,
 }
 
+/// Finds the machine's etcd processes, and adds what the node shows about each: host facts, a
+/// database that was deleted or renamed while open ("displaced"), storage and a recovery's lock.
 pub async fn survey(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
@@ -69,6 +71,7 @@ pub async fn survey(
     survey
 }
 
+/// Copies `host` to the installation's processes, and reads why a restarted pod last stopped.
 async fn attach_host_facts(
     machine: &Arc<dyn Machine>,
     installation: &Installation,
@@ -127,6 +130,7 @@ async fn find_processes(
     let (result_sender, mut results) = mpsc::unbounded_channel();
     let targets = Vec::from_iter(target);
     docker::spawn(targets, &options, &config_sender, &result_sender);
+    // The reads below end only when every sender is gone.
     drop((config_sender, result_sender));
     let (_, container_tls) =
         docker::collect_endpoints(&mut config_receiver, options.dial_timeout).await;

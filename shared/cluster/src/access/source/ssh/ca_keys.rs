@@ -15,8 +15,8 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::discovery::NodeVisit;
 
-/// Clears the `signing` files of each certificate whose CA key is unusable, if several nodes have a
-/// key.
+/// Clears the `signing` files of each certificate whose CA key is unusable. Does nothing if only
+/// one node has a key, because there is no other to choose.
 pub async fn rule_out_wrong_ca_keys(visits: &mut [NodeVisit]) {
     let hosts = visits.iter_mut().filter_map(|visit| {
         let mut processes = visit.survey.as_mut()?.processes.iter_mut();

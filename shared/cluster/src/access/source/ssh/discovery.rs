@@ -95,6 +95,8 @@ impl SshDiscovery<'_> {
         join_all(targets.into_iter().map(visit)).await
     }
 
+    /// Logs in to a node, or reuses a live connection, and inspects it. A failure is stored in
+    /// `node.machine` of the result.
     async fn visit(&self, target: SshTarget, port_probe: &PortProbe) -> NodeVisit {
         let SshTarget {
             destination,
@@ -115,7 +117,7 @@ impl SshDiscovery<'_> {
             }
         };
         let names = [node_name.clone(), address, Some(destination.host.clone())];
-        // These have no `{node}` or `{address}` to fill in, so they are expanded with empty strings.
+        // An explicit `--ssh` has no `{node}` or `{address}`, so empty strings expand it.
         let mut explicit_args = self.settings.ssh.iter().filter(|arg| !arg.is_pattern());
         let mut visit = NodeVisit {
             is_named: explicit_args.any(|arg| arg.expand("", "").as_ref() == Ok(&destination)),
@@ -152,6 +154,7 @@ impl SshDiscovery<'_> {
         visit
     }
 
+    /// Fills `visit` with the node's installation, survey and names. `name` is the node's name.
     async fn inspect(
         &self,
         machine: &Arc<dyn Machine>,
@@ -218,7 +221,8 @@ impl SshDiscovery<'_> {
         targets.collect()
     }
 
-    /// Returns the members' names and peer addresses. An unknown name is empty.
+    /// Returns the members' names and peer addresses. An unknown name is empty. Asks the configured
+    /// endpoints, and then those in the database of `first`, the first node that was reached.
     async fn peers(&self, visits: &[NodeVisit], first: &NodeVisit) -> Vec<(String, String)> {
         let surveys = visits.iter().filter_map(|visit| visit.survey.as_ref());
         let configured: BTreeSet<Endpoint> = surveys.flat_map(|s| s.endpoints.clone()).collect();
@@ -227,7 +231,8 @@ impl SshDiscovery<'_> {
             let stored = timeout(self.settings.command_timeout, peers_from_database(first)).await;
             let untried = &stored.ok().flatten().unwrap_or_default() - &configured;
             members = self.member_list(visits, &untried).await;
-            // A stored address may since have gone to another cluster.
+            // A list without this node is empty, or comes from another cluster that reuses a stored
+            // address. Fall back to the configured hosts and etcd's open peer connections.
             if !members.iter().any(|(_, host)| first.node.has_name(host)) {
                 let connected =
                     timeout(self.settings.command_timeout, connected_peers(first)).await;
@@ -323,7 +328,7 @@ async fn peers_from_database(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
     let output = visit.node.machine.as_ref().ok()?.run(&command).await.ok()?;
     let endpoints: BTreeSet<Endpoint> = String::from_utf8_lossy(&output.stdout)
         .split(['\0', '\n'])
-        .filter_map(|found| Endpoint::parse(found.rsplit('"').next()?, true).ok())
+        .filter_map(|found| Endpoint::parse(found.rsplit('"').next()?, /* default_tls */ true).ok())
         .map(|peer| Endpoint {
             host: peer.host,
             ..own_endpoint.clone()
@@ -336,8 +341,11 @@ async fn peers_from_database(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
 /// have expired, when no client can get the member list.
 async fn connected_peers(visit: &NodeVisit) -> Option<Vec<String>> {
     let config = &visit.node.installation.as_ref()?.config;
-    let own_endpoint =
-        Endpoint::parse(config.urls("initial-advertise-peer-urls").first()?, true).ok()?;
+    let own_endpoint = Endpoint::parse(
+        config.urls("initial-advertise-peer-urls").first()?,
+        /* default_tls */ true,
+    )
+    .ok()?;
     let port = format!(":{}", own_endpoint.port);
     let command = ["ss", "-Htnp", "state", "established", "dport", "=", &port];
     let output = visit.node.machine.as_ref().ok()?.run(&command).await.ok()?;
@@ -410,6 +418,7 @@ fn targets(args: &[SshArg], known_nodes: &[(String, String)]) -> Result<Vec<SshT
     Ok(targets)
 }
 
+/// Returns the pattern that was given for this node, or else the one for all nodes.
 fn pattern_for<'a>(args: &'a [SshArg], node: &str) -> Option<&'a SshArg> {
     let find = |name| {
         args.iter()

@@ -88,7 +88,8 @@ impl PortProbe {
         let reached_node = || {
             let survey = visit.survey.as_ref()?;
             let config = &survey.processes.first()?.config;
-            let endpoint_from_flag = |flag| Endpoint::parse(config.urls(flag).first()?, false).ok();
+            let endpoint_from_flag =
+                |flag| Endpoint::parse(config.urls(flag).first()?, /* default_tls */ false).ok();
             Some(ReachedNode {
                 node: visit.node.clone(),
                 config: config.clone(),
@@ -124,6 +125,7 @@ impl PortProbe {
         let dials = templates
             .iter()
             .map(|template| timeout(limit, machine.connect(Socket::Tcp(&address, template.port))));
+        // Sample the other members meanwhile. This never completes, so only the dials end the wait.
         let sample_others = async {
             sleep(USUAL_DIAL_TIME).await;
             let hosts = self.hosts.borrow().clone();
