@@ -87,6 +87,7 @@ fn role(observed: &MemberObservation) -> String {
     .to_owned()
 }
 
+/// Returns the cells under [`WIDE_HEADERS`], in the same order.
 fn wide_cells(observed: &MemberObservation) -> Vec<String> {
     let status = observed.status.value();
     let unknown = || UNKNOWN.to_owned();

@@ -111,6 +111,7 @@ impl ContextReport {
         (top.severity > Severity::Info).then(|| top.id.to_string())
     }
 
+    /// Returns the cells for the context, verdict, healthy members, top finding and command.
     pub(crate) fn row(&self, wide: bool) -> Vec<String> {
         let members = self.assessment().map(|report| {
             let healthy = report

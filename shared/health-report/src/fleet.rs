@@ -55,6 +55,7 @@ impl FleetReport {
         format!("{total}: {}", counts.join(", "))
     }
 
+    /// Renders one row for each context, then the failed checks and the summary.
     fn table(&self, options: ReportOptions) -> String {
         let wide = options.is_wide();
         let rows: Vec<_> = self.0.iter().map(|report| report.row(wide)).collect();

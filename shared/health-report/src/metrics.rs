@@ -12,6 +12,7 @@ pub fn encode(reports: &[ContextReport]) -> String {
     try_encode(reports).unwrap_or_default()
 }
 
+/// Declares the gauges, sets them for each context, and renders them as text.
 fn try_encode(reports: &[ContextReport]) -> prometheus::Result<String> {
     let registry = Registry::new();
     // Every gauge has the label `context`, followed by its own `labels`, if any.

@@ -55,6 +55,7 @@ pub fn render_plain(assessment: &Assessment, options: ReportOptions) -> String {
     out
 }
 
+/// Writes finding `number` of `count`. The findings in `group` are shown as one.
 fn write_finding(
     out: &mut String,
     number: usize,

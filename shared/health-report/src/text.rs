@@ -192,6 +192,7 @@ fn write_dim(out: &mut String, text: &str, text_width: TextWidth) {
     }
 }
 
+/// Renders a finding's heading on one line, or with the title below if it does not fit.
 fn title(number: usize, subject: &str, finding: &Finding, text_width: TextWidth) -> String {
     let style = match finding.severity {
         Severity::Critical | Severity::Degraded => Style::Bad,
@@ -215,6 +216,7 @@ fn title(number: usize, subject: &str, finding: &Finding, text_width: TextWidth)
     }
 }
 
+/// Renders a finding's cause, evidence and fix. Choices, if any, replace the plain commands.
 fn finding_body(finding: &Finding, options: ReportOptions) -> String {
     let text_width = TextWidth::new(options.columns);
     let mut out = String::new();
@@ -227,12 +229,12 @@ fn finding_body(finding: &Finding, options: ReportOptions) -> String {
     let fix = with_invoked_names(&finding.remedy.text);
     write_labelled(&mut out, "fix", &fix, text_width);
     if finding.remedy.choices.is_empty() {
-        write_commands(&mut out, 3, &finding.remedy.commands);
+        write_commands(&mut out, /* indentation */ 3, &finding.remedy.commands);
     }
     for (heading, choice) in Choice::with_headings(&finding.remedy.choices) {
         let text = choice.text();
         write_labelled(&mut out, &heading, &with_invoked_names(&text), text_width);
-        write_commands(&mut out, 5, &choice.commands);
+        write_commands(&mut out, /* indentation */ 5, &choice.commands);
     }
     if options.is_wide() {
         write_labelled(&mut out, "related", &finding.echoes.join(", "), text_width);

@@ -140,7 +140,8 @@ fn next_secret(lower: &str, from: usize) -> Option<(usize, usize)> {
         .min()
 }
 
-/// Returns `after` from the value on, if `before` ends with a flag as in `--password VALUE`.
+/// Returns the text that starts at VALUE in `--password VALUE` or `"--password","VALUE"`. `before`
+/// ends with the secret's name, and `after` is the rest of the line.
 fn separate_flag_value<'t>(before: &str, after: &'t str) -> Option<&'t str> {
     // These continue a sentence about the flag, such as "--token is required".
     const PROSE: [&str; 6] = ["is ", "to ", "or ", "and ", "must ", "flag "];

@@ -57,8 +57,7 @@ enum Piece {
 /// A text with typed gaps: `page {page:int}: multiple references`.
 #[derive(Clone, Debug)]
 pub struct Pattern {
-    /// Searches for the first literal.
-    first: Box<Finder<'static>>,
+    first_literal: Box<Finder<'static>>,
     pieces: Vec<Piece>,
 }
 
@@ -80,6 +79,7 @@ pub enum PatternError {
 impl FromStr for Pattern {
     type Err = PatternError;
 
+    /// Splits `text` into literals and gaps, and rejects a pattern that cannot be searched for.
     fn from_str(text: &str) -> Result<Self, PatternError> {
         let mut pieces = Vec::new();
         let mut rest = text;
@@ -101,9 +101,12 @@ impl FromStr for Pattern {
             [Piece::Gap { gap, .. }, Piece::Gap { .. }] => matches!(gap, Gap::Any | Gap::Word),
             _ => false,
         });
-        let first =
+        let first_literal =
             Box::new(Finder::new(literals(&pieces).next().unwrap_or_default()).into_owned());
-        let pattern = Self { first, pieces };
+        let pattern = Self {
+            first_literal,
+            pieces,
+        };
         if has_adjacent_gaps || pattern.prefilter_key().len() < MIN_KEY_BYTES {
             return Err(PatternError::Unsearchable(text.to_owned()));
         }
@@ -111,6 +114,7 @@ impl FromStr for Pattern {
     }
 }
 
+/// Parses the text between braces: `name`, `name:type` or `name=literal`.
 fn parse_piece(inside: &str) -> Result<Piece, PatternError> {
     if let Some((name, literal)) = inside.split_once('=') {
         return Ok(Piece::Named {
@@ -172,7 +176,7 @@ impl Pattern {
             capture,
         };
         let mut from = 0;
-        while let Some(offset) = self.first.find(&text.as_bytes()[from..])
+        while let Some(offset) = self.first_literal.find(&text.as_bytes()[from..])
             && search.attempts_left > 0
         {
             let literal_start = from + offset;
@@ -250,6 +254,7 @@ struct Search<'c, 'p> {
 
 impl<'p> Search<'_, 'p> {
     /// Matches `pieces` at the start of `text`. An `any` or `word` gap takes as little text as possible.
+    /// Returns `None` if they do not match, or if no attempts are left.
     fn match_pieces(&mut self, pieces: &'p [Piece], text: &str) -> Option<()> {
         self.attempts_left = self.attempts_left.checked_sub(1)?;
         let Some((piece, remaining_pieces)) = pieces.split_first() else {

@@ -35,6 +35,7 @@ pub(crate) struct Occurrence {
 }
 
 impl Prefilter {
+    /// Indexes `STRIDE` consecutive samples of each long key, so that a search meets one of them.
     pub(crate) fn new(keys: &[&str]) -> Self {
         let (mut samples, mut short_keys) = (Vec::new(), Vec::new());
         for (key_index, key) in keys.iter().enumerate() {
@@ -102,12 +103,12 @@ impl Prefilter {
         sample: u64,
         occurrences: &mut Vec<Occurrence>,
     ) {
-        let equal = self.samples[..usize::from(self.bucket_ends[hash(sample)])]
+        let equal_samples = self.samples[..usize::from(self.bucket_ends[hash(sample)])]
             .iter()
             .rev()
             .take_while(|(known, ..)| hash(*known) == hash(sample))
             .filter(|(known, ..)| *known == sample);
-        for (_, key, offset) in equal {
+        for (_, key, offset) in equal_samples {
             let start = sample_start.checked_sub(*offset);
             occurrences.extend(start.and_then(|start| self.occurrence(text, start, *key)));
         }

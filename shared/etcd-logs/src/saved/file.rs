@@ -87,6 +87,7 @@ struct FileReader<'c> {
 }
 
 impl FileReader<'_> {
+    /// Searches the whole block for candidates once, and then reads each line with its candidates.
     fn read_block(&mut self, block: &str) -> Result<(), LogError> {
         let layout = *self.layout.get_or_insert_with(|| Layout::detect(block));
         let catalogue = self.router.catalogue;
@@ -116,6 +117,7 @@ impl FileReader<'_> {
         Ok(())
     }
 
+    /// Adds a terminal row to the pending line. A row that is not full ends the line.
     fn read_wrapped_line(&mut self, line: &str, columns: usize) -> Result<(), LogError> {
         if self.wrapped.is_empty() || !is_continuation(line) {
             self.end_wrapped_line()?;
@@ -134,9 +136,14 @@ impl FileReader<'_> {
 
     fn end_wrapped_line(&mut self) -> Result<(), LogError> {
         let line = std::mem::take(&mut self.wrapped);
-        self.read_line(&line, &self.router.catalogue.candidates(&line), false)
+        self.read_line(
+            &line,
+            &self.router.catalogue.candidates(&line),
+            /* truncated */ false,
+        )
     }
 
+    /// Passes a line to an export or to the router. `truncated` means that a terminal cut it off.
     #[inline]
     fn read_line(
         &mut self,
@@ -292,6 +299,7 @@ impl Router<'_> {
         .with_outer_wrapper(line)
     }
 
+    /// Adds a line to the timeline of its label. Foreign lines, of unrelated programs, are dropped.
     #[inline]
     fn route(&mut self, line: &Unwrapped<'_>, candidates: &[Candidate]) -> Result<(), LogError> {
         if line.text.is_empty() || line.meta.producer == Producer::Foreign {
@@ -312,6 +320,7 @@ impl Router<'_> {
         if !is_same_timeline {
             self.select_timeline(truncate(&line.label, MAX_LABEL_BYTES))?;
         }
+        // "panic" is one of the words that yield a `ParseTrigger`.
         let may_have_panic = || candidates.contains(&Candidate::ParseTrigger);
         if is_record
             && !candidates.is_empty()

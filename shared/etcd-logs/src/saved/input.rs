@@ -97,6 +97,7 @@ fn fill(reader: &mut dyn Read, buffer: &mut [u8]) -> io::Result<usize> {
     Ok(filled)
 }
 
+/// Fails if the file that begins with `start` is empty or binary, and suggests how to read it.
 fn refuse_binary(start: &[u8]) -> Result<(), LogError> {
     let has_magic =
         |offset: usize, magic: &[u8]| start.get(offset..offset + magic.len()) == Some(magic);

@@ -75,6 +75,7 @@ impl JsonExport {
         (self.label, self.has_log_lines) = (label, false);
     }
 
+    /// Reads one line of the document, and passes each completed entry to `sink`.
     pub(super) fn read(&mut self, mut text: &str, sink: Sink<'_>) -> Result<(), LogError> {
         loop {
             text = text.trim_start_matches([' ', '\t', ',', ':']);
@@ -88,6 +89,7 @@ impl JsonExport {
                 '}' | ']' => self.pop(sink)?,
                 '"' => {
                     let Some((string, after)) = split_string(rest) else {
+                        // The string was cut off. Keep its start, and end the document.
                         self.read_scalar(rest, "\"", sink)?;
                         return self.close(sink);
                     };
@@ -173,6 +175,7 @@ impl JsonExport {
         Ok(())
     }
 
+    /// Closes the innermost container. Its entry is merged into a parent object, or else emitted.
     fn pop(&mut self, sink: Sink<'_>) -> Result<(), LogError> {
         let Some(closed) = self.stack.pop() else {
             return Ok(());

@@ -113,13 +113,14 @@ pub(super) fn find_next_record(text: &str, may_have_panic: bool) -> Option<usize
     if !may_have_panic {
         return record;
     }
-    let first = &text[..record.unwrap_or(text.len())];
-    let marker = if first.starts_with('{') {
+    // A Go panic can also follow the first record without a line break.
+    let first_record = &text[..record.unwrap_or(text.len())];
+    let marker = if first_record.starts_with('{') {
         "} panic: "
     } else {
         " panic: "
     };
-    first
+    first_record
         .find(marker)
         .map(|offset| offset + marker.len() - "panic: ".len())
         .or(record)
@@ -132,6 +133,7 @@ fn starts_record(line: &str) -> bool {
         || meta.wrapper_time.is_some()
 }
 
+/// Whether a message looks as if its end was cut off.
 fn ends_abruptly(message: &str) -> bool {
     let count = |c: char| message.matches(c).count();
     let quotes = count('"') - message.matches("\\\"").count();

@@ -20,13 +20,14 @@ pub(super) struct Segment<'c> {
 impl Segment<'_> {
     /// Whether `other` is a copy of some of this segment's lines. Bundles often have a log twice.
     fn contains(&self, other: &Self) -> bool {
-        let (own, theirs) = (&self.scanner.stats, &other.scanner.stats);
+        let (stats, other_stats) = (&self.scanner.stats, &other.scanner.stats);
         let second = |time: Option<Timestamp>| time.map(Timestamp::as_second);
+        // `files` is empty while one file is being read. Its segments are not treated as copies.
         !other.files.is_empty()
             && self.scanner.overlaps(&other.scanner)
-            && second(own.first_time) <= second(theirs.first_time)
-            && second(own.last_time) >= second(theirs.last_time)
-            && own.recognized_lines >= theirs.recognized_lines
+            && second(stats.first_time) <= second(other_stats.first_time)
+            && second(stats.last_time) >= second(other_stats.last_time)
+            && stats.recognized_lines >= other_stats.recognized_lines
             && self.scanner.has_signatures_of(&other.scanner)
     }
 
@@ -36,6 +37,7 @@ impl Segment<'_> {
         let equal = |a: Option<&str>, b: Option<&str>| a.zip(b).map(|(a, b)| a == b);
         let same_name = equal(self.name(), later.name());
         let same_id = equal(self.scanner.member_id(), later.scanner.member_id());
+        // A log and its rotated files have the same stem.
         let same_log = self.files.last().map(|file| log_stem(file))
             == later.files.last().map(|file| log_stem(file));
         let overlaps = self.scanner.overlaps(&later.scanner);

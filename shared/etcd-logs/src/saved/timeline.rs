@@ -65,6 +65,7 @@ impl<'c> Timeline<'c> {
         } else {
             self.buffer_line(line);
         }
+        // Join early to bound memory, because every jump back in time adds a segment.
         if self.finished.len() > 2 * MAX_MEMBERS {
             self.finished = join_by_member(std::mem::take(&mut self.finished))?;
         }
@@ -80,6 +81,7 @@ impl<'c> Timeline<'c> {
         join_by_member(self.finished)
     }
 
+    /// Adds a line to the batch and its time to the trend, and scans the batch once it is full.
     fn buffer_line(&mut self, line: &Line<'_>) {
         let meta = *line.meta;
         let (clock, time) = match (meta.header.time, meta.clock_seconds) {
@@ -108,6 +110,8 @@ impl<'c> Timeline<'c> {
         }
     }
 
+    /// Scans the buffered lines, oldest first. A batch that had to be reversed is older than the
+    /// previous batch, so it is scanned separately and `self.newer` is then appended to it.
     fn scan_batch(&mut self) {
         let mut batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
@@ -117,7 +121,7 @@ impl<'c> Timeline<'c> {
             batch.reverse();
             self.switch_to(self.current.empty_clone());
         }
-        let first = self.finished.len();
+        let batch_start = self.finished.len();
         for buffered in &batch {
             self.scan(&Line {
                 number: buffered.number,
@@ -141,7 +145,7 @@ impl<'c> Timeline<'c> {
             }
         }
         // The next batch is older, so it may continue into this batch's oldest segment.
-        self.newer = (first < self.finished.len()).then(|| self.finished.remove(first));
+        self.newer = (batch_start < self.finished.len()).then(|| self.finished.remove(batch_start));
         // Keep only a slight trend, so that one oldest-first batch can change the direction.
         self.trend = -1;
     }
@@ -150,14 +154,14 @@ impl<'c> Timeline<'c> {
     /// an election and a start.
     fn is_backwards(&self, batch: &[BufferedLine]) -> bool {
         let elections = Vec::from_iter(batch.iter().filter_map(|line| election_order(&line.text)));
-        let terms = trend(elections.iter().map(|(term, _)| term));
+        let term_trend = trend(elections.iter().map(|(term, _)| term));
         // Without any time, reversed startup lines could also be the end of one run and the start of the next.
         let has_time = self.last_buffered_times.iter().any(Option::is_some);
         let steps = batch
             .iter()
             .filter_map(|line| self.current.startup_order(&line.candidates));
-        let stages = trend(elections.iter()) + trend(steps);
-        terms < 0 || terms == 0 && has_time && stages < 0
+        let stage_trend = trend(elections.iter()) + trend(steps);
+        term_trend < 0 || term_trend == 0 && has_time && stage_trend < 0
     }
 
     #[inline]
@@ -175,6 +179,7 @@ impl<'c> Timeline<'c> {
         }
     }
 
+    /// Switches to the member that wrote `line`. A known ID resumes that member's last segment.
     #[cold]
     fn change_member(&mut self, other: OtherMember, line: &Line<'_>) {
         let next = match other {
@@ -192,7 +197,8 @@ impl<'c> Timeline<'c> {
         };
         self.switch_to(next);
         // The line belongs to the new scanner, so it must not be rejected again.
-        self.current.scan_line(line, false);
+        self.current
+            .scan_line(line, /* reject_other_members */ false);
     }
 
     /// Finishes the current segment, and continues with the scanner `next`.

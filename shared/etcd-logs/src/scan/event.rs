@@ -44,7 +44,8 @@ impl Scanner<'_> {
         orders.min()
     }
 
-    /// Compares the member ID or name in a line with those of the previous lines.
+    /// Returns how the line's member ID or name differs from that of the previous lines, if it
+    /// does. Also records the first ID of each run.
     pub(super) fn detect_other_member(
         &mut self,
         line: &Line<'_>,
@@ -209,14 +210,16 @@ impl Scanner<'_> {
         self.run.resolve(self.catalogue, event, None, self.time);
     }
 
-    /// Whether the line was written just before `time`. Only zap's times are precise enough to compare.
+    /// Whether the line is slightly older than `time`, and was therefore logged out of order. Only
+    /// zap's times are precise enough to compare.
     fn precedes(&self, record: &Record<'_>, time: Option<Timestamp>) -> bool {
-        let is_just_before = |(own, other): (Timestamp, Timestamp)| {
-            own < other && other.duration_since(own).as_secs() <= JITTER_SECONDS
+        let is_just_before = |(line_time, other): (Timestamp, Timestamp)| {
+            line_time < other && other.duration_since(line_time).as_secs() <= JITTER_SECONDS
         };
         record.header.format.is_zap() && self.time.zip(time).is_some_and(is_just_before)
     }
 
+    /// Records a line that shows no leader, unless it is outdated or follows a shutdown signal.
     fn count_leaderless(&mut self, line: &Line<'_>, record: &Record<'_>) {
         // A member that shuts down gives up its leader.
         if self.run.summary.signal.is_some()
@@ -248,6 +251,7 @@ impl Scanner<'_> {
             let mut previous_run =
                 std::mem::replace(&mut self.run, Run::new(self.stats.starts, line_number));
             self.run.inherit_alarms(self.catalogue, &mut previous_run);
+            // k3s and RKE2 can start etcd again in one process, so only their own starts count.
             if step == Event::RANCHER_START_STEP || !self.has_rancher_starts {
                 self.run.start = Some(self.evidence(line_number, record));
             }

@@ -92,7 +92,7 @@ pub(super) fn matches_fragment(text: &MessagePattern, record: &Record<'_>) -> bo
         && record.message.split(['"', '{', '\t']).any(is_message)
 }
 
-/// Whether `record` contains `text`.
+/// Whether `record` matches the pattern `text`. `capture` receives the values of its gaps.
 pub(super) fn matches_record<'p>(
     text: &'p MessagePattern,
     record: &Record<'_>,

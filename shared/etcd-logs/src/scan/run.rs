@@ -47,7 +47,7 @@ pub(super) struct Resolution {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Run {
     pub(super) summary: RunSummary,
-    /// The first line, unless this is a further start of etcd inside the same k3s or RKE2 process.
+    /// The first line. `None` if the log lacks the start, or if k3s or RKE2 only restarted etcd.
     pub(super) start: Option<Evidence>,
     /// etcd prints its start messages in a fixed order, and a step is a position in that order. This is
     /// the latest step seen, or 0 before any.
@@ -144,8 +144,8 @@ impl Run {
             .into_iter()
             .partition(|(index, _)| is_alarm(index));
         earlier.active.0 = rest;
-        let own = std::mem::replace(&mut self.active, Tallies(alarms));
-        self.active.absorb(own);
+        let newer_tallies = std::mem::replace(&mut self.active, Tallies(alarms));
+        self.active.absorb(newer_tallies);
         self.summary.alarm_unconfirmed |= earlier.summary.alarm_unconfirmed;
     }
 
@@ -182,8 +182,8 @@ impl Run {
         // Take over the exit.
         match (&mut self.summary.failure, later.summary.failure) {
             // A failure that matches no signature does not replace an earlier failure.
-            (Some(known), Some(more)) if more.ids.is_empty() => known.panicked |= more.panicked,
-            (known, Some(more)) => *known = Some(more),
+            (Some(failure), Some(next)) if next.ids.is_empty() => failure.panicked |= next.panicked,
+            (failure, Some(next)) => *failure = Some(next),
             (_, None) => {}
         }
         if !later.panics.is_empty() {

@@ -171,6 +171,7 @@ impl<'c> Scanner<'c> {
         self.parse_and_match(line, reject_other_members)
     }
 
+    /// Marks the member as working if `text` shows that. A new compaction also proves a leader.
     #[cold]
     pub(super) fn check_signs_of_work(&mut self, text: &str) {
         if SIGNS_OF_WORK.iter().any(|sign| text.contains(sign)) {
@@ -190,6 +191,7 @@ impl<'c> Scanner<'c> {
         }
     }
 
+    /// The slow path of `scan_line`: parses the line, applies its events and counts its signatures.
     fn parse_and_match(
         &mut self,
         line: &Line<'_>,
@@ -301,6 +303,7 @@ impl<'c> Scanner<'c> {
         is_other_program
     }
 
+    /// Counts the line and sets `self.time`, ignoring wrapper times that only date the collection.
     #[inline]
     fn update_stats_and_time(&mut self, line: &Line<'_>) {
         let (meta, stats) = (line.meta, &mut self.stats);
@@ -358,11 +361,13 @@ impl<'c> Scanner<'c> {
         }
     }
 
+    /// Chooses the run to diagnose, and returns its problems apart from those of earlier runs.
     pub(crate) fn finish(mut self) -> Scan {
         const RESOLVED: bool = true;
         let catalogue = self.catalogue;
         self.stats.crashes += u64::from(self.run.crashed())
             + u64::from(self.lines_before_start.as_ref().is_some_and(Run::crashed));
+        // With only one start, the lines before it are the end of the previous run.
         if self.stats.starts == 1 {
             self.previous_run = self.lines_before_start.take();
         }
@@ -373,14 +378,15 @@ impl<'c> Scanner<'c> {
         };
         let undecided =
             !self.run.has_outcome() && self.run.active.signature_indexes().all(is_inconclusive);
-        let crashed = self.previous_run.take_if(|run| undecided && run.crashed());
-        let restarting = crashed.is_some();
+        let crashed_run = self.previous_run.take_if(|run| undecided && run.crashed());
+        let restarting = crashed_run.is_some();
         self.restarts.add(&self.run);
-        let mut run = match crashed {
-            Some(mut crashed) => {
-                crashed.resolutions.clear();
-                crashed.inherit_alarms(catalogue, &mut self.run);
-                crashed
+        let mut run = match crashed_run {
+            Some(mut crashed_run) => {
+                // Move the alarms back to the crashed run, whose older events must not end them.
+                crashed_run.resolutions.clear();
+                crashed_run.inherit_alarms(catalogue, &mut self.run);
+                crashed_run
             }
             None => self.run,
         };

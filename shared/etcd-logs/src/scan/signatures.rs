@@ -18,8 +18,8 @@ use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
 
-/// A signature (a known problem) with fatal severity and a catalogue `rank` up to this one ends the process,
-/// whatever the level of its line.
+/// A signature (a known problem) ends the process if it is fatal and its `rank` is at most this.
+/// The level of its line does not matter.
 const LAST_FATAL_RANK: u8 = 20;
 /// The number of panics that are kept for each run.
 const MAX_PANICS: usize = 4;
@@ -126,7 +126,8 @@ impl Scanner<'_> {
         }
     }
 
-    /// Notes a line after which the process exits.
+    /// Records a line after which the process exits. `found` holds the signatures in that line.
+    /// Consecutive fatal lines form one failure, whose evidence is the first of them.
     pub(super) fn record_failure(
         &mut self,
         line_number: u64,
@@ -204,6 +205,7 @@ impl Scanner<'_> {
             |peer: &str| signatures().any(|s| self.run.is_stale_probe(s, Some(peer), self.time));
         let is_stale_probe = match peer {
             Some(peer) => is_stale_for(peer),
+            // The peer's ID may have been cut off, so any peer that just connected counts.
             None => record.truncated && self.run.connected.keys().any(|peer| is_stale_for(peer)),
         };
         // A problem with a peer, other than a periodic probe, means that it is no longer connected.

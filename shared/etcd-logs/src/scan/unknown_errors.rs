@@ -69,6 +69,7 @@ impl UnknownErrors {
     pub(super) fn recurring(self, end: Option<Timestamp>) -> Vec<Hit> {
         let recurs = |hit: &Hit| {
             let (Some(first), Some(last), Some(end)) = (hit.first.time, hit.last.time, end) else {
+                // Without times, nothing shows that the error has stopped.
                 return true;
             };
             let span = last.duration_since(first);

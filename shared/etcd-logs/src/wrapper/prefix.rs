@@ -39,6 +39,7 @@ pub(super) fn strip_timestamp(line: &str) -> Option<Unwrapped<'_>> {
 
 /// Strips any text in front of something that starts like a record or a wrapper.
 pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
+    // A line that starts as JSON has no prefix. It may be an export, which is read elsewhere.
     if matches!(line.get(..2), Some("{\"" | "[{" | "[\"")) {
         return None;
     }
@@ -123,8 +124,10 @@ pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
         // A UUID or a trace ID differs on every line. A container ID has 12 or 64 digits.
         let is_event_id = (20..=40).contains(&word.len())
             && word.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
-        let is_word = |ignored: &&str| ignored.eq_ignore_ascii_case(word);
-        if is_address || is_name && !is_event_id && !is_date && !IGNORED_WORDS.iter().any(is_word) {
+        let equals_word = |ignored: &&str| ignored.eq_ignore_ascii_case(word);
+        if is_address
+            || is_name && !is_event_id && !is_date && !IGNORED_WORDS.iter().any(equals_word)
+        {
             if !label.is_empty() {
                 label.push(' ');
             }

@@ -102,10 +102,10 @@ fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unw
         "Starting rke2 v",
     ];
     // These lines list the flags of other components, including their etcd endpoints.
-    let relevant = !unwrapped.text.starts_with("Running ")
+    let is_about_etcd = !unwrapped.text.starts_with("Running ")
         && topics.iter().any(|topic| unwrapped.text.contains(topic));
     unwrapped.meta.header.level = is_fatal.then_some(Level::Fatal);
-    unwrapped.meta.producer = match (relevant, is_fatal) {
+    unwrapped.meta.producer = match (is_about_etcd, is_fatal) {
         (true, _) => Producer::Rancher,
         (false, true) => Producer::RancherExit,
         (false, false) => Producer::Foreign,

@@ -80,14 +80,14 @@ impl LineMetadata {
     pub(crate) fn time(&self) -> Option<Timestamp> {
         const ZONE_STEP: u64 = 15 * 60;
         match (self.header.time, self.wrapper_time) {
-            (Some(own), Some(outer)) => {
-                let seconds_apart = own.as_second().abs_diff(outer.as_second());
+            (Some(line_time), Some(outer)) => {
+                let seconds_apart = line_time.as_second().abs_diff(outer.as_second());
                 // A zone offset is a multiple of 15 minutes below 15 hours. The times may be 5 s off.
                 let is_zone_offset =
                     seconds_apart < 15 * 3600 && (seconds_apart + 5) % ZONE_STEP <= 10;
-                Some(if is_zone_offset { outer } else { own })
+                Some(if is_zone_offset { outer } else { line_time })
             }
-            (own, outer) => own.or(outer),
+            (line_time, outer) => line_time.or(outer),
         }
     }
 
@@ -178,6 +178,7 @@ fn unwrap_to_depth(line: &str, depth: usize) -> Unwrapped<'_> {
     }
 }
 
+/// Removes up to `depth` wrappers from a line that does not start with a log header.
 fn remove_wrapper(line: &str, depth: usize) -> Unwrapped<'_> {
     let mut parsers = WRAPPERS.iter().filter(|_| depth > 0);
     let Some(outer) = parsers.find_map(|parse| parse(line)) else {

@@ -126,7 +126,7 @@ impl KubeError {
     }
 }
 
-/// Finds an authentication error among the causes. A token can also expire in the middle of a run.
+/// Finds an authentication error among the causes. Any request can have one, as tokens expire.
 fn auth_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a AuthError> {
     std::iter::successors(Some(error), |&error| error.source())
         .find_map(|error| error.downcast_ref())
@@ -204,7 +204,7 @@ impl KubeError {
         matches!(self, Self::Answered { message, .. } if message.contains("[-]etcd"))
     }
 
-    /// Whether a retry may succeed, because a load balancer or an etcd election can cause this error.
+    /// Whether a retry may succeed, as after an etcd election or a load balancer's failover.
     pub fn is_transient(&self) -> bool {
         match self {
             // A certificate error is permanent.

@@ -115,6 +115,7 @@ impl ResolvedContext {
         let user_name = options.user.as_ref().or(context.user.as_ref());
         let is_user = |user: &&NamedAuthInfo| Some(&user.name) == user_name;
         let user = kubeconfig.auth_infos.iter().find(is_user).cloned();
+        // A missing user is an error only if it was named on the command line.
         if let (Some(name), None) = (&options.user, &user) {
             return Err(unusable(format!("it has no user named \"{name}\"")));
         }
@@ -126,6 +127,7 @@ impl ResolvedContext {
         }))
     }
 
+    /// Hashes the context's name, server, proxy and CA. See [`CurrentContext::fingerprint`].
     fn fingerprint(&self) -> String {
         // This conversion loads the CA, whether it is inline or in a file.
         let info = ExecAuthCluster::try_from(&self.cluster).ok();
@@ -200,6 +202,8 @@ fn file_name(options: &KubeOptions) -> String {
         .unwrap_or_else(|| "~/.kube/config".to_owned())
 }
 
+/// Reads `--kubeconfig`, or else the files in `KUBECONFIG`, or else the default file. Returns
+/// `None` only if the default file is needed and missing.
 fn read(options: &KubeOptions) -> Result<Option<Kubeconfig>, KubeError> {
     let file = file_name(options);
     let unusable = |error: KubeconfigError| KubeError::from_kubeconfig(&file, &error);

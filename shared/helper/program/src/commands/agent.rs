@@ -52,6 +52,7 @@ struct Agent {
     serves_requests: bool,
 }
 
+/// Serves frames until the connection ends or fails, and then kills the remaining processes.
 pub fn run(args: Command) -> i32 {
     let input = &raw mut INPUT;
     let mut agent = Agent {
@@ -200,13 +201,15 @@ impl Agent {
         Ok(())
     }
 
+    /// Forks a process for the commands in the first `length` bytes of the buffer.
     fn start(&mut self, length: usize) -> Result<Process> {
         let (family, flags) = (AddressFamily::UNIX, SocketFlags::CLOEXEC);
         let pair = || rustix::net::socketpair(family, SocketType::STREAM, flags, None);
         let ((stdio, child_stdio), (stderr, child_stderr)) = (pair()?, pair()?);
         let Some(pid) = system::fork()? else {
+            // Close the child's copies of the other channels' sockets.
             self.processes = [const { None }; CHANNELS];
-            // This is the child. It must end with the agent, which SIGPIPE kills if the connection drops.
+            // The child must end with the agent, which SIGPIPE kills if the connection drops.
             let ready = rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
                 .and_then(|()| rustix::stdio::dup2_stdin(&child_stdio))
                 .and_then(|()| rustix::stdio::dup2_stdout(&child_stdio))

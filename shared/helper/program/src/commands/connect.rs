@@ -57,6 +57,7 @@ fn open_unix(path: &CStr) -> Result<OwnedFd, Errno> {
     Ok(socket)
 }
 
+/// Copies stdin to the socket and the socket to stdout, until either input ends.
 fn bridge(socket: &OwnedFd) -> Result<(), Errno> {
     // SAFETY: descriptors 0 and 1 are never closed by this program.
     let (stdin, stdout) = unsafe { (rustix::stdio::stdin(), rustix::stdio::stdout()) };

@@ -69,6 +69,7 @@ fn count_holders(args: Command, should_kill: bool) -> Result<u64> {
     Ok(found)
 }
 
+/// Whether the process runs `PROGRAM lock FILE` on this node, for any PROGRAM in `args`.
 fn is_holder(proc_dir: &OwnedFd, pid: &[u8], args: Command) -> bool {
     let mut chunk = [0_u8; PATH_MAX + 256];
     let arguments = match command_line(proc_dir, pid, &mut chunk) {
@@ -89,6 +90,7 @@ fn is_holder(proc_dir: &OwnedFd, pid: &[u8], args: Command) -> bool {
         && is_of_this_node(proc_dir, pid)
 }
 
+/// Reads a process's NUL-separated arguments into `chunk`, and returns the bytes read.
 pub fn command_line(proc_dir: &OwnedFd, pid: &[u8], chunk: &mut [u8]) -> Result<usize> {
     let mut path = Path::new(pid)?;
     path.push(b"cmdline")?;

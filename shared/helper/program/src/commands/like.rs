@@ -72,6 +72,7 @@ fn copy_metadata(
     )
 }
 
+/// Copies all extended attributes, or only the SELinux label.
 fn copy_attributes(source: &OwnedFd, target: &OwnedFd, only_label: bool) -> Result<(), Errno> {
     let mut names = [0_u8; 4096];
     let length = match rustix::fs::flistxattr(source, &mut names[..]) {

@@ -80,6 +80,8 @@ fn connect(to: SocketAddr) -> Result<OwnedFd> {
     Err(Errno::TIMEDOUT)
 }
 
+/// Prints the round trip and loss of small packets. If they arrive, also tries a full-size packet,
+/// whose loss then points to an MTU problem.
 fn measure(socket: &OwnedFd) -> Result<()> {
     // EOR keeps the kernel from merging queued messages into one packet.
     let send = |bytes: &[u8]| {

@@ -47,14 +47,14 @@ fn probe(directory: &CStr, like: Option<&CStr>) -> Result<bool, (&'static str, E
     .map_err(|error| ("create", error))?;
     let written = files::write_all(&file, b"probe\n");
     let is_full = matches!(written, Err(Errno::NOSPC | Errno::DQUOT));
-    let owned = like.map_or(Ok(()), |like| copy_owner(&file, like));
+    let chown_result = like.map_or(Ok(()), |like| copy_owner(&file, like));
     let renamed = files::rename_no_replace(before.as_c_str(), after.as_c_str());
-    let left = if renamed.is_ok() { &after } else { &before };
-    let unlinked = rustix::fs::unlink(left.as_c_str());
+    let current_path = if renamed.is_ok() { &after } else { &before };
+    let unlinked = rustix::fs::unlink(current_path.as_c_str());
     if !is_full {
         written.map_err(|error| ("write", error))?;
     }
-    owned.map_err(|error| ("chown", error))?;
+    chown_result.map_err(|error| ("chown", error))?;
     renamed.map_err(|error| ("rename", error))?;
     unlinked.map_err(|error| ("unlink", error))?;
     Ok(is_full)

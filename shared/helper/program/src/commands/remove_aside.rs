@@ -77,6 +77,7 @@ fn strip_stamp(path: &[u8]) -> Option<&[u8]> {
     is_stamp.then_some(head)
 }
 
+/// Empties a directory recursively. Fails at an entry that is not on the file system `device`.
 fn remove_children(base_dir: impl AsFd, path: &CStr, device: u64, depth: usize) -> Result<()> {
     if depth > MAX_DEPTH {
         return Err(Errno::LOOP);

@@ -64,6 +64,7 @@ struct Walk {
 }
 
 impl Walk {
+    /// Counts and prints the entries below `path`. Enters only directories that are on `device`.
     fn visit_directory(
         &mut self,
         directory: OwnedFd,

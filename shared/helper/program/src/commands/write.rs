@@ -43,6 +43,7 @@ fn temporary_path(path: &[u8]) -> Result<Path, Errno> {
     Ok(temporary)
 }
 
+/// Copies `source` to a temporary file, renames that to `path`, and returns the bytes written.
 fn write(
     path: &CStr,
     source: &CStr,
@@ -54,6 +55,7 @@ fn write(
         .map_err(|error| ("open source", error))?;
     let reference = rustix::fs::statat(rustix::fs::CWD, like, AtFlags::empty()).ok();
     let temporary = temporary_path(path.to_bytes()).map_err(|error| ("path", error))?;
+    // A killed run may have left this file.
     let _ = rustix::fs::unlink(temporary.as_c_str());
     let file = rustix::fs::open(
         temporary.as_c_str(),
