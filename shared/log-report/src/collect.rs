@@ -52,6 +52,7 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
             empty_bundles.push(format!("{:?}", collector.name));
         }
         has_bundle |= collector.is_bundle;
+        // The logs of whole nodes are only a fallback for etcd's own.
         if !collector.logs.has_member_log() {
             logs.extend(collector.system_logs);
         }
@@ -86,7 +87,7 @@ fn cause(error: &LogError) -> String {
         .to_string()
 }
 
-/// Reads one path from the command line, which is called the argument below.
+/// Reads the files of one command-line argument: a file, a directory or an archive.
 struct Collector<'a> {
     name: String,
     has_several_inputs: bool,
@@ -152,6 +153,7 @@ impl Collector<'_> {
         }
     }
 
+    /// Scans one file as a log, and adds any etcdctl results in it to those of its directory.
     fn read(
         &mut self,
         path: &str,
@@ -171,8 +173,8 @@ impl Collector<'_> {
         // etcdctl output in a service's log is ignored, because it can be old output of a startup script.
         let may_have_output = matches!(kind, BundleFileKind::Etcdctl | BundleFileKind::Unknown);
         let mut output = None;
-        // Moves etcdctl's results to `output`. Returns the text left to scan as a log, or `None` for all of
-        // it.
+        // Moves etcdctl's results to `output`. Returns the text that is left to scan as a log.
+        // `None` means that the whole text is scanned.
         let mut filter = |text: &str| {
             let rest = may_have_output
                 .then(|| etcdctl::extract(text, &mut output))
@@ -196,13 +198,15 @@ impl Collector<'_> {
         let directory_output = self.outputs.entry(directory.to_owned()).or_default();
         etcdctl::merge(directory_output, output)?;
         match result {
+            // The file had etcdctl results, so it need not be a log as well.
             Err(LogError::NotALog { .. }) => Ok(()),
             result => result,
         }
     }
 }
 
-/// Classifies a file. The directories above the argument can identify it, but never exclude it.
+/// Classifies a file by its full path. If that says `Unrelated`, the path inside the argument
+/// decides, because the user may keep a bundle under a directory with a name such as `sys`.
 fn kind_of<'p>(path: &'p str, full_path: &'p str) -> BundleFileKind<'p> {
     match classify(full_path) {
         BundleFileKind::Unrelated => classify(path),
@@ -220,6 +224,8 @@ impl Visitor for Collector<'_> {
             }
     }
 
+    /// Reads one file. In a bundle, only `TooManyMembers` ends the command. After any other error
+    /// the file is skipped, and it is listed as unread if it may have been etcd's own log.
     fn file(&mut self, path: &str, contents: &mut Stream<'_>) {
         // An empty path means that the argument is a single file.
         if path.is_empty() {

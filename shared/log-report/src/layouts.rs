@@ -64,6 +64,7 @@ pub(crate) enum BundleFileKind<'p> {
     Unrelated,
 }
 
+/// Decides what a file is from its path alone.
 pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
     let parts = Vec::from_iter(path.split('/'));
     let Some((name, directories)) = parts.split_last() else {
@@ -138,6 +139,7 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
     }
 }
 
+/// Returns the platform if the path shows it. Only the layout of Talos is recognized.
 pub(crate) fn platform(path: &str) -> Option<Platform> {
     path.contains("service-logs/etcd.log")
         .then_some(Platform::Talos)

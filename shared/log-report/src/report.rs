@@ -39,12 +39,13 @@ impl Report {
         for log in &mut members {
             reconcile_with_cluster(log, &cluster);
         }
-        let has_conclusion =
+        let covers_cluster =
             is_bundle || members.len() != 1 || outputs.iter().any(EtcdctlOutput::reached_etcd);
-        let cluster = has_conclusion.then_some(cluster);
+        let cluster = covers_cluster.then_some(cluster);
         // `max_by_key` returns the last of equal elements, so reversing selects the first.
         let diagnoses = members.iter().map(|log| &log.diagnosis);
         let worst = diagnoses.rev().max_by_key(|diagnosis| diagnosis.verdict);
+        // Without any log, start from a sound diagnosis, so that the cluster's verdict decides.
         let mut overall = worst.cloned().unwrap_or_else(|| LogDiagnosis {
             verdict: Verdict::Sound,
             notes: Vec::new(),
@@ -115,6 +116,7 @@ fn reconcile_with_cluster(log: &mut MemberLog, cluster: &Conclusion) {
     }
 }
 
+/// Formats the cluster's section: verdict, members, findings, unread files and the next step.
 fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
     let summary = wrap(&cluster.summary, "  ");
     let mut out = format!("cluster: {}\n{summary}\n", cluster.verdict);

@@ -76,6 +76,7 @@ impl Agent {
                 _ = send => {}
                 _ = shared.receive(reader) => {}
             }
+            // The connection has ended. Fail new processes, and end the open ones.
             shared.free_slots.close();
             shared.lock_open().clear();
         });
@@ -94,6 +95,7 @@ impl Agent {
         let window = Arc::new(Semaphore::new(INPUT_WINDOW));
         let mut open = self.channels.lock_open();
         let id = (0..=u8::MAX).find(|id| !open.contains_key(id));
+        // If the connection was lost since the permit was taken, nothing would close this channel.
         let id = id.filter(|_| self.is_connected())?;
         let channel = Channel {
             incoming,

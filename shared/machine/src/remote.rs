@@ -29,7 +29,7 @@ pub(super) struct RemoteMachine {
     agent: Agent,
     /// Killed on drop, which ends the agent.
     pub _ssh: Option<Child>,
-    /// Set once the helper has started a copy of itself. Without ssh it starts out set, to skip the check.
+    /// Set once `check_detach` has passed. Without ssh it starts out set, which skips that check.
     can_detach: OnceCell<()>,
 }
 
@@ -55,6 +55,7 @@ impl RemoteMachine {
         process.ok_or_else(|| self.connection_lost_error())
     }
 
+    /// Runs a helper command to its end, and returns its output whatever the exit code.
     async fn output(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
         let mut process = self.start(arguments).await?;
         // If the process stops reading, its exit code gives the reason.
@@ -70,8 +71,8 @@ impl RemoteMachine {
         Ok(output)
     }
 
-    /// A repair locks the database from a detached helper, but only after it has stopped etcd. A node
-    /// that forbids this, as fapolicyd's default rules do, must fail before that.
+    /// Checks that the helper may start a copy of itself, which fapolicyd's default rules forbid.
+    /// A repair needs that copy to lock the database, and must find out before it stops etcd.
     async fn check_detach(&self) -> io::Result<()> {
         let output = self
             .output(&["detach", HELPER_NAME, "version"], NO_INPUT)
@@ -87,6 +88,7 @@ impl RemoteMachine {
         )))
     }
 
+    /// Runs a helper command and returns its stdout. Fails unless the exit code is 0.
     async fn query(&self, arguments: &[&str]) -> io::Result<Vec<u8>> {
         let output = self.output(arguments, NO_INPUT).await?;
         match output.code {
@@ -161,8 +163,7 @@ impl Machine for RemoteMachine {
 
     async fn run(&self, command: &[&str]) -> io::Result<CommandOutput> {
         let env = ["exec", "/usr/bin/env", "-i", PATH, "LC_ALL=C"];
-        // `buffer N` makes the next N bytes the input of the helper command after `--`. Here there are
-        // none.
+        // `buffer N` gives the command after `--` N bytes of input, so 0 makes its input empty.
         let arguments = [&["buffer", "0", "--"], &env[..], command].concat();
         self.output(&arguments, NO_INPUT).await
     }
@@ -225,5 +226,7 @@ pub async fn connect_to_agent(
         )));
     }
     let agent = Agent::new(stdout, stdin);
-    Ok(Arc::new(RemoteMachine::new(name, agent, None)))
+    Ok(Arc::new(RemoteMachine::new(
+        name, agent, /* ssh */ None,
+    )))
 }

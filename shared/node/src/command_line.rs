@@ -39,7 +39,7 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
-    /// Fails if a word is a shell script: it has flags inside it, or `shell_script` finds it.
+    /// Fails if etcd's flags are inside one word, or if `sh -c` would not pass new flags on.
     fn check_editable(&self) -> Result<(), ShellCommandError> {
         let all: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
         let inline_script = shell_script(&all);
@@ -61,7 +61,7 @@ impl CommandLine {
         Ok(())
     }
 
-    /// Applies the new settings. Fails if etcd is started by a shell script.
+    /// Makes etcd join the existing cluster. Fails if etcd is started by a shell script.
     pub fn apply_join_settings(&mut self, join: &JoinSettings) -> Result<(), ShellCommandError> {
         self.check_editable()?;
         for flag in &join.removed {
@@ -76,7 +76,8 @@ impl CommandLine {
         Ok(())
     }
 
-    /// Updates or adds a flag or variable.
+    /// Updates a setting wherever it occurs. A new setting becomes a flag, unless etcd is
+    /// configured only through variables.
     fn set(&mut self, flag: &str, value: &str) {
         let mut found = update_flag(&mut self.entrypoint, flag, value);
         found |= update_flag(&mut self.command, flag, value);

@@ -54,8 +54,9 @@ pub struct KubeTarget {
     pub(crate) has_run_helper: Arc<AtomicBool>,
 }
 
-/// How long a credential plugin may take with a terminal, where it can prompt, and without one.
+/// How long a credential plugin may take with a terminal, where it can prompt.
 const INTERACTIVE_LOGIN_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long a credential plugin may take without a terminal.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The kubeconfig's settings for an API server, before any plugin has run or any request is sent.
@@ -157,6 +158,7 @@ impl KubeLogin {
         }
     }
 
+    /// Creates both clients. Blocks while kube runs the credential plugin, if `config` has one.
     fn into_target(self) -> Result<KubeTarget, KubeError> {
         let server = self.server;
         let mut without_timeouts = self.config.clone();

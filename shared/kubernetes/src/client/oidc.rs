@@ -52,6 +52,7 @@ pub async fn renew(options: &KubeOptions) -> Result<AuthProviderConfig, String> 
         let user = ResolvedContext::read(&on_disk).ok()??.user;
         user.auth_provider.filter(|provider| !is_expired(provider))
     };
+    // Another context may have renewed the token while this one waited for the lock.
     if let Some(provider) = unexpired_provider() {
         return Ok(provider);
     }

@@ -137,7 +137,7 @@ async fn list_objects(
     }
     match pods {
         Ok(pods) => objects.pods = pods,
-        // The API server has just failed, and a partial result would misidentify the cluster.
+        // The API server failed, and the nodes without their pods would misidentify the cluster.
         Err(error) if error.is_transient() && !error.is_rejection() => return Err(error),
         Err(error) => notes.push(error.to_string()),
     }
@@ -197,6 +197,7 @@ async fn application_pods(target: &KubeTarget) -> (Vec<Pod>, Vec<String>) {
         match answer {
             Ok(list) => {
                 for pod in list.items {
+                    // A pod can match several selectors.
                     let uid = &pod.metadata.uid;
                     if !all_pods.iter().any(|known| known.metadata.uid == *uid) {
                         all_pods.push(pod);

@@ -14,7 +14,8 @@ use crate::model::{ApiObjects, EtcdDeployment, node_observation};
 /// Recognises one kind of deployment.
 type Finder = fn(&ApiObjects) -> Option<EtcdDeployment>;
 
-/// The sources in the order in which they are tried. The last one always matches.
+/// Each source's name, default distribution and finder, in the order in which they are tried.
+/// The last one always matches.
 pub const SOURCES: &[(&str, Option<Distribution>, Finder)] = &[
     ("rke2", Some(Distribution::Rke2), rke2::find),
     ("kubeadm", Some(Distribution::Kubeadm), kubeadm::find),
@@ -68,8 +69,8 @@ fn node_distribution(objects: &ApiObjects) -> Option<Distribution> {
     is_canonical.then_some(Distribution::Canonical)
 }
 
-/// Returns the nodes that have the etcd role, an etcd pod or an endpoint. If no node has the role, it
-/// adds the control-plane nodes, so that one that has lost its pod is included.
+/// Returns the nodes that have the etcd role, an etcd pod or an endpoint. If no node has the role,
+/// every control-plane node counts too, because it may have lost its etcd pod.
 fn etcd_nodes(objects: &ApiObjects, deployment: &EtcdDeployment) -> Vec<NodeObservation> {
     let has_pod = |name: &str| {
         let mut pods = deployment.pods.iter();
@@ -79,7 +80,7 @@ fn etcd_nodes(objects: &ApiObjects, deployment: &EtcdDeployment) -> Vec<NodeObse
         .into_iter()
         .filter_map(|node| node.metadata.name.as_deref())
         .collect();
-    let any_labelled = objects.nodes.iter().any(has_etcd_role);
+    let any_has_etcd_role = objects.nodes.iter().any(has_etcd_role);
     // With two control-plane nodes, kubespray puts the third member on a worker.
     let has_endpoint = |node: &Node| {
         let facts = node_observation(node);
@@ -88,7 +89,7 @@ fn etcd_nodes(objects: &ApiObjects, deployment: &EtcdDeployment) -> Vec<NodeObse
     };
     let nodes = objects.nodes.iter().filter(|node| {
         let name = node.metadata.name.as_deref().unwrap_or_default();
-        let is_assumed = !any_labelled && control_plane_names.contains(&name);
+        let is_assumed = !any_has_etcd_role && control_plane_names.contains(&name);
         has_etcd_role(node) || has_pod(name) || is_assumed || has_endpoint(node)
     });
     nodes.map(node_observation).collect()

@@ -78,7 +78,7 @@ impl HelperPodError {
                 namespace: namespace.to_owned(),
                 message,
             },
-            // The message comes from apimachinery's proxy (kubernetes
+            // The API server's proxy to the kubelet reports "error dialing backend" (kubernetes
             // pkg/registry/core/pod/rest/subresources.go).
             KubeError::Answered {
                 code: 500..=504,

@@ -24,7 +24,7 @@ use crate::{KubeError, KubeTarget};
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// A running kubelet sets `status.startTime` within two seconds, long before the container starts.
 const PICKUP_TIMEOUT: Duration = Duration::from_secs(30);
-/// A directory that exists is mounted well within this time.
+/// How often to look for a failed mount. A directory that exists is mounted well within this time.
 const MOUNT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const CONTAINER: &str = "helper";
 
@@ -57,6 +57,7 @@ impl HelperPod {
                 cleanup_list::mark_creation_finished(&spec.namespace, &spec.name);
                 return Ok(helper);
             }
+            // A pod that is not running holds the name, so it must go first.
             Some(_) => remove(target, &spec.namespace, &spec.name, &spec.node).await?,
             None => {}
         }
@@ -111,7 +112,8 @@ impl HelperPod {
         loop {
             match exec_agent(&self.target, &self.container(), &command, deadline).await {
                 Ok(machine) => {
-                    cleanup_list::set_kubelet_reachable(&self.namespace, &self.name, true);
+                    let is_reachable = true;
+                    cleanup_list::set_kubelet_reachable(&self.namespace, &self.name, is_reachable);
                     self.target.has_run_helper.store(true, Ordering::Relaxed);
                     return Ok(machine);
                 }
@@ -143,7 +145,7 @@ impl HelperPod {
             .await;
         stream.map_err(
             |error| match EtcdError::from_io(&endpoint.to_string(), &error) {
-                // Most etcd images have no resolver, so this says nothing about the name.
+                // Most etcd images have no resolver, so the host name may still be valid.
                 EtcdError::Dns { .. } => {
                     no_route("the helper pod cannot resolve host names".to_owned())
                 }
@@ -181,6 +183,7 @@ impl HelperPod {
         get_pod(&self.target, &self.namespace, &self.name).await
     }
 
+    /// Creates the ConfigMap with `program` and then the pod, and waits until the pod runs.
     async fn create(
         &self,
         spec: &HelperPodSpec,
@@ -203,8 +206,8 @@ impl HelperPod {
         self.wait_running(&spec.image).await
     }
 
-    /// Checks permissions and admission before anything is created. A pod that admission would change
-    /// to pull its image must never be created, unless the user named the image.
+    /// Checks permissions and admission before anything is created. Also fails if admission would
+    /// make the node pull the image, unless the user named that image.
     async fn dry_run(
         &self,
         spec: &HelperPodSpec,
@@ -243,6 +246,7 @@ impl HelperPod {
         HelperPodError::from_request(error, "create", resource, &self.namespace, &self.node)
     }
 
+    /// Creates the ConfigMap, or replaces an existing one with that name.
     async fn create_config_map(&self, name: &str, map: Value) -> Result<(), HelperPodError> {
         let maps: Api<ConfigMap> = Api::namespaced(self.target.client.clone(), &self.namespace);
         // Going through text reuses the deserialiser that the binary already has for API responses.
@@ -269,6 +273,7 @@ impl HelperPod {
         }
     }
 
+    /// Polls until the container runs. Fails before the timeout if it is clear that it never will.
     async fn wait_running(&self, image: &str) -> Result<(), HelperPodError> {
         let began = Instant::now();
         let node = self.node.clone();

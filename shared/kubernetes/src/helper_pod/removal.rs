@@ -37,6 +37,7 @@ pub(super) async fn remove(
     remove_within(REMOVAL_TIMEOUT, target, namespace, name, node).await
 }
 
+/// Does the work of [`remove`]. Fails if the pod still exists after `timeout`.
 async fn remove_within(
     timeout: Duration,
     target: &Arc<KubeTarget>,
@@ -48,6 +49,7 @@ async fn remove_within(
         |what| move |e| HelperPodError::from_request(e, "delete", what, namespace, node);
     let began = Instant::now();
     let mut timed_out = false;
+    // `delete` is repeated, because it can force the deletion once the container has exited.
     while let Some(pod) = get_pod(target, namespace, name).await? {
         delete(target, namespace, name, &pod)
             .await
@@ -156,6 +158,7 @@ fn has_run_label(pod: &Pod, label: &str) -> bool {
     labels.and_then(|labels| labels.get(manifest::RUN_LABEL)) == Some(&label.to_owned())
 }
 
+/// Removes the helper pods that `matches` selects, except those that this process removes on exit.
 async fn remove_matching(
     target: &Arc<KubeTarget>,
     namespace: &str,

@@ -94,6 +94,7 @@ fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String 
         let enclosed = |open: char, close: char| after.strip_prefix(open)?.split_once(close);
         let reference = enclosed('(', ')').or_else(|| enclosed('{', '}'));
         let known = reference.and_then(|(name, tail)| Some((variables.get(name)?.as_str(), tail)));
+        // Without a known variable, keep the `$` and continue right after it.
         let (value, tail) = known.unwrap_or(("$", after));
         result.extend([before, value]);
         rest = tail;

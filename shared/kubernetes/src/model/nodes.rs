@@ -5,6 +5,7 @@
 use diagnosis::model::{ClusterApiMachine, NodeCondition, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
 
+/// Converts a Node for the diagnosis. `ready` is `None` if that condition is Unknown or missing.
 pub(crate) fn node_observation(node: &Node) -> NodeObservation {
     let status = node.status.as_ref();
     let conditions = status

@@ -111,7 +111,7 @@ pub fn etcd_pod(pod: &Pod) -> Option<EtcdPod> {
     etcd_pod_with_container(pod, container)
 }
 
-/// Interprets a pod whose etcd container is known.
+/// Interprets a pod whose etcd container is known. Returns `None` if the pod has no spec.
 pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
     let mut environment = command_line::environment(pod, container);
@@ -177,6 +177,7 @@ pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Optio
     })
 }
 
+/// Extracts the pod's status. `events` stays empty, because they need a separate request.
 fn pod_facts(pod: &Pod, etcd_status: Option<&ContainerStatus>) -> PodFacts {
     let (status, annotations) = (pod.status.as_ref(), pod.metadata.annotations.as_ref());
     let termination = etcd_status.and_then(last_termination);
@@ -210,6 +211,7 @@ fn last_termination(status: &ContainerStatus) -> Option<&ContainerStateTerminate
     ended_now.or_else(|| status.last_state.as_ref()?.terminated.as_ref())
 }
 
+/// Returns the state of the etcd container, and Kubernetes' word for it, such as CrashLoopBackOff.
 fn state_of(pod: &Pod, etcd_status: Option<&ContainerStatus>) -> (ProcessState, String) {
     let status = pod.status.as_ref();
     let phase = status.and_then(|s| s.phase.clone()).unwrap_or_default();

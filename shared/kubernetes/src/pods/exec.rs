@@ -58,7 +58,7 @@ impl ContainerRef<'_> {
         result.map_err(|_| target.timeout_error(&self.describe_exec(), deadline))?
     }
 
-    /// Waits for the exit code and the message that end the exec.
+    /// Waits for the exec's exit code, if any, and message. Fails if the kubelet was unreachable.
     async fn exit_status(
         &self,
         target: &KubeTarget,
@@ -150,6 +150,7 @@ pub async fn exec_agent(
         match connect_to_agent(name, stdout, stdin).await {
             Ok(machine) => Ok(machine),
             Err(error) => {
+                // The exec's final status says why the helper did not start.
                 let (_code, message) = container.exit_status(target, status).await?;
                 Err(KubeError::Other {
                     server: target.server.clone(),
@@ -194,8 +195,8 @@ async fn read_all(stream: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
     bytes
 }
 
-/// Whether the API server could not reach the kubelet, so that nothing ran. From 1.30, it accepts the
-/// connection first and reports this in the stream (kubernetes
+/// Whether the API server could not reach the kubelet, so that nothing ran. From 1.30, the API
+/// server accepts the exec first and reports the failure in its final status (kubernetes
 /// apimachinery/pkg/util/httpstream/wsstream).
 fn is_kubelet_unreachable(message: &str) -> bool {
     message.contains("error sending request")

@@ -45,8 +45,10 @@ pub async fn log_with_previous(
     deadline: Duration,
 ) -> Result<Vec<String>, KubeError> {
     let (previous, current) = tokio::join!(
-        log_tail(target, container, lines, true, deadline),
-        log_tail(target, container, lines, false, deadline)
+        log_tail(target, container, lines, /* previous */ true, deadline),
+        log_tail(
+            target, container, lines, /* previous */ false, deadline
+        )
     );
     match (previous, current) {
         // Between two runs, both requests return the same log.

@@ -58,6 +58,7 @@ impl Drop for ForwardedStream {
 }
 
 impl ForwardedStream {
+    /// Returns the session's error once, as soon as it has arrived.
     fn poll_session_error(&mut self, cx: &mut Context<'_>) -> Option<io::Error> {
         let Poll::Ready(message) = self.error.as_mut()?.as_mut().poll(cx) else {
             return None;

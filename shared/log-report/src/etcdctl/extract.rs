@@ -61,6 +61,7 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
         other_text.extend(rest[..length].matches('\n'));
         rest = &rest[length..];
     }
+    // JSON without rows is still a result, such as an empty alarm list.
     let is_only_json = has_json && other_text.trim().is_empty();
     if rows.is_empty() && !is_only_json {
         return None;
@@ -83,6 +84,7 @@ fn parse_json_document(first_line: &str, text: &str) -> Option<(Vec<Row>, usize)
     Some((rows, documents.byte_offset()))
 }
 
+/// Whether a line is a pasted etcdctl command, or the last line of a failed `endpoint health`.
 fn is_prompt_or_summary(line: &str) -> bool {
     let is_prompt = |(before, _): (&str, &str)| before.is_empty() || before.contains(['$', '#']);
     line == "Error: unhealthy cluster" || line.split_once("etcdctl ").is_some_and(is_prompt)
@@ -101,7 +103,7 @@ fn answer_for(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
     &mut output.answers[position]
 }
 
-/// Adds a result to `output`, where it replaces an earlier one.
+/// Adds a result to `output`. It replaces an earlier one for the same member or endpoint.
 fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
     // etcdctl reports most failures as a timeout, and logs the real reason separately. `retries` are those
     // log lines, in which the target ends with `/HOST:PORT"` and the reason follows `transport: `.
@@ -132,7 +134,7 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
         Row::Health(endpoint, health) => {
             let mut health = health.map_err(|error| explain(&endpoint, error));
             // etcdctl looks for alarms only after its read has succeeded, so the endpoint counts as healthy.
-            // It does not say whose alarm it is, which the ID 0 stands for.
+            // etcdctl does not name the alarm's member. The ID 0 means unknown.
             if let Err(error) = &health
                 && let Some(kinds) = error.strip_prefix("Active Alarm(s):")
             {
@@ -148,7 +150,7 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
     }
 }
 
-/// Adds the output in one file to that of the other files in its directory.
+/// Adds the results of one `file` to `output`, which holds those of its whole directory.
 pub(crate) fn merge(output: &mut EtcdctlOutput, file: EtcdctlOutput) -> Result<(), LogError> {
     if !file.members.is_empty() {
         output.members = file.members;

@@ -69,6 +69,7 @@ fn parse_alarm(value: &Value) -> Row {
     })
 }
 
+/// Parses an entry of `endpoint health` or `endpoint status`. Returns `None` if it is neither.
 fn parse_endpoint(value: &Value) -> Option<Row> {
     if let Some(is_healthy) = value["health"].as_bool() {
         let health = is_healthy

@@ -49,6 +49,7 @@ fn parse_endpoint(text: &str) -> Option<String> {
     (text.contains(':') && !text.contains([' ', '"'])).then(|| sanitize(text))
 }
 
+/// Parses a result that is a sentence, such as `ENDPOINT is healthy: ...`.
 fn parse_sentence(line: &str) -> Option<Row> {
     if let Some(rest) = line.strip_prefix("Failed to get the status of endpoint ") {
         let (address, error) = rest.split_once(" (")?;
@@ -66,6 +67,7 @@ fn parse_sentence(line: &str) -> Option<Row> {
     Some(Row::Health(parse_endpoint(address)?, health))
 }
 
+/// Parses a row of `member list`, `endpoint health` or `endpoint status`, or returns `None`.
 fn parse_columns(cells: &[&str]) -> Option<Row> {
     let urls = |text: &str| text.split_terminator(',').map(sanitize).collect();
     Some(match *cells {
@@ -94,6 +96,8 @@ fn parse_columns(cells: &[&str]) -> Option<Row> {
     })
 }
 
+/// Parses the cells after VERSION in `endpoint status`. Their number depends on the release, so
+/// they are split at the first boolean, IS LEADER. A follower's row does not name its leader.
 fn parse_status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<Status> {
     let is_boolean = |cell: &&str| matches!(*cell, "true" | "false");
     let leader_column = cells.iter().position(is_boolean)?;

@@ -91,6 +91,7 @@ pub(super) async fn list(
     call(channel, "ListContainers", ListContainersRequest { filter }).await
 }
 
+/// Calls `method` in the newest API version that the runtime has. Returns `None` on any error.
 pub(super) async fn call<Req, Resp>(channel: &Channel, method: &str, request: Req) -> Option<Resp>
 where
     Req: prost::Message + Clone + 'static,

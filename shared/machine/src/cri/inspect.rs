@@ -36,6 +36,7 @@ pub async fn inspect(machine: &dyn Machine, labels: &[(&str, &str)]) -> Option<I
     None
 }
 
+/// Queries one runtime. Returns `None` only if it cannot list its containers.
 async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspection> {
     let exited = list(channel, EXITED, labels).await?.containers;
     let last = exited
@@ -45,7 +46,7 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
     let (id, pod_id) = last
         .map(|last| (last.id, last.pod_sandbox_id))
         .unwrap_or_default();
-    let (container, sandbox, status, config) = tokio::join!(
+    let (container, sandbox, status, runtime_config) = tokio::join!(
         call::<_, ContainerStatusResponse>(channel, "ContainerStatus", IdRequest { id }),
         call::<_, PodSandboxStatusResponse>(channel, "PodSandboxStatus", IdRequest { id: pod_id }),
         call::<_, StatusResponse>(channel, "Status", StatusRequest { verbose: true }),
@@ -66,7 +67,7 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
             .and_then(|response| response.status)
             .is_some_and(|status| status.state == SANDBOX_READY),
         cgroup_driver: status.and_then(|status| parse_driver(status.info.get("config")?)),
-        reports_driver: config.is_some(),
+        reports_driver: runtime_config.is_some(),
     })
 }
 

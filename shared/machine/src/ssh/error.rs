@@ -58,7 +58,7 @@ impl LoginError {
                 .into_iter()
                 .find_map(line_with);
             match cause {
-                // This is what ssh calls a peer that it reaches through a pipe.
+                // ssh prints this address for a host that it reaches through a proxy command.
                 None if stderr.contains("UNKNOWN port 65535") => {
                     let mut lines = stderr
                         .lines()
@@ -85,6 +85,7 @@ impl LoginError {
         }
     }
 
+    /// Builds the message and the hint for the user.
     pub fn explain(self, destination: &Destination) -> ShownError {
         let target = shell::join(destination.arguments().iter().map(String::as_str));
         let kind = match self {

@@ -51,8 +51,8 @@ const SUDO_WITH_TERMINAL: &str = "exec <&3 >&4 2>&4 3<&- 4>&-; echo $m:terminal;
     sudo $o -p $m:password: sh -c \"$h\" || [ $o = -S ] || sudo -n -v";
 
 /// Prints the architecture, reads the helper's length (`$n`) and then its bytes, and runs it.
-/// Root creates its file where no other user can replace it, and
-/// unlinks it before the first byte is written, so nothing is left however the session ends.
+/// The helper's file is created where only root can replace it. It is unlinked before the first
+/// byte is written, so nothing is left however the session ends.
 /// Running a one-line script from the file first rules out full and `noexec` file systems.
 const START_HELPER: &str = "m=kubectl-etcd; cd /; echo $m:root=$(uname -m); read n || exit; \
     for d in /run /dev/shm /var/lib /root /tmp; do \
@@ -164,7 +164,7 @@ async fn connect(
         Ok(Err(stdout)) => {
             // Wait for stderr to close, but not for long: a ControlPersist master can keep it open.
             let _ = timeout(Duration::from_secs(1), stderr.wait_for(|_| false)).await;
-            // Cloud images answer a login as root with the right user name, on stdout.
+            // Cloud images refuse root by printing the user name to use instead, on stdout.
             match stdout.trim() {
                 "" => LoginError::from_ssh(&stderr.borrow()),
                 text => LoginError::Denied(last_line(text)),
@@ -219,15 +219,17 @@ struct RemoteShell {
 }
 
 impl RemoteShell {
+    /// Waits until the script runs as root, and answers sudo's password prompt at most once.
     async fn become_root(&mut self, destination: &Destination) -> Result<(), LoginError> {
         let mut has_answered = false;
         loop {
             let markers = [IS_ROOT, PASSWORD_PROMPT, HAS_TERMINAL];
             match self.read_until(&markers).await? {
                 Ok(text) if text.ends_with(IS_ROOT) => return Ok(()),
-                // sudo starts again, so its earlier complaint no longer applies.
+                // sudo starts again under `script`, so discard its "must have a tty" message.
                 Ok(text) if text.ends_with(HAS_TERMINAL) => {}
-                // Further attempts on several nodes could lock the account.
+                // A second prompt means that the password was wrong. Forget it, because further
+                // attempts on several nodes could lock the account.
                 Ok(_) if has_answered => {
                     *TERMINAL.lock().await = None;
                     return Err(LoginError::SudoWrongPassword);
@@ -245,6 +247,7 @@ impl RemoteShell {
         }
     }
 
+    /// Uploads the helper for the architecture that `START_HELPER` prints, and awaits its greeting.
     async fn start_agent(&mut self, helper: &HelperSource) -> Result<(), LoginError> {
         let failed = |text: String| LoginError::HelperFailed(last_line(&text));
         let architecture = self.read_until(&["\n"]).await?.map_err(failed)?;

@@ -46,6 +46,7 @@ pub(super) fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
+/// Applies `Environment=`, `EnvironmentFile=` and `UnsetEnvironment=` in systemd's order.
 async fn environment(machine: &dyn Machine, unit: &Unit) -> Result<Vec<String>, UnitError> {
     let mut pairs = split_words(unit.get("Environment"))
         .filter(|pairs| pairs.iter().all(|pair| pair.contains('=')))
@@ -80,7 +81,7 @@ fn exec_start(unit: &Unit, files: &[String]) -> Result<Vec<String>, UnitError> {
     if line.starts_with(['@', '-', ':', '+', '!', '|']) {
         return Err(exec_start_error("has a prefix before the binary"));
     }
-    let written =
+    let written_words =
         split_words(line).ok_or_else(|| exec_start_error("contains unsupported quoting"))?;
     let differs = || exec_start_error("differs from the command that systemd has loaded");
     // The property looks like `{ path=/bin/etcd ; argv[]=/bin/etcd --name a ; ignore_errors=no ; ... }`.
@@ -91,9 +92,10 @@ fn exec_start(unit: &Unit, files: &[String]) -> Result<Vec<String>, UnitError> {
     let (_, argv) = shown.split_once(" ; argv[]=").ok_or_else(differs)?;
     let mut parts = argv.split(' ');
     let mut words = Vec::new();
-    for word in written {
+    for word in written_words {
         let part_count = word.split(' ').count();
         let loaded = Vec::from_iter(parts.by_ref().take(part_count)).join(" ");
+        // systemd changes exactly the words with a specifier. Anything else is a mismatch.
         let (has_specifier, has_changed) = (word.contains('%'), loaded != word);
         if has_specifier != has_changed {
             return Err(differs());

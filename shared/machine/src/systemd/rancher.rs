@@ -121,9 +121,9 @@ impl RancherServer {
         let mut words = words.iter().map(String::as_str).peekable();
         while let Some(flag) = words.find(|word| word.starts_with('-')) {
             let (key, value) = flag.split_once('=').unwrap_or_else(|| {
-                // These values can begin with a dash, and a token must never be read as a flag.
-                let has_value = flag.ends_with("-arg") || is_credential(flag);
-                let value = words.next_if(|next| has_value || !next.starts_with('-'));
+                // The value of `--etcd-arg` or a token can begin with a dash, but is not a flag.
+                let always_has_value = flag.ends_with("-arg") || is_credential(flag);
+                let value = words.next_if(|next| always_has_value || !next.starts_with('-'));
                 (flag, value.unwrap_or("true"))
             });
             self.set(key.trim_start_matches('-'), value, SettingSource::Flag);
@@ -241,7 +241,8 @@ impl RancherServer {
             else {
                 continue;
             };
-            // The advertised peer URL is written only for the first start. Otherwise, use a listener.
+            // The server writes the advertised peer URL only for the first start. If it is missing,
+            // use the first peer listener that is not on loopback.
             let listeners = config.get("listen-peer-urls").unwrap_or_default();
             let is_external = |url: &&str| {
                 url.contains("//") && !url.contains("//127.") && !url.contains("[::1]")

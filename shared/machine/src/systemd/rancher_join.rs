@@ -50,6 +50,8 @@ impl RancherServer {
             .collect()
     }
 
+    /// Returns the settings that must match, in a fixed order. Defaults are filled in and values
+    /// are normalized, so that two spellings of one value compare equal.
     fn critical_settings(&self) -> Vec<(&'static str, String)> {
         let node_address = self.list("node-ip").into_iter().next();
         let is_ipv6 = node_address.is_some_and(|address| address.contains(':'));

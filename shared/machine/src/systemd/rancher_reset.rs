@@ -17,7 +17,7 @@ impl RancherServer {
     /// and variables, which can set the data directory and the node's address.
     pub fn reset_command(&self) -> ResetCommand {
         let mut omitted = Vec::new();
-        let mut if_public = |name: &str, value: &str| {
+        let mut unless_secret = |name: &str, value: &str| {
             let is_secret = is_credential(name) || holds_credential(name, value);
             if is_secret && !is_join_token(name) {
                 omitted.push(name.to_owned());
@@ -30,7 +30,7 @@ impl RancherServer {
             .iter()
             .filter_map(|pair| pair.split_once('='))
             .filter(|(name, _)| setting_name(name) != "url")
-            .filter_map(|(name, value)| if_public(name, value))
+            .filter_map(|(name, value)| unless_secret(name, value))
             .collect();
         if !words.is_empty() {
             words.insert(0, "env".to_owned());
@@ -40,7 +40,7 @@ impl RancherServer {
         let flags = self.settings.iter();
         let flags =
             flags.filter(|(key, _, source)| *source == SettingSource::Flag && key != "server");
-        words.extend(flags.filter_map(|(key, value, _)| if_public(&format!("--{key}"), value)));
+        words.extend(flags.filter_map(|(key, value, _)| unless_secret(&format!("--{key}"), value)));
         ResetCommand { words, omitted }
     }
 }

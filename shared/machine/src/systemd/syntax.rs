@@ -125,6 +125,7 @@ pub(super) fn variable_value<'a>(environment: &'a [String], name: &str) -> Optio
 }
 
 /// Substitutes `${NAME}` inside a word, and `$NAME` if it is a word of its own.
+/// Returns `None` for unsupported syntax, such as `${NAME:-default}`.
 pub(super) fn expand_variables(words: &[String], environment: &[String]) -> Option<Vec<String>> {
     let value = |name: &str| {
         is_variable_name(name).then(|| variable_value(environment, name).unwrap_or_default())

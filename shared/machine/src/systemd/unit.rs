@@ -48,6 +48,7 @@ impl Unit {
     pub async fn list(machine: &dyn Machine, patterns: &[&str]) -> io::Result<Vec<Self>> {
         // This is how sd_booted(3) detects systemd.
         if !machine.exists("/run/systemd/system").await {
+            // `exists` is also false after a lost connection, which must be an error.
             return machine.check_connection().map(|()| Vec::new());
         }
         let command = [&["env", "TZ=UTC", "systemctl", "show", "--"], patterns].concat();
@@ -127,7 +128,7 @@ impl Unit {
         };
         let status: Option<i64> = self.get("ExecMainStatus").parse().ok();
         // The si_code of waitid(2): 1 is an exit, and 2 and 3 are deaths by a signal.
-        // Container runtimes report a signal as 128 plus its number, and so does this.
+        // Report a signal as 128 plus its number, as container runtimes do.
         let exit_code = match self.get("ExecMainCode") {
             "1" => status,
             "2" | "3" => status.map(|signal| 128 + signal),

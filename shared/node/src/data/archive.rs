@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Moves data that was set aside to `--aside-dir`, on another file system. One call copies and verifies
-//! it, and a second call removes the original.
+//! Moves data that was set aside to `--aside-dir`, on another file system. [`copy_to_aside_dir`]
+//! copies and verifies it, and [`remove_copied`] then removes the original.
 //!
 //! The work is split into small, repeatable requests, so that a large database does not exceed the
 //! request timeout and the user can interrupt it.
@@ -58,9 +58,9 @@ struct CopyPlan {
     verify: Vec<Task>,
 }
 
-/// Copies what was set aside under `since` or later, and verifies the copies by reading them back from
-/// disk. Only an unfinished copy of an interrupted run is removed. Returns the path of each original and
-/// the node's path of its copy.
+/// Copies the data with the stamp `since` or a later one, and verifies the copies by reading them
+/// back from disk. The originals are kept, and an unfinished copy is started again. Returns the
+/// path of each original and the node's path of its copy.
 ///
 /// # Errors
 /// A copy fails or differs, another process has locked the database, or `progress` returns false.
@@ -80,8 +80,8 @@ pub async fn copy_to_aside_dir(
             lock_aside_database(runner, &paths.in_member_dir(&member.from, "snap/db")).await?;
         }
         let final_path = aside.copy_path(&stamp);
-        let is_new = reports_absent(&runner.query(&["stat", &final_path]).await?);
-        let target = if is_new {
+        let needs_copy = reports_absent(&runner.query(&["stat", &final_path]).await?);
+        let target = if needs_copy {
             format!("{final_path}{}", names::PARTIAL_SUFFIX)
         } else {
             final_path.clone()
@@ -96,7 +96,7 @@ pub async fn copy_to_aside_dir(
         }
         // A copy gets its final name only after it was verified. If it already has that name, verify it
         // again, because either side may have changed.
-        if !is_new {
+        if !needs_copy {
             run_tasks(runner, &plan.verify, progress).await?;
             continue;
         }
@@ -276,7 +276,7 @@ fn plan_copy(from: &str, to: &str, entries: &[Stat], plan: &mut CopyPlan) {
     plan.copy.extend(attribute_tasks.into_iter().rev());
 }
 
-/// Splits the tasks into requests.
+/// Splits the tasks into requests within both size limits. A larger task is sent alone.
 fn batches(tasks: &[Task]) -> Vec<&[Task]> {
     // Three extra bytes for each word allow for its terminator and for the `--` between commands.
     let length = |task: &Task| -> usize { task.args.iter().map(|word| word.len() + 3).sum() };
@@ -297,6 +297,7 @@ fn batches(tasks: &[Task]) -> Vec<&[Task]> {
     found
 }
 
+/// Runs the tasks in batches. Fails at the first error, or when `progress` returns false.
 async fn run_tasks(
     runner: &dyn HelperRunner,
     tasks: &[Task],

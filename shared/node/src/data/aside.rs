@@ -29,8 +29,8 @@ pub async fn set_aside(
         let lines = runner.query(&args).await?;
         let is_absent =
             |path: &str| find_stat(&lines, path).is_some_and(|stat| stat.kind == Kind::Absent);
-        let is_taken = !is_absent(&to) || copy.as_ref().is_some_and(|copy| !is_absent(copy));
-        if !is_absent(&path) && is_taken {
+        let is_stamp_used = !is_absent(&to) || copy.as_ref().is_some_and(|copy| !is_absent(copy));
+        if !is_absent(&path) && is_stamp_used {
             // An interrupted run has used this stamp, and new data has appeared since. It gets a new stamp.
             to = names::set_aside_path(&path, &base::stamp::stamp(Timestamp::now()));
         }

@@ -84,7 +84,8 @@ impl AsideDir {
             Outcome::Space {
                 read_only: true, ..
             } => needs_other_disk("is on a file system that is mounted read-only"),
-            // Nothing is left to copy, or the copy has begun and already uses its space.
+            // With no data in place, skip the space checks below. Either there is nothing to copy,
+            // or the data was set aside and its copy may already use the space.
             Outcome::Space { .. } | Outcome::Probe { .. } if copy_size == 0 => None,
             Outcome::Space {
                 in_memory: true, ..
@@ -115,8 +116,8 @@ const OTHER_DISK_REMEDY: &str = "name a directory on another disk of the node";
 const MISSING_REMEDY: &str =
     "create or mount it on the node; the tool does not create it, in case a mount is missing";
 
-/// Returns the size of the copy and the obstacles to it. Both lists of lines are helper output, and
-/// `place` names the member in messages.
+/// Returns the size of the copy and the obstacles to it. `data_lines` is the helper's output about
+/// the data, and `directory_lines` that about `--aside-dir`. `place` names the member in messages.
 pub(super) fn check(
     aside: &AsideDir,
     paths: &DataPaths,

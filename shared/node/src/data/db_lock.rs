@@ -47,6 +47,7 @@ pub(super) async fn lock_aside_database(
     acquire_lock(runner, database).await
 }
 
+/// Starts a lock holder for `database`. A missing database needs no lock.
 async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
     if runner.is_missing(database).await? {
         return Ok(());

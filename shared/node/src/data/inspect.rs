@@ -121,8 +121,7 @@ async fn run_commands(
     {
         commands.push(vec!["tree", wal, "--if-there"]);
     }
-    // `probe` tests writing. It follows the reads of the data, because a failed command stops the later
-    // ones.
+    // `probe` tests writing. It runs after the reads, because the helper stops at the first error.
     commands.push(vec!["probe", data_dir]);
     if let Some(parent) = wal_parent.as_deref() {
         commands.push(vec!["tree", parent, "--flat", "--if-there"]);
@@ -138,6 +137,8 @@ async fn run_commands(
     runner.run(&commands.join(&"--"), None).await
 }
 
+/// Derives the data's size, the free space and the obstacles from the output of `run_commands`.
+/// Failed commands are ignored if the data directory is missing, because it is created again.
 fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataInspection {
     let mut inspection = DataInspection::new(paths);
     let (view, obstacles) = (&mut inspection.view, &mut inspection.obstacles);
@@ -231,13 +232,13 @@ fn record_entry(view: &mut DataView, stat: &Stat, paths: &DataPaths) {
     }
 }
 
-/// Whether a mount below the data directory is inside a directory that is renamed, or above one, where
-/// the helper's walk does not enter. Any other, such as one for snapshots, is left alone.
+/// Whether a mount below the data directory holds data that must be set aside. The helper does not
+/// list the contents of mounts. An unrelated mount, such as one for snapshots, does no harm.
 fn hides_data(mount: &str, paths: &DataPaths) -> bool {
     let is_inside = |path: &str, directory: &str| path.starts_with(&format!("{directory}/"));
-    let mut renamed = paths.dirs_to_set_aside().into_iter();
+    let mut renamed_dirs = paths.dirs_to_set_aside().into_iter();
     is_inside(mount, &paths.data_dir)
-        && renamed.any(|path| is_inside(mount, &path) || is_inside(&path, mount))
+        && renamed_dirs.any(|path| is_inside(mount, &path) || is_inside(&path, mount))
 }
 
 fn split_data_obstacle(place: &str, mount: &str) -> Obstacle {
@@ -248,8 +249,8 @@ fn split_data_obstacle(place: &str, mount: &str) -> Obstacle {
     )
 }
 
-/// Reports a file system mounted inside `path`. It would stay in place when that is renamed, and the
-/// new member would find its content.
+/// Reports a file system mounted inside `path`. The mount would stay in place when `path` is
+/// renamed, and the new member would find the old content.
 pub fn nested_mount_obstacle(place: &str, path: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::DataMountPoint,
@@ -284,6 +285,8 @@ fn command_obstacle(place: &str, command: &str, path: &str, tried: &str, errno: 
     Obstacle::new(RefusalId::HelperFailed, sentence, remedy)
 }
 
+/// Checks that the data, member or WAL directory is a real directory, and that the last two can be
+/// renamed. A missing one is no obstacle.
 fn stat_obstacle(
     stat: &Stat,
     paths: &DataPaths,

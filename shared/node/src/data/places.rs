@@ -78,7 +78,7 @@ impl DataPaths {
         }
     }
 
-    /// The directory that is set aside: `member/`, or the one that contains it.
+    /// The directory that is set aside: `member/`, or with `is_nested` its parent `etcd/`.
     pub fn member_dir(&self) -> String {
         self.in_data_dir(if self.is_nested { "etcd" } else { "member" })
     }
@@ -122,6 +122,7 @@ impl DataPaths {
         self.data_dir = to;
     }
 
+    /// The parent of a separate WAL directory, or `None` if the WAL is inside `member/`.
     pub(crate) fn wal_parent(&self) -> Option<String> {
         let wal = self.wal_dir.as_deref()?;
         let parent = wal.rsplit_once('/').map_or("/", |(parent, _)| parent);

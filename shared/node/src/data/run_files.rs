@@ -29,6 +29,7 @@ pub async fn write_lock(
     paths: &DataPaths,
     holder: &LockHolder,
 ) -> Result<(), NodeError> {
+    // Creating the file takes the lock. If the file exists, check below whose lock it is.
     if write(runner, paths, names::LOCK_FILE, holder, IfExists::Keep).await? {
         return Ok(());
     }
@@ -37,7 +38,7 @@ pub async fn write_lock(
     let bytes = node_helper::read_content(&lines, &path).unwrap_or_default();
     let existing = parse_lock(&bytes);
     if existing.run == holder.run {
-        // An earlier process of this run left it. The caller has checked that that process has exited.
+        // An earlier process of this run left the lock. The caller has checked that it has exited.
         let written = write(runner, paths, names::LOCK_FILE, holder, IfExists::Replace).await;
         return written.map(drop);
     }
@@ -50,8 +51,8 @@ pub async fn write_lock(
     Err(Refusal::new(RefusalId::AnotherReplace, sentence, remedy).into())
 }
 
-/// Creates the directory for the lock file if it was moved away, or if etcd has never run. It gets the
-/// owner of its parent, in which etcd would have created it.
+/// Creates a missing data directory, so that it can hold the lock file. It may have been moved
+/// away, or etcd has never run. It gets the owner of its parent, where etcd would have created it.
 pub async fn create_data_dir(
     runner: &dyn HelperRunner,
     paths: &DataPaths,

@@ -29,7 +29,7 @@ pub(super) fn required_paths(config: &EtcdConfig) -> Vec<String> {
     paths.into_iter().map(str::to_owned).collect()
 }
 
-/// The obstacle for those of the files that are known to be missing. This is a separate run of the
+/// Returns an obstacle if any of `files` is known to be missing. This is a separate run of the
 /// helper, because a run ends at its first error and the data directory may be missing too.
 pub(super) async fn check_missing(
     runner: &dyn HelperRunner,
@@ -50,6 +50,7 @@ fn path_prefixes(path: &str) -> impl Iterator<Item = &str> {
     directories.map(|(end, _)| &path[..end]).chain([path])
 }
 
+/// Reports the files that `stat` shows to be missing or to be directories, if there are any.
 fn obstacle(lines: &[Outcome], files: &[String], place: &str) -> Option<Obstacle> {
     let kind_of = |path: &str| find_stat(lines, path).map(|stat| stat.kind);
     let problem = |file: &String| {

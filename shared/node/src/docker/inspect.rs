@@ -29,6 +29,7 @@ const LOG_LINES: u32 = 600;
 const RESTART_LOG_LINES: u32 = 1000;
 
 impl DockerNode {
+    /// Inspects the container, its settings and its data. Without a container, it reports `Absent`.
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let containers = self.containers().await?;
         let mut view = NodeView {
@@ -98,7 +99,7 @@ impl DockerNode {
         let is_volatile = |mount: &Mount| mount.kind != "bind" && mount.kind != "volume";
         let mut inspection = DataInspection::new(paths);
         if data_mounts.is_empty() {
-            // No other container can see the data, so assume that it exists.
+            // The helper cannot see data in the container's own layer, so assume that it exists.
             inspection.view.in_container_layer = true;
             inspection.view.member_present = true;
             if let Some(aside) = &paths.aside_dir {
@@ -167,6 +168,7 @@ impl DockerNode {
         Err(Obstacle::new(RefusalId::HelperFailed, why, remedy))
     }
 
+    /// Runs `etcd --version` in the member's image. The result is cached, even if it is `None`.
     async fn etcd_version(&self, inspect: &Value) -> Option<Version> {
         if let Some(cached) = self.cache.borrow().version {
             return cached;

@@ -22,7 +22,7 @@ pub struct Docker;
 impl NodeKind for Docker {
     fn matches(&self, request: &NodeRequest<'_>) -> bool {
         request.process.is_some_and(|process| {
-            // The kubelet would immediately re-create a pod's container.
+            // `k8s_` marks a pod's container, which the kubelet would immediately re-create.
             process.kind == ProcessKind::DockerContainer && !process.name.starts_with("k8s_")
         })
     }
@@ -38,7 +38,8 @@ impl NodeKind for Docker {
         Ok(Box::new(node) as Box<dyn MemberManager>)
     }
 
-    /// If every engine responds and one has no etcd container, the target's container was deleted.
+    /// Explains that the target has no container, if every engine responded and one has no etcd
+    /// container. Otherwise returns `None`, because an engine that failed could have it.
     fn missing_process_refusal(&self, request: &NodeRequest<'_>) -> Option<Refusal> {
         let name = request.target_name;
         let engine_notes = &request.observation.access.without_process;
@@ -69,6 +70,7 @@ impl NodeKind for Docker {
     }
 }
 
+/// Connects to the engine on which `process` was seen, through the node's connection if it has one.
 async fn connect_engine(
     settings: &Settings,
     process: &ProcessObservation,

@@ -2,6 +2,9 @@
 
 //! Implements [`MemberManager`] for a Docker container. Docker cannot change a container's command,
 //! so the old container is renamed (set aside) and a copy with the new settings takes its name.
+//!
+//! The *template* is the current container, or else the newest one that was set aside. The *runner*
+//! runs the node helper on the data. There is none if the data is in the container's own layer.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -58,16 +61,17 @@ impl MemberManager for DockerNode {
         self.cache.borrow_mut().dependents = None;
     }
 
+    /// Records the container for a rollback, with scripts that create it with and without `join`.
     async fn definition(&self, join: &JoinSettings) -> Result<MemberDefinition, NodeError> {
         let template = self.template().await?;
-        let has_file = template.settings_file.is_some();
+        let has_settings_file = template.settings_file.is_some();
         let inspect = template.inspect;
         let process = process_from_inspect(&inspect, self.engine.host());
         let policy = &inspect["HostConfig"]["RestartPolicy"];
         let source = self.fetch_source(&inspect).await?;
         let unchanged = definition::request_unchanged(&source);
         let before = unchanged.map_err(|error| self.unexpected(error))?;
-        let after = if has_file {
+        let after = if has_settings_file {
             // The settings are in the config file, so the container does not change.
             before.clone()
         } else {
@@ -119,11 +123,12 @@ impl MemberManager for DockerNode {
         }
     }
 
+    /// Stops the container, and locks the database so that no etcd can open it.
     async fn stop(&self) -> Result<(), NodeError> {
         let template = self.template().await?;
         self.invalidate_data_cache();
-        // A new helper container sees anything that was mounted or moved since the first inspection. It
-        // starts while etcd is stopping.
+        // Replace the helper container, because only a new one sees what was mounted or moved since
+        // the first inspection. The new one starts while etcd is stopping.
         self.connections.close_all();
         let runner = self.runner(&template).await?;
         let ready = async {
@@ -140,6 +145,8 @@ impl MemberManager for DockerNode {
         }
     }
 
+    /// Edits etcd's config file, or else sets the container aside and creates one with `join`.
+    /// `stamp` is the timestamp in the backup's name. A container that is already right is kept.
     async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError> {
         let template = self.template().await?;
         let containers = &template.containers;
@@ -176,12 +183,14 @@ impl MemberManager for DockerNode {
             let backup_name = names::unused_set_aside_name(&self.container, stamp, taken, &now);
             self.engine.rename_container(id, &backup_name).await?;
         }
+        // Before API 1.44, a create request can name only one network.
         let all_networks = source.engine.supports_api(1, 44);
         let created = create(&self.engine, &self.container, &request, all_networks).await;
         self.invalidate_data_cache();
         created.map(drop).map_err(NodeError::from)
     }
 
+    /// Unlocks the database, and starts the current container with the saved restart policy.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         let containers = self.containers().await?;
         self.unlock_database(&containers).await?;
@@ -213,13 +222,15 @@ impl MemberManager for DockerNode {
         self.undo_definition(saved, stamp).await
     }
 
+    /// Gives the saved container its name and restart policy back, and starts it if it was running.
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         let containers = self.containers().await?;
         self.unlock_database(&containers).await?;
         let id = saved.id.as_deref().unwrap_or_default();
-        let has_id = |found: &Option<Value>| found.as_ref().is_some_and(|it| it["Id"] == id);
-        if !has_id(&containers.current) {
-            if containers.current.is_some() || !has_id(&containers.newest_set_aside) {
+        let is_saved_container =
+            |found: &Option<Value>| found.as_ref().is_some_and(|it| it["Id"] == id);
+        if !is_saved_container(&containers.current) {
+            if containers.current.is_some() || !is_saved_container(&containers.newest_set_aside) {
                 return Err(self.unexpected("another container now has its name"));
             }
             self.engine.rename_container(id, &self.container).await?;
@@ -229,7 +240,7 @@ impl MemberManager for DockerNode {
             if let Some(current) = &containers.current
                 && may_be_stopping(current, saved)
             {
-                self.engine.stop_container(id, None).await?;
+                self.engine.stop_container(id, /* grace */ None).await?;
             }
             self.start(saved).await
         } else {
@@ -261,6 +272,7 @@ impl MemberManager for DockerNode {
         }
     }
 
+    /// Lists the containers and data that runs have set aside, and the copies in `--aside-dir`.
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
         let template = self.template().await?;
         let mounted = mounts::from_inspect(&template.inspect);
@@ -344,10 +356,10 @@ impl DockerNode {
         let id = template.current_id().unwrap_or_default();
         let has_restart_policy = is_auto_restart(restart_policy(current).0);
         if has_restart_policy {
-            // An engine rejects this between two restarts (moby: "cannot update a stopped
+            // An engine rejects the update between two restarts (moby: "cannot update a stopped
             // container"), so it is repeated after the stop.
             let updated = self.engine.set_restart_policy(id, "no", 0).await;
-            // This is how podman 4 responds to an unknown API path.
+            // podman 4 lacks the update call, and responds with one of these errors.
             if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = updated {
                 let why = "this engine cannot change a restart policy, so a stopped container \
                            could come back (podman 5 can)";
@@ -358,7 +370,7 @@ impl DockerNode {
             let path = format!("/containers/{}/unpause", docker_client::escape_segment(id));
             self.engine.post(&path).await?;
         }
-        self.engine.stop_container(id, None).await?;
+        self.engine.stop_container(id, /* grace */ None).await?;
         self.engine
             .wait_container(id, /* until_removed */ false, STOP_DEADLINE)
             .await?;

@@ -9,7 +9,7 @@ use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement, etcd_pod};
 
 /// Finds the static pods of kubeadm and kind, which have the label `component=etcd` and are configured
 /// by flags (kubernetes cmd/kubeadm/app/phases/etcd/local.go). RKE2 uses the same label with a
-/// configuration file, so it must be checked first.
+/// configuration file, so `rke2::find` must run before this function.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let etcd_pods: Vec<EtcdPod> = objects
         .pods_with_label("kube-system", "component", "etcd")
@@ -41,11 +41,14 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
 /// Whether a pod belongs to the main etcd. The manifest of a second etcd for events is usually a copy
 /// with the same label.
 fn is_main(pod: &EtcdPod, etcd_pods: &[EtcdPod]) -> bool {
-    let on_node = Vec::from_iter(etcd_pods.iter().filter(|other| other.node == pod.node));
-    let configs: Vec<&EtcdConfig> = on_node.iter().map(|other| &other.process.config).collect();
+    let pods_on_node = Vec::from_iter(etcd_pods.iter().filter(|other| other.node == pod.node));
+    let configs: Vec<&EtcdConfig> = pods_on_node
+        .iter()
+        .map(|other| &other.process.config)
+        .collect();
     // No client ports are known, so the target is the etcd with the lowest port that is not for events.
     let is_in_target = in_target_cluster(&configs, &[]);
-    let mut candidates = on_node.iter().zip(is_in_target);
+    let mut candidates = pods_on_node.iter().zip(is_in_target);
     candidates.any(|(other, belongs)| belongs && other.name == pod.name)
 }
 
