@@ -51,7 +51,9 @@ impl<'a> ClusterView<'a> {
     pub fn is_slower_than_leader(&self, member: &MemberView<'_>) -> bool {
         let leader = self.current_leader().and_then(|it| self.fsync_time(it));
         let times = self.fsync_time(member).zip(leader);
-        times.is_some_and(|(own, leader)| own > FAST_FSYNC && own / 2 > leader)
+        times.is_some_and(|(member_time, leader)| {
+            member_time > FAST_FSYNC && member_time / 2 > leader
+        })
     }
 
     /// Whether the member could overwrite good data, because a leader sends its database to any follower

@@ -129,11 +129,11 @@ impl ClusterView<'_> {
     /// Whether only the database's contents can show if a defragmentation would clear the alarm.
     pub fn needs_contents(&self) -> bool {
         self.has_nospace_alarm()
-            && self.voters().any(|it| it.stays_full(1.0))
+            && self.voters().any(|it| it.stays_full(/* share */ 1.0))
             && self.defrag_blockers().is_empty()
     }
 
-    /// The advice for an alarm that a defragmentation would not clear.
+    /// Returns the advice for a NOSPACE alarm, or `None` if a defragmentation may clear it.
     pub(crate) fn live_data_remedy(&self) -> Option<Remedy> {
         let contents = self.observation.contents.as_ref();
         // Pages are rarely less than a third full. If the current values take less than a third of the
@@ -153,14 +153,16 @@ impl ClusterView<'_> {
         Some(self.full_quota_remedy(reason, contents))
     }
 
-    /// The refusal to disarm the alarm. `only` is the member to which the run was limited.
+    /// Refuses to disarm the alarm while a voter is nearly full. `only_member` is set if the run
+    /// defragmented just that member.
     pub fn over_quota_refusal(
         &self,
-        only: Option<MemberId>,
+        only_member: Option<MemberId>,
         contents: Option<&Contents>,
     ) -> Option<Refusal> {
         let full = || self.voters().filter(|member| member.is_nearly_full());
-        let Some(member) = full().find(|member| only.is_none_or(|id| id == member.id())) else {
+        let Some(member) = full().find(|member| only_member.is_none_or(|id| id == member.id()))
+        else {
             let sentence = format!(
                 "the alarm stays active, because these members are still nearly full: {}",
                 labels(full())
@@ -184,6 +186,7 @@ impl ClusterView<'_> {
         Some(Refusal::new(RefusalId::OverQuota, sentence, text).with_commands(commands))
     }
 
+    /// Advises raising the quota and then deleting data. The text starts with `reason`.
     fn full_quota_remedy(&self, reason: &str, contents: Option<&Contents>) -> Remedy {
         let bytes = self.suggested_quota();
         let (raise, command) = match self.quota_owner() {
@@ -229,7 +232,8 @@ impl ClusterView<'_> {
         }
     }
 
-    /// Doubles the smallest quota until a third of it is free, and exceeds 8 GiB only as far as necessary.
+    /// Doubles the smallest quota until a third of it is free. The result is capped at 8 GiB, or at
+    /// the largest database plus 25% if that is more.
     fn suggested_quota(&self) -> u64 {
         let quotas = || self.voters().filter_map(MemberView::quota_bytes);
         let sizes = self.voters().map(MemberView::database_bytes);
@@ -347,9 +351,9 @@ impl ClusterView<'_> {
         let others = self.voters().filter(|it| it.id() != id);
         let down = labels(others.filter(|it| !it.health.is_healthy()));
         let is_healthy = self.member(id).is_some_and(|it| it.health.is_healthy());
-        let is_dispensable =
+        let cannot_break_quorum =
             self.quorum.healthy_voters >= self.quorum.quorum || self.quorum_is_lost();
-        if down.is_empty() || (!is_healthy && is_dispensable) {
+        if down.is_empty() || (!is_healthy && cannot_break_quorum) {
             return self.access_refusal();
         }
         let sentence = format!(

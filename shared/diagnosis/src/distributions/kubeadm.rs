@@ -42,13 +42,14 @@ impl Procedures for Kubeadm {
         "/etc/kubernetes/pki, which has the CA keys, and any encryption configuration of the API server"
     }
 
+    /// Renews with kubeadm and restarts the control plane. kubeadm needs the CA's key on each node,
+    /// so without it this falls back to openssl, which can sign on another node.
     fn renew_certificates<'a>(
         &self,
         view: &ClusterView<'a>,
         due: &[DueCertificates<'_, 'a>],
     ) -> Remedy {
         let mut files = due.iter().flat_map(|(_, files)| files);
-        // kubeadm needs the CA's key on each node, whereas openssl can sign on another node.
         if files.any(|file| file.signing.is_none()) {
             let can_sign = |(member, files): &DueCertificates<'_, '_>| {
                 files.iter().all(|file| view.can_reissue(member, file))

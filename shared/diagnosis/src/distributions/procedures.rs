@@ -102,7 +102,7 @@ pub trait Procedures {
             .collect()
     }
 
-    /// Returns a line for procedures whose commands were tested, but not on this distribution.
+    /// Returns a warning line if the shared procedures were never run on this distribution.
     fn caveat(&self) -> Option<String> {
         self.member_procedures()
             .map(|_| "\nWe have not run these steps on this distribution.".to_owned())

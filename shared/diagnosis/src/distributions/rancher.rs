@@ -79,6 +79,7 @@ impl Procedures for Rancher {
         Some(Remedy::new("follow these steps", []))
     }
 
+    /// Restarts the servers, which renews their certificates, and saves a new kubeconfig.
     fn renew_certificates<'a>(
         &self,
         view: &ClusterView<'a>,

@@ -41,9 +41,15 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
                     let name = program.rsplit('/').next().unwrap_or(program);
                     // `docker exec` and similar commands are only used to run etcdctl.
                     let inner = arguments.iter().position(|it| it.ends_with("etcdctl"));
-                    let (own, inner) = arguments.split_at(inner.unwrap_or(arguments.len()));
+                    let (outer, inner) = arguments.split_at(inner.unwrap_or(arguments.len()));
 
-                    found.push([name].iter().chain(own).map(ToString::to_string).collect());
+                    found.push(
+                        [name]
+                            .iter()
+                            .chain(outer)
+                            .map(ToString::to_string)
+                            .collect(),
+                    );
                     inner
                 }
             };

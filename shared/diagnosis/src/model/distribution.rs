@@ -37,7 +37,7 @@ impl Distribution {
             (suffix.len() == 8 && suffix.bytes().all(|c| c.is_ascii_hexdigit())).then_some(node)
         }
         self.joins_automatically()
-            && node(one).is_some_and(|own| own == other || Some(own) == node(other))
+            && node(one).is_some_and(|name| name == other || Some(name) == node(other))
     }
 
     pub fn name(self) -> &'static str {

@@ -50,8 +50,8 @@ impl HostFacts {
             let addresses = file.facts.ip_addresses.iter();
             let certified = addresses.flat_map(|it| it.parse::<IpAddr>());
             let certified = Vec::from_iter(certified.filter(|it| !it.is_loopback()));
-            let mut own = self.addresses.iter();
-            let matches_host = own.any(|it| certified.contains(&it.address));
+            let mut host_addresses = self.addresses.iter();
+            let matches_host = host_addresses.any(|it| certified.contains(&it.address));
             let can_compare = !certified.is_empty() && !self.addresses.is_empty();
             file.facts.needs_renewal(now) || (can_compare && !matches_host)
         })

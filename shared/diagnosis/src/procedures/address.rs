@@ -24,9 +24,9 @@ impl<'a> ClusterView<'a> {
             false => "Correct the member list. The data is not changed.",
         });
         if moves.iter().any(|(_, change)| change.has_old_settings)
-            && let Some(own) = procedures.change_address(self, moves)
+            && let Some(remedy) = procedures.change_address(self, moves)
         {
-            return Remedy::new(format!("{text} {}", own.text), own.commands);
+            return Remedy::new(format!("{text} {}", remedy.text), remedy.commands);
         }
         if let Some(obstacle) = moves
             .iter()
@@ -87,7 +87,7 @@ impl<'a> ClusterView<'a> {
         commands
     }
 
-    /// The step for which no command can be printed.
+    /// Describes a step that the user must do by hand. `None` if commands can do everything.
     fn manual_step(&self, member: &MemberView<'_>, moved: &AddressChange) -> Option<String> {
         let name = member.label();
         let Some(new) = &moved.new else {
@@ -138,13 +138,13 @@ impl<'a> ClusterView<'a> {
         // RKE2 and k3s add the node's address themselves when they start.
         let distribution = self.observation.distribution();
         let is_automatic = distribution.is_some_and(Distribution::joins_automatically);
-        let is_served = match role {
+        let needs_address = match role {
             CertificateRole::ApiServer => {
                 distribution == Some(Distribution::Kubeadm) && !is_loopback(&moved.old)
             }
             role => !member.hosts_to_certify(role).is_empty(),
         };
-        Vec::from_iter(moved.new.clone().filter(|_| is_served && !is_automatic))
+        Vec::from_iter(moved.new.clone().filter(|_| needs_address && !is_automatic))
     }
 
     fn member_update_command(
@@ -170,17 +170,18 @@ impl<'a> ClusterView<'a> {
     fn rewrite_settings(
         &self,
         member: &MemberView<'_>,
-        own: &AddressChange,
+        own_change: &AddressChange,
         moves: &[(&MemberView<'_>, AddressChange)],
     ) -> String {
         let changes = moves.iter().map(|(_, change)| change);
         let all = changes.filter(|change| !is_loopback(&change.old));
-        // If nodes have swapped addresses, one substitution would undo another, so only `own` is applied.
+        // If a node took another's old address, substitutions would cascade. Use only `own_change`
+        // then.
         let is_chained = all
             .clone()
             .any(|a| all.clone().any(|b| a.new.as_ref() == Some(&b.old)));
         let substitutions = all
-            .filter(|change| !is_chained || *change == own)
+            .filter(|change| !is_chained || *change == own_change)
             .filter_map(|change| substitution(&change.old, change.new.as_ref()?));
         let script = substitutions.collect::<Vec<_>>().join(";");
         let files = member.host().map_or(&[][..], |host| &host.settings_files);

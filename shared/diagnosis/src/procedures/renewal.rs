@@ -26,14 +26,15 @@ impl<'a> ClusterView<'a> {
         remedy
     }
 
+    /// Signs the due files again, CAs first, and names the members for which that is impossible.
     pub(crate) fn renew_with_openssl(&self, due: &[DueCertificates<'_, 'a>]) -> Remedy {
         let lacks_key = |(member, files): &&DueCertificates<'_, '_>| {
             files.is_empty() || files.iter().any(|file| !self.can_reissue(member, file))
         };
-        let manual = labels(due.iter().filter(lacks_key).map(|(member, _)| *member));
+        let manual_members = labels(due.iter().filter(lacks_key).map(|(member, _)| *member));
         let mut commands = self.reissue_all(due, |file| file.role == CertificateRole::Ca);
         commands.extend(self.reissue_all(due, |file| file.role != CertificateRole::Ca));
-        let mut text = match manual.as_str() {
+        let mut text = match manual_members.as_str() {
             "" => "These commands sign them again on a node that has the CA's key.".to_owned(),
             names => format!(
                 "Issue new certificates for {names} from the same CA. Commands are printed only if a \
@@ -46,7 +47,7 @@ impl<'a> ClusterView<'a> {
         } else {
             text += " etcd reads its CA only at startup, so restart the members afterwards, and \
                      give the new CA file to every client.";
-            let restarts = due.iter().filter(|_| manual.is_empty());
+            let restarts = due.iter().filter(|_| manual_members.is_empty());
             commands.extend(restarts.filter_map(|(member, _)| {
                 Some(self.script_on_member(member, &self.restart_service(member)?))
             }));

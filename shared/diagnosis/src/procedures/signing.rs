@@ -27,7 +27,7 @@ impl ClusterView<'_> {
     }
 
     pub(crate) fn can_reissue(&self, member: &MemberView<'_>, file: &CertificateFile) -> bool {
-        self.reissue(member, file, &[]).is_some()
+        self.reissue(member, file, /* new_hosts */ &[]).is_some()
     }
 
     /// Returns the command that issues `file` again, if a member's node has the CA's key. If that
@@ -39,7 +39,7 @@ impl ClusterView<'_> {
         new_hosts: &[String],
     ) -> Option<String> {
         let (key, ca) = match (&file.signing, &file.request) {
-            (Some(own), _) => (Some(&own.key), &own.ca),
+            (Some(signing), _) => (Some(&signing.key), &signing.ca),
             (None, request) => request.as_ref().map(|it| (it.key.as_ref(), &it.ca))?,
         };
         let path = quote(&file.path);

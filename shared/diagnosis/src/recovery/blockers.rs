@@ -81,6 +81,7 @@ impl Evidence {
         sound.clone().count() > 0 && sound.all(|member| member.has_moved)
     }
 
+    /// Refuses if a quorum with intact data is already running, or only needs to be started.
     fn intact_majority(&self) -> Option<Refusal> {
         if self.have_all_moved() {
             return None;
@@ -121,10 +122,12 @@ impl Evidence {
         Some(Refusal::new(RefusalId::MembersIntact, sentence, remedy))
     }
 
+    /// Refuses if the unreachable members could form a quorum beside the recovered cluster.
     fn unreachable_majority(&self) -> Option<Refusal> {
         let is_unreachable = |member: &Candidate| member.presence == Presence::Unreachable;
         let names = self.names_where(|member| self.may_vote(member) && is_unreachable(member));
-        // Only reached members rule out another quorum. Otherwise `--destroyed` must name every missing one.
+        // Members given with `--destroyed` do not count as reached. So unless every quorum needs a
+        // reached member, the user must declare all the unreachable ones destroyed.
         if names.is_empty() || self.covers_every_quorum(|member| member.presence.is_reached()) {
             return None;
         }
@@ -165,6 +168,7 @@ impl Evidence {
         Some(Refusal::new(id, sentence, remedy))
     }
 
+    /// Refuses a source that is missing, is ambiguous, or loses data without the user's consent.
     fn unfit_source(&self, accepts_data_loss: bool) -> Option<Refusal> {
         let Some(source) = self.source() else {
             let name = self.requested_source.map(|at| &self.candidates[at].name);
@@ -217,7 +221,7 @@ impl Evidence {
             requested_source: None,
             ..self.clone()
         };
-        let continuing = (0..self.candidates.len()).find(|member| {
+        let member_to_replay = (0..self.candidates.len()).find(|member| {
             self.replay_source(*member)
                 .is_some_and(|other| self.members_ahead_of(other).is_empty())
         });
@@ -228,7 +232,7 @@ impl Evidence {
             .is_some_and(|best| automatic.members_ahead_of(best).is_empty())
         {
             "to keep it, omit `--source` and `--snapshot`".to_owned()
-        } else if let Some(member) = continuing {
+        } else if let Some(member) = member_to_replay {
             let name = base::shell::quote(&self.candidates[member].name);
             format!("to replay it on top of the snapshot, add `--source {name}`")
         } else {

@@ -24,7 +24,7 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
     let usable = outcomes.iter().filter_map(|evidence| {
         let (position, source) = evidence.requested_source.zip(evidence.source())?;
         let member = &evidence.candidates[position];
-        // Its log alone would not say which of the databases is meant.
+        // If the choice is between databases, a member without a sound one offers nothing.
         let is_ambiguous = evidence.databases_disagree && member.database.is_none();
         if is_ambiguous {
             return None;
@@ -42,11 +42,12 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
     usable.sort_by_key(|it| (it.lost.len(), Reverse(it.member.log.map(|log| log.end))));
     let mut chosen: Vec<Outcome<'_>> = Vec::new();
     for outcome in usable {
+        // Skip a member whose history and database an earlier choice already represents.
         let is_covered = chosen.iter().any(|earlier| {
-            let seen = &earlier.evidence.candidates[outcome.position];
+            let compared = &earlier.evidence.candidates[outcome.position];
             earlier.member.history == Lineage::Same
-                && seen.history == Lineage::Same
-                && !seen.has_other_database
+                && compared.history == Lineage::Same
+                && !compared.has_other_database
         });
         if !is_covered {
             chosen.push(outcome);

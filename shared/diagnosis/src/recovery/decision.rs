@@ -60,14 +60,14 @@ impl Evidence {
     /// The data to restore: the log with the highest term and then index that can be replayed,
     /// unless a database is further ahead.
     pub fn source(&self) -> Option<Source> {
-        let alone = |base| Source { base, log: None };
+        let without_log = |base| Source { base, log: None };
         if self.salvage.is_some() {
-            return Some(alone(BaseData::Salvaged));
+            return Some(without_log(BaseData::Salvaged));
         }
         if self.snapshot.is_some() {
             return match self.requested_source {
                 Some(member) => self.replay_source(member),
-                None => Some(alone(BaseData::Snapshot)),
+                None => Some(without_log(BaseData::Snapshot)),
             };
         }
         let is_eligible = |member: &usize| match self.requested_source {
@@ -85,10 +85,10 @@ impl Evidence {
             .max_by_key(|(_, applied)| *applied);
         match (replay, database) {
             (Some((_, end, _)), Some((member, applied))) if applied > end.index => {
-                Some(alone(BaseData::Member(member)))
+                Some(without_log(BaseData::Member(member)))
             }
             (Some((.., source)), _) => Some(source),
-            (None, database) => database.map(|(member, _)| alone(BaseData::Member(member))),
+            (None, database) => database.map(|(member, _)| without_log(BaseData::Member(member))),
         }
     }
 
@@ -109,13 +109,13 @@ impl Evidence {
         let log = self
             .log(member)
             .filter(|_| self.candidates[member].role == Role::Voter)?;
-        let reach = log.replayable_from?..=log.end.index;
+        let replayable_indexes = log.replayable_from?..=log.end.index;
         let source = |base| Source {
             base,
             log: Some(member),
         };
         if let Some(snapshot) = self.snapshot {
-            return reach
+            return replayable_indexes
                 .contains(&snapshot.applied_index)
                 .then(|| source(BaseData::Snapshot));
         }
@@ -128,7 +128,7 @@ impl Evidence {
                     .log
                     .is_some_and(|own| own.end.term == log.end.term && applied <= own.end.index)
                 || self.holds_every_write(log);
-            let fits = reach.contains(&applied) && is_same_history;
+            let fits = replayable_indexes.contains(&applied) && is_same_history;
             let is_related = other == member
                 || (owner.history != Lineage::Different && !owner.has_other_database);
             let rank = (owner.is_database_verified, other == member, applied, other);
@@ -212,21 +212,25 @@ impl Evidence {
 
     /// Why the replay of a complete log may still miss a write.
     fn doubt_about(&self, source: Source) -> Option<Uncertainty> {
-        let on_release = |member: &Candidate, releases: Releases| {
-            let is_affected = member.version.is_none_or(|own| releases.contains(own));
+        let doubt_if_affected = |member: &Candidate, releases: Releases| {
+            let is_affected = member.version.is_none_or(|it| releases.contains(it));
             is_affected.then(|| Uncertainty::UnsafeRelease(vec![member.name.clone()]))
         };
-        let of_database = || match source.base {
+        let database_doubt = || match source.base {
             BaseData::Member(member) => match &self.candidates[member] {
-                owner if owner.is_database_verified => on_release(owner, INCONSISTENT_AFTER_CRASH),
+                owner if owner.is_database_verified => {
+                    doubt_if_affected(owner, INCONSISTENT_AFTER_CRASH)
+                }
                 owner => Some(Uncertainty::HistoriesUnverified(vec![owner.name.clone()])),
             },
             BaseData::Snapshot | BaseData::Empty | BaseData::Salvaged => None,
         };
         let only_voter = source.log.filter(|_| self.quorum() == 1);
         only_voter
-            .and_then(|voter| on_release(&self.candidates[voter], SINGLE_VOTER_ACKNOWLEDGES_EARLY))
-            .or_else(of_database)
+            .and_then(|voter| {
+                doubt_if_affected(&self.candidates[voter], SINGLE_VOTER_ACKNOWLEDGES_EARLY)
+            })
+            .or_else(database_doubt)
     }
 
     /// Whether `log` has every acknowledged write. A quorum stored each acknowledged write, so one
@@ -265,8 +269,8 @@ impl Evidence {
         let chosen = self.requested_source.map(|at| &self.candidates[at]);
         let chosen = chosen.filter(|_| self.salvage.is_none());
         let is_incomparable = |member: &Candidate| {
-            // The remains of a damaged log can be too short to show that there are several.
             let has_unverified_log = member.log.is_some() && member.history == Lineage::Unverified;
+            // The remains of a damaged log can be too short to reveal that the histories differ.
             let may_be_split = self.is_split() || (end.is_none() && has_unverified_log);
             chosen.filter(|_| may_be_split).is_some_and(|chosen| {
                 let both_same = chosen.history == Lineage::Same && member.history == Lineage::Same;
@@ -296,10 +300,11 @@ impl Evidence {
             }
             Some(end) => {
                 // Entries that only a learner has were never acknowledged.
-                let counts = member.role != Role::Learner
+                let may_be_acknowledged = member.role != Role::Learner
                     || !self.is_membership_settled
                     || !self.covers_every_quorum(has_complete_log);
-                let is_ahead = |log: Log| (counts && log.end > end) || log.commit > end.index;
+                let is_ahead =
+                    |log: Log| (may_be_acknowledged && log.end > end) || log.commit > end.index;
                 member.log.is_some_and(is_ahead)
                     || member.last_committed_write > end.index
                     || databases_of(member).any(|database| database.applied_index > end.index)
@@ -308,6 +313,7 @@ impl Evidence {
         })
     }
 
+    /// While the member list is unsettled, any member may be a voter.
     pub(super) fn may_vote(&self, member: &Candidate) -> bool {
         member.role == Role::Voter || !self.is_membership_settled
     }

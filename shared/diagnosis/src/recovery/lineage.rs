@@ -18,6 +18,7 @@ pub(super) struct Lineages {
 }
 
 impl Survey<'_> {
+    /// Compares every member with the `--source` member, or else with the most advanced log.
     pub(super) fn lineages(&self) -> Lineages {
         // The order is reversed so that the first member wins a tie in `max_by_key`.
         let with_log = (0..self.members.len())
@@ -73,6 +74,7 @@ impl Survey<'_> {
 }
 
 impl MemberFacts<'_> {
+    /// Compares the logs. If they are inconclusive, the databases can still show a conflict.
     fn compare(&self, other: &Self) -> Lineage {
         let by_log = match self.log.zip(other.log) {
             Some((a, b)) if a.cluster_id != b.cluster_id => Lineage::Different,
@@ -106,7 +108,8 @@ impl MemberFacts<'_> {
         revision.or_else(estimate).unwrap_or(0)
     }
 
-    /// Whether it may hold writes that are not part of `history`.
+    /// Whether it may hold writes that `history` lacks. If `history` is `None` or shares no past
+    /// with this member's log, any write counts.
     pub(super) fn has_writes_outside(&self, history: Option<&WalHistory>) -> bool {
         let pair = self.history().zip(history);
         if let Some((own, other)) = pair.filter(|(own, other)| share_their_past(own, other)) {
@@ -175,6 +178,7 @@ fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
         let theirs = other.entry(index).filter(|theirs| *theirs != own);
         theirs.is_some_and(|theirs| theirs.term == own.term || index <= last_final_index)
     };
+    // An entry of a later term must come after every entry that was already committed.
     let ends_too_early = end.term > commit.term && end.index <= commit.index;
     ends_too_early || log.entries().any(is_replaced)
 }

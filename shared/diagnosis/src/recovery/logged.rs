@@ -6,8 +6,8 @@ use etcd_files::{Ending, WalHistory};
 
 use crate::model::{ListedMember, MemberId};
 
-/// Every member whose address the log records, including those that were removed later. A list of
-/// one means that the cluster never had another, so only a whole log can give it.
+/// Returns every member whose address the log records, even if it was removed later. A list of one
+/// would imply that the cluster never had another member, so a partial log gives none instead.
 pub fn logged_members(log: &WalHistory, ending: Ending) -> Vec<ListedMember> {
     let mut members: Vec<ListedMember> = Vec::new();
     for change in log.member_changes().iter().rev() {

@@ -20,7 +20,7 @@ pub(super) struct Membership<'s> {
     entries: Vec<ListedMember>,
     /// The members that a quorum removed.
     removed: Vec<MemberId>,
-    /// Whether a log ties the list to the history, and no log changes it afterwards.
+    /// Whether the list is final: its database matches a log, and no change is still in progress.
     pub is_settled: bool,
     /// The logs of that history.
     logs: Vec<&'s WalHistory>,
@@ -51,6 +51,7 @@ impl Survey<'_> {
 }
 
 impl<'s> Membership<'s> {
+    /// Takes the list from the best database, or else a running member, and applies logged changes.
     pub(super) fn new(survey: &'s Survey<'s>, lineages: &Lineages) -> Self {
         let by_member = lineages.by_member.iter().copied();
         let members = survey.members.iter().zip(by_member);
@@ -126,6 +127,7 @@ impl<'s> Membership<'s> {
                 (ChangeKind::Update, Some(entry)) if Some(change.position.index) <= commit => {
                     entry.peer_urls.clone_from(&change.peer_urls);
                 }
+                // The database records forced removals too, but no quorum agreed to them.
                 (ChangeKind::ForcedRemove, _) => self.removed.retain(|removed| *removed != id),
                 (ChangeKind::AddVoter | ChangeKind::AddLearner, None)
                     if is_pending && !self.removed.contains(&id) =>
@@ -240,8 +242,8 @@ impl<'s> Membership<'s> {
         members.find(|member| member.wal_member_id() == Some(entry.id))
     }
 
-    /// The members without which the reference history may have been started or continued. They
-    /// may hold the cluster's real data, and may have a quorum of their own.
+    /// Returns the indexes of the members that the reference history may have left out when it was
+    /// started or forced. They may hold the cluster's real data, and a quorum of their own.
     pub(super) fn excluded_members(&self, lineages: &[Lineage]) -> Vec<usize> {
         let changes = self.changes();
         let never_started = changes.iter().filter(|change| {
@@ -249,26 +251,29 @@ impl<'s> Membership<'s> {
             change.position.term == BOOTSTRAP_TERM
                 && logs.all(|log| log.first_start_term(change.member_id).is_none())
         });
-        let (mut absent, mut unexplained) = (Vec::new(), Vec::new());
+        let (mut excluded, mut unexplained) = (Vec::new(), Vec::new());
         for (position, member) in self.survey.members.iter().enumerate() {
             if lineages[position] == Lineage::Same {
                 continue;
             }
             let has_its_url = |change: &&MemberChange| member.has_any_peer_url(&change.peer_urls);
             if never_started.clone().any(has_its_url) {
-                absent.push(position);
+                excluded.push(position);
                 continue;
             } else if self.entry_of(member).is_some() {
                 continue;
             }
             // The address from which a member has moved is explained by that member.
-            let is_at = |entry: &ListedMember| member.has_any_peer_url(&entry.peer_urls);
-            let has_moved = !member.has_files && self.entries.iter().any(is_at);
+            let has_its_address = |entry: &ListedMember| member.has_any_peer_url(&entry.peer_urls);
+            let has_moved = !member.has_files && self.entries.iter().any(has_its_address);
+            // The member is not listed. The empty arms are the cases in which that proves nothing.
             match member.wal_member_id() {
                 _ if has_moved || self.database.is_none() => {}
                 Some(id) if self.removed.contains(&id) => {}
-                Some(_) => absent.push(position),
-                None if self.other_entries.iter().copied().any(is_at) => absent.push(position),
+                Some(_) => excluded.push(position),
+                None if self.other_entries.iter().copied().any(has_its_address) => {
+                    excluded.push(position);
+                }
                 None if changes.iter().any(has_its_url) => {}
                 None => unexplained.push(position),
             }
@@ -276,16 +281,16 @@ impl<'s> Membership<'s> {
         // A configuration often still names a machine that was removed, or that a recovery left out.
         // Each removed id without a known address can account for one such machine.
         let is_recovered = self.database.map(|db| db.state.revision) >= Some(REVISION_BUMP);
-        let unplaced = self.removed.iter().filter(|id| {
+        let removed_without_address = self.removed.iter().filter(|id| {
             let mut members = self.survey.members.iter();
             let mut with_address = changes.iter().filter(|c| !c.peer_urls.is_empty());
             !members.any(|member| member.wal_member_id() == Some(**id))
                 && !with_address.any(|change| change.member_id == id.0)
         });
-        if !is_recovered && unexplained.len() > unplaced.count() {
-            absent.extend(unexplained);
+        if !is_recovered && unexplained.len() > removed_without_address.count() {
+            excluded.extend(unexplained);
         }
-        absent.sort_unstable();
-        absent
+        excluded.sort_unstable();
+        excluded
     }
 }

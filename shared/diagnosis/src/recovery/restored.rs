@@ -15,12 +15,14 @@ impl Survey<'_> {
     /// The members whose databases list only themselves. Empty unless there are at least two, and no
     /// database lists more than one member.
     pub(super) fn separately_restored(&self) -> Vec<usize> {
-        let size = |member: &MemberFacts<'_>| member.database.as_ref().map(|db| db.members.len());
+        let list_size =
+            |member: &MemberFacts<'_>| member.database.as_ref().map(|db| db.members.len());
         let alone = self.member_indexes_where(|_, member| {
             let mut entries = member.database.iter().flat_map(|db| &db.members);
-            size(member) == Some(1) && entries.all(|entry| Some(entry.id) == member.wal_member_id())
+            list_size(member) == Some(1)
+                && entries.all(|entry| Some(entry.id) == member.wal_member_id())
         });
-        match alone.len() > 1 && self.members.iter().all(|member| size(member) <= Some(1)) {
+        match alone.len() > 1 && self.members.iter().all(|it| list_size(it) <= Some(1)) {
             true => alone,
             false => Vec::new(),
         }
@@ -31,18 +33,20 @@ impl Survey<'_> {
         let related = self.member_indexes_where(|at, member| {
             let others = self
                 .member_indexes_where(|other, facts| other != at && facts.presence.is_reached());
-            let urls: Vec<_> = others
+            let other_nodes_urls: Vec<_> = others
                 .iter()
                 .flat_map(|at| self.members[*at].peer_urls.clone())
                 .collect();
-            let stored = member.database.as_ref().map(|database| &database.members);
-            let logged = member
+            let stored_list = member.database.as_ref().map(|database| &database.members);
+            let logged_list = member
                 .log
                 .map(|log| logged_members(log.history, log.ending));
-            let list = stored.filter(|list| !list.is_empty()).or(logged.as_ref());
+            let list = stored_list
+                .filter(|list| !list.is_empty())
+                .or(logged_list.as_ref());
             let mut logged_urls = changes(member).flat_map(|change| &change.peer_urls);
-            list.is_some_and(|list| list_matches_nodes(list, &member.peer_urls, &urls))
-                || logged_urls.any(|url| urls.contains(url))
+            list.is_some_and(|list| list_matches_nodes(list, &member.peer_urls, &other_nodes_urls))
+                || logged_urls.any(|url| other_nodes_urls.contains(url))
         });
         let cluster = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
         let mut ids = self.members.iter().filter_map(cluster);
@@ -65,10 +69,10 @@ impl Survey<'_> {
         let trusted = self.member_indexes_where(|at, _| {
             candidates[at].history == Lineage::Same && candidates[at].database.is_some()
         });
-        let mut opponents = trusted
+        let mut differing_members = trusted
             .iter()
             .flat_map(|at| &self.members[*at].differs_from);
-        opponents.any(|other| trusted.contains(other))
+        differing_members.any(|other| trusted.contains(other))
     }
 
     /// Whether a member was restored to the same revision as `source`, and has accepted no write since.

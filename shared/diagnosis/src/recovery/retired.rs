@@ -12,15 +12,19 @@ impl Survey<'_> {
     pub(super) fn is_retired(&self, node: &MemberFacts<'_>) -> bool {
         let logs = self.members.iter().filter_map(MemberFacts::history);
         let changes = logs.clone().flat_map(|log| log.member_changes());
-        let added =
+        let changes_at_node =
             Vec::from_iter(changes.filter(|change| node.has_any_peer_url(&change.peer_urls)));
         let listed = self.sound_databases().flat_map(|db| &db.members);
         let ids = listed
             .filter(|entry| node.has_any_peer_url(&entry.peer_urls))
             .map(|entry| entry.id)
-            .chain(added.iter().map(|change| MemberId(change.member_id)))
+            .chain(
+                changes_at_node
+                    .iter()
+                    .map(|change| MemberId(change.member_id)),
+            )
             .chain(node.wal_member_id());
-        let (removed, others): (Vec<_>, Vec<_>) = ids.partition(|id| self.was_removed(*id));
+        let (removed_ids, other_ids): (Vec<_>, Vec<_>) = ids.partition(|id| self.was_removed(*id));
         // A restore with an outdated `--initial-cluster` lists the node again, under a new id. So
         // does a start with empty data, which has joined nothing until it hears from a leader.
         let last_term = node.history().map(|log| log.end().term);
@@ -28,13 +32,14 @@ impl Survey<'_> {
         let is_only_configured = |id: &MemberId| {
             (is_blank || node.wal_member_id() != Some(*id))
                 && logs.clone().all(|log| log.first_start_term(id.0).is_none())
-                && added
+                && changes_at_node
                     .iter()
                     .any(|it| it.member_id == id.0 && it.position.term == BOOTSTRAP_TERM)
         };
-        !removed.is_empty() && others.iter().all(is_only_configured)
+        !removed_ids.is_empty() && other_ids.iter().all(is_only_configured)
     }
 
+    /// Whether a log or the databases show that a quorum, not a forced start, removed `id`.
     fn was_removed(&self, id: MemberId) -> bool {
         let mut logs = self.members.iter().filter_map(MemberFacts::history);
         let is_logged = logs.any(|log| {

@@ -102,7 +102,7 @@ impl<'a> ClusterView<'a> {
         finding.with_alternative("Add it to the cluster again.", retire)
     }
 
-    /// Only the operator knows whether a machine is gone, so this adds that case to the advice.
+    /// Adds how to remove the member if its machine may be gone. Only the operator can know that.
     pub(super) fn advise_removal_if_gone(
         &self,
         mut finding: Finding,
@@ -158,6 +158,7 @@ impl<'a> ClusterView<'a> {
             && self.running_evidence(member).is_none()
     }
 
+    /// Prepares the checks that `replace` would run on this member.
     fn candidate(&self, member: &MemberView<'_>) -> Candidate<'a> {
         let target = Target::new(member.listed(), member.observed.process.as_ref());
         let mut candidate = Candidate::new(self.clone(), target);
@@ -167,9 +168,9 @@ impl<'a> ClusterView<'a> {
         candidate
     }
 
-    /// Returns the text and commands that replace several members. Older releases add no member
-    /// while another is down. If all unhealthy voters have lost their data, the first replacement
-    /// removes them all. Every finding shows the same sequence.
+    /// Returns the text and commands that replace several members, because older releases add no
+    /// member while another is down. `None` unless the other unhealthy voters have all lost their
+    /// data and nothing else blocks the sequence. Every member's finding shows the same sequence.
     fn replace_together(&self, blocked: &Candidate<'_>) -> Option<(String, Vec<String>)> {
         let member = blocked.member()?;
         let mut broken: Vec<_> = blocked.unhealthy_voters().collect();
@@ -235,13 +236,13 @@ impl<'a> ClusterView<'a> {
 
 /// The first blocker, apart from those for which the replacement asks for consent.
 fn first_blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
-    // `--watch` requests no hashes. The replacement will.
+    // `--watch` requests no hashes. A replacement will, so their absence must not block the advice.
     let has_hashes = candidate.view.observation.hash_revision.is_some();
     // If the majority may have lost its data, even the blockers that only ask for consent count.
-    let is_outvoted = candidate
+    let may_hold_only_copy = candidate
         .member()
         .is_some_and(|m| candidate.view.majority_data_loss_evidence(m).is_some());
     let mut blockers = (candidate.blockers().into_iter())
-        .filter(|blocker| is_outvoted || !blocker.id.asks_for_consent());
+        .filter(|blocker| may_hold_only_copy || !blocker.id.asks_for_consent());
     blockers.find(|blocker| has_hashes || blocker.id != RefusalId::HashUnknown)
 }

@@ -54,6 +54,7 @@ fn verdict_of(view: &ClusterView<'_>, findings: &[Finding]) -> Verdict {
     if view.is_slow() || outage::cause(view, findings).is_some() {
         return Verdict::Degraded;
     }
+    // The quorum is neither known to be lost nor confirmed.
     if !view.quorum_holds() {
         return Verdict::Unknown;
     }

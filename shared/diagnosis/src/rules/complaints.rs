@@ -59,8 +59,8 @@ fn peer_complaints<'a>(
         .collect()
 }
 
-/// Matches by the ids or addresses in the line. A line without any matches only if no other member can
-/// be meant.
+/// Whether the line names the member's id or address. A line that names no peer also counts if this
+/// is the only unhealthy member.
 fn is_about(complaint: &LogFinding, member: &MemberView<'_>, is_only_unhealthy: bool) -> bool {
     let id = member.observed.id().map(|id: MemberId| id.to_string());
     let mentions_id = id

@@ -90,7 +90,8 @@ pub(super) fn from_log(
     (!is_current).then_some(finding)
 }
 
-/// Applies rules about rates to each period that a member's metrics cover.
+/// Runs `rules` on the latest period of the metrics, and on the one before it. Findings from a very
+/// short period become info, and those from an old period are reported as past.
 pub(super) fn check_each_period(
     member: &MemberView<'_>,
     metrics: &Metrics,
@@ -103,7 +104,7 @@ pub(super) fn check_each_period(
         matches!(window(metrics), Window::Seconds(seconds) if seconds > CURRENT_SAMPLE_SECONDS);
     for finding in &mut findings {
         match measured {
-            // The limits of these two are counts that one brief delay does not reach.
+            // These two rules count events, and one brief delay does not reach their thresholds.
             Some(_) if finding.id == "leader-changes" || finding.id == "proposals-failed" => {}
             Some(it) if it.seconds < SHORTEST_RATE_SECONDS => {
                 (finding.severity, finding.rank) = (Severity::Info, rank::INDEPENDENT);
@@ -129,6 +130,7 @@ pub(super) fn check_each_period(
     findings
 }
 
+/// Restates a finding as `slow-earlier`. `None` for info, or without a past-tense text or times.
 fn as_past_finding(finding: &Finding, period: &Metrics) -> Option<Finding> {
     let what =
         past_tense_text(finding.id.as_str()).filter(|_| finding.severity > Severity::Info)?;

@@ -68,6 +68,7 @@ const CONSEQUENCES: &[(&str, &str)] = &[
 /// Groups the findings and sorts them by severity. The result does not depend on the order of the
 /// members.
 pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Finding> {
+    // Several steps take the first matching finding, so the list is sorted again between them.
     let mut findings = merge_duplicates(findings);
     sort(&mut findings);
     let mut findings = fold_per_member(findings);
@@ -186,11 +187,11 @@ fn absorb(cause: &mut Finding, consequence: Finding) {
 fn deduplicate(finding: &mut Finding) {
     let mut seen = Vec::new();
     finding.evidence.retain(|e| {
-        let fresh = !seen.contains(e);
-        if fresh {
+        let is_new = !seen.contains(e);
+        if is_new {
             seen.push(e.clone());
         }
-        fresh
+        is_new
     });
     finding.evidence.truncate(MAX_EVIDENCE);
     finding.echoes.sort();

@@ -86,7 +86,8 @@ impl Server {
         self.step(&action, &commands)
     }
 
-    /// `recovered` are the servers that are in the new cluster by now.
+    /// Sets this server's data aside and joins it at `url`. `recovered` are the servers already
+    /// joined.
     fn join_step(&self, url: &str, recovered: &[&Self]) -> String {
         let file = format!("{}/{JOIN_CONFIG}", self.drop_in_directory);
         let leads_to_recovered = |value: &str| recovered.iter().any(|other| other.url == value);
@@ -131,7 +132,7 @@ fn sudo(words: &[&str]) -> String {
     format!("sudo {}", join(words.iter().copied()))
 }
 
-/// The commands for each node. `None` if the settings of the member `best` could not be read.
+/// Resets the cluster on the member `best` and joins the rest. `None` if its settings are unread.
 pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<Vec<String>> {
     let first = *servers.iter().find(|server| server.name == best)?;
     let url = first.url.clone();

@@ -159,6 +159,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let finding = ONLY_LEARNER.finding(Subject::Access, "a learner cannot list the members");
         findings.push(finding.with_evidence("linearizable read", &error.message));
     }
+    // The remaining errors point to this tool's access only if no member responds.
     if view.members.is_empty() || view.members.iter().any(|m| m.observed.answered()) {
         return;
     }
@@ -230,6 +231,7 @@ fn shared_failure(view: &ClusterView<'_>, kind: ProbeErrorKind, rule: &Rule) -> 
     Some(finding)
 }
 
+/// Blames the access if every connection fails alike and no etcd process is visible to explain it.
 fn no_endpoint_connects(view: &ClusterView<'_>) -> Option<Finding> {
     use ProbeErrorKind::{DialTimeout, Dns, NoRoute, Refused};
     if view.members.iter().any(|m| m.observed.process.is_some()) {

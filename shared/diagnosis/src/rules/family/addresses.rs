@@ -56,6 +56,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }));
 }
 
+/// Says whether the member's settings or its entry in the member list has the old address.
 fn moved_finding(member: &MemberView<'_>, moved: &AddressChange) -> Finding {
     let (name, old) = (member.label(), &moved.old);
     let addresses = member.node_addresses();
@@ -74,7 +75,7 @@ fn moved_finding(member: &MemberView<'_>, moved: &AddressChange) -> Finding {
     if member.health.is_healthy() {
         finding = finding.with_severity(Severity::Warning);
     }
-    // An independent finding does not absorb the member's others. Damaged data needs a repair of its own.
+    // The move must not hide the other findings of a healthy member, or a loss of data.
     if member.health.is_healthy() || member.has_lost_its_data() {
         finding.rank = rank::INDEPENDENT;
     }

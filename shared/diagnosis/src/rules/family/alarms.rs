@@ -60,6 +60,7 @@ const UNKNOWN_TYPE: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/",
 };
 
+/// Reports each alarm against the member that raised it, or else against the cluster.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for Alarm { member_id, kind } in view.alarms() {
         let member = view.member(member_id);
@@ -81,6 +82,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// Advises a defragmentation or a larger quota, or says what must be repaired before that.
 fn nospace_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {
     let finding = NOSPACE.finding(subject, "its database reached the quota");
     match view.defrag_blockers().into_iter().next() {

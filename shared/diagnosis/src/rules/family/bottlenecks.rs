@@ -75,6 +75,7 @@ pub(super) fn local_cause(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> 
         .or_else(|| expensive_requests(view, latency))
 }
 
+/// Reports the cgroup limit that throttles etcd most, and says where it is configured.
 fn cpu_limit(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     let limits = latency.node?.cpu_limits.iter().flatten();
     let limit = limits.max_by(|a, b| a.throttled_share.total_cmp(&b.throttled_share))?;
@@ -123,6 +124,7 @@ fn paging(latency: &Latency<'_, '_>) -> Option<Finding> {
     is_short.then(|| PAGING.finding(latency.member.subject(), cause))
 }
 
+/// Reports stolen CPU time or long CPU waits, if the member is slow or sees repeated elections.
 pub(super) fn cpu_starvation(latency: &Latency<'_, '_>) -> Option<Finding> {
     let node = latency.node.filter(|_| {
         latency.may_be_slow() || latency.counter_increase(ELECTIONS_METRIC) >= Some(2.0)
@@ -144,6 +146,7 @@ pub(super) fn cpu_starvation(latency: &Latency<'_, '_>) -> Option<Finding> {
     Some(STARVED.finding(latency.member.subject(), cause))
 }
 
+/// Blames slow syncs or commits on another writer, a lack of CPU, or else the disk itself.
 fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     // A very slow disk may complete no sync during the measurement, so only the log shows them.
     let recent = logged_within(view, latency.member, CURRENT_LINE_SECONDS);
@@ -179,6 +182,7 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     let share = timing.seconds / latency.seconds;
     let lacks_cpu = node.is_some_and(|node| cpu_explains_writes(node, share));
     if let Some(starved) = cpu_starvation(latency).filter(|_| lacks_cpu) {
+        // Expensive requests may be what uses up the CPU, so they take precedence.
         return expensive_requests(view, latency).or(Some(starved));
     }
     // Otherwise blame the disk, and say which other causes were ruled out.
@@ -240,14 +244,16 @@ fn describe_writer(writer: &DiskWriter) -> String {
     ))
 }
 
+/// Reports slow requests that are at least two of these: frequent, large, and traced in the log.
 fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
-    let slow = latency.slow_requests().filter(|count| *count > 0.0)?;
-    let sent = latency.sent_bytes_per_second()?;
+    let slow_count = latency.slow_requests().filter(|count| *count > 0.0)?;
+    let sent_per_second = latency.sent_bytes_per_second()?;
     // Look 15 s further back, because the log was read before the measurement and a large list takes seconds.
     let lines = logged_within(view, latency.member, latency.seconds + 15.0);
     let trace = lines.iter().find(|line| line.id == "expensive-read");
-    let is_frequent = slow >= (latency.seconds / 2.0).max(3.0);
-    let is_large = sent >= 5.0 * MIB && sent * latency.seconds >= slow * MIB;
+    let is_frequent = slow_count >= (latency.seconds / 2.0).max(3.0);
+    let is_large =
+        sent_per_second >= 5.0 * MIB && sent_per_second * latency.seconds >= slow_count * MIB;
     // One large list is normal, and so are slow requests that only waited.
     let is_traced = trace.is_some_and(|trace| trace.count >= 3);
     let signs = [is_frequent, is_large, is_traced];
@@ -256,9 +262,9 @@ fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Opti
     }
     let mut cause = format!(
         "{} in {} took over 100 ms, and the member sent {} to clients",
-        pluralize(slow as u64, "request"),
+        pluralize(slow_count as u64, "request"),
         format_duration(latency.seconds),
-        format_throughput(sent)
+        format_throughput(sent_per_second)
     );
     cause.extend(trace.map(|trace| format!("; {}", trace.cause)));
     Some(EXPENSIVE.finding(latency.member.subject(), cause))
@@ -276,8 +282,8 @@ pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3
 
 /// Lists the causes that were ruled out and those that were not checked, to follow a sentence.
 pub(super) fn describe_exclusions(checks: &[(&str, bool)]) -> String {
-    let list = |(label, wanted): (&str, bool)| {
-        let matching = checks.iter().filter(|(_, is_read)| *is_read == wanted);
+    let list = |(label, wants_read): (&str, bool)| {
+        let matching = checks.iter().filter(|(_, is_read)| *is_read == wants_read);
         let names = Vec::from_iter(matching.map(|(name, _)| *name));
         (!names.is_empty()).then(|| format!("; {label}: {}", names.join(", ")))
     };

@@ -144,6 +144,7 @@ impl Port<'_> {
     }
 }
 
+/// Reports the hosts of the port's https URLs that its certificate does not name.
 fn missing_address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
     let leaf = port.leaf()?;
     let missing: Vec<_> = port
@@ -175,8 +176,8 @@ fn missing_address_in_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> 
     if member.observed.client_tls.value().is_some() || member.observed.peer_tls.value().is_some() {
         return None;
     }
-    let lacking = member.certificates_missing_hosts(|role| member.hosts_to_certify(role));
-    let (file, missing) = lacking.first()?;
+    let incomplete_files = member.certificates_missing_hosts(|role| member.hosts_to_certify(role));
+    let (file, missing) = incomplete_files.first()?;
     let cause = format!(
         "its certificate has no subject alternative name {}",
         missing.join(", ")
@@ -222,20 +223,20 @@ fn foreign_issuers(ports: &[Port<'_>], kind: &str, findings: &mut Vec<Finding>) 
     for port in &ports {
         let Some(leaf) = port.leaf() else { continue };
         // Different intermediates of one CA are acceptable.
-        let other_issuer = majority_issuer.is_some_and(|issuer| issuer != leaf.issuer)
+        let has_other_issuer = majority_issuer.is_some_and(|issuer| issuer != leaf.issuer)
             && port.tls.verified.is_err();
         // Two CAs can have the same name, in which case only the failed verification shows the
         // difference.
         let error = port.tls.verified.as_ref().err();
-        let unknown_ca = any_verified && error.is_some_and(|reason| says_unknown_ca(reason));
-        if !other_issuer && !unknown_ca {
+        let has_unknown_ca = any_verified && error.is_some_and(|reason| says_unknown_ca(reason));
+        if !has_other_issuer && !has_unknown_ca {
             continue;
         }
         let cause = "its certificate and those of the other members are signed by different CAs";
         let mut finding = FOREIGN_CA
             .finding(port.member.subject(), cause)
             .with_evidence(port.source(), format!("issued by {}", leaf.issuer));
-        if let Some(majority_issuer) = majority_issuer.filter(|_| other_issuer) {
+        if let Some(majority_issuer) = majority_issuer.filter(|_| has_other_issuer) {
             let evidence = format!("issued by {majority_issuer}");
             finding = finding.with_evidence("the other members' certificates", evidence);
         }

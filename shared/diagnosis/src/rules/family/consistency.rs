@@ -140,6 +140,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// Reports differing hashes. A replacement is advised only if one member differs from a majority.
 fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
     let hashes = view.compare_hashes(|_| true);
     if !hashes.has_several_hashes() {
@@ -178,6 +179,7 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
     })
 }
 
+/// Reports a member that lacks revisions of other voters, unless another rule already covers that.
 fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let ahead = view.voters_ahead_of(member);
     let hashes = view.compare_hashes(|_| true);
@@ -192,11 +194,11 @@ fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     }
     let cause = format!("it lacks revisions that {} reached", labels(ahead.clone()));
     let mut finding = REVISION_MISMATCH.finding(member.subject(), cause);
-    for one in std::iter::once(member).chain(ahead) {
-        let status = one.observed.status.value()?;
+    for compared in std::iter::once(member).chain(ahead) {
+        let status = compared.observed.status.value()?;
         let (revision, applied) = (status.header.revision, status.raft_applied_index);
         let text = format!("revision {revision}, applied index {applied}");
-        finding = finding.with_member_evidence("status", one, text);
+        finding = finding.with_member_evidence("status", compared, text);
     }
     let finding = finding.with_commands(view.commands().backup_commands(member.observed));
     Some(match view.has_lost_writes(member) {

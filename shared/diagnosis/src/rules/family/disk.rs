@@ -108,6 +108,7 @@ pub(in crate::rules) fn check_latencies(
         .collect()
 }
 
+/// Reports the highest threshold that the histogram's 99th percentile exceeds, if any.
 fn latency_finding(
     member: &MemberView<'_>,
     metrics: &Metrics,

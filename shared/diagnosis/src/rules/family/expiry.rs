@@ -109,9 +109,9 @@ fn member_certificates<'a>(member: &MemberView<'a>) -> Vec<LocatedCertificate<'a
 fn due_for_renewal<'a>(now: Timestamp, member: &MemberView<'a>) -> Vec<LocatedCertificate<'a>> {
     let mut due: Vec<LocatedCertificate<'_>> = Vec::new();
     for located in member_certificates(member) {
-        let is_known =
+        let is_duplicate =
             located.file.is_none() && due.iter().any(|d| d.facts.sha256 == located.facts.sha256);
-        if !is_known && located.facts.needs_renewal(now) {
+        if !is_duplicate && located.facts.needs_renewal(now) {
             due.push(located);
         }
     }
@@ -122,6 +122,7 @@ fn seconds_left(now: Timestamp, certificate: &CertificateFacts) -> i64 {
     certificate.not_after.as_second() - now.as_second()
 }
 
+/// Reports the member's expired certificates or, if there are none, those that expire soon.
 fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let mut due = due_for_renewal(view.now(), member);
     let remaining_seconds = due
@@ -162,13 +163,14 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         .with_evidence(source, evidence);
     // etcd starts with expired certificates, so they do not explain a member that is down or has lost its
     // data. Expired client certificates do not explain the problems of a member that answers.
-    let is_running = matches!(
+    let may_be_running = matches!(
         member.process_state(),
         ProcessState::Running | ProcessState::Unknown
     );
     let is_client = |file: &CertificateFile| file.role == CertificateRole::Client;
     let only_clients = due.iter().all(|it| it.file.is_some_and(is_client));
-    if !is_running || member.has_lost_its_data() || (only_clients && member.observed.answered()) {
+    if !may_be_running || member.has_lost_its_data() || (only_clients && member.observed.answered())
+    {
         finding.rank = rank::INDEPENDENT;
     }
     Some(finding)
@@ -179,8 +181,8 @@ pub(crate) fn advise_renewal(view: &ClusterView<'_>, findings: &mut [Finding]) {
     let is_about_expiry = |finding: &Finding| finding.id == EXPIRED.id || finding.id == EXPIRING.id;
     let affected = view.members.iter().filter_map(|member| {
         let due = due_for_renewal(view.now(), member);
-        let mut own = findings.iter().filter(|f| f.subject == member.subject());
-        let is_affected = !due.is_empty() || own.any(is_about_expiry);
+        let mut member_findings = findings.iter().filter(|f| f.subject == member.subject());
+        let is_affected = !due.is_empty() || member_findings.any(is_about_expiry);
         let files = due.iter().filter_map(|located| located.file).collect();
         is_affected.then_some((member, files))
     });

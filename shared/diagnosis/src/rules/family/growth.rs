@@ -68,6 +68,7 @@ impl MemberView<'_> {
     }
 }
 
+/// Reports each rule at most once. The forecast is that of the member that fills up first.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     // An alarm stops both the growth and the API server's compactions.
     if !view.alarms().is_empty() {
@@ -93,6 +94,7 @@ fn value(sample: &MetricSample, name: &str) -> Option<f64> {
     sample.values.get(name).copied()
 }
 
+/// Returns the seconds for which etcd had run at the time of `sample`, by the member's own clock.
 fn uptime(member: &MemberView<'_>, sample: &MetricSample) -> Option<f64> {
     let now =
         sample.taken_at?.as_second() as f64 + member.observed.clock_offset_seconds.unwrap_or(0.0);
@@ -109,9 +111,9 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     let quota = member.reported_quota_bytes()? as f64;
     let used = value(now, USED_BYTES)?;
     let puts = change(PUTS)?;
-    // Over a short time, compactions and long reads, which keep old pages, distort the size in use. The
-    // growth is therefore kept between the bytes written and those bytes with 50 % and a record's
-    // overhead added.
+    // Over a short time, compactions and long reads distort the size in use. So the growth is
+    // clamped: at least the bytes written, and at most 1.5 times that plus the overhead of each
+    // put.
     let growth_bytes = match (change(USED_BYTES)?, change(PUT_BYTES)) {
         (growth_bytes, Some(written)) if seconds < HISTORY_SECONDS => growth_bytes
             .max(written)
@@ -172,6 +174,7 @@ fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
         .filter(|it| seconds > HISTORY_SECONDS && *it > 0.0)
 }
 
+/// Reports an overdue compaction. The `condition` of [`NOT_COMPACTED`] states the thresholds.
 fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let now = &member.observed.metrics.value()?.now;
     let compacted = value(now, COMPACT_REVISION)?.max(0.0);

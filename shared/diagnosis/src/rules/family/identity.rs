@@ -130,6 +130,7 @@ pub(crate) const MAJORITY_STARTED_OVER: Rule = Rule {
 /// The id that etcd derives from its default peer URL and token.
 const DEFAULT_CLUSTER: ClusterId = ClusterId(0xcdf8_1819_4e3a_8c32);
 
+/// Looks for a second or re-created cluster, and compares each member's ids with the member list.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let Some(cluster) = view.observation.cluster_id else {
         return;
@@ -165,6 +166,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(possible_split(view));
 }
 
+/// Reports a member that serves a cluster of one under this cluster's id. A replacement needs the
+/// others' quorum, so it is advised only if they have one.
 fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     let (name, others) = (member.label(), labels(view.responding_members()));
     let (member_revision, cluster_revision) =
@@ -203,13 +206,13 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
          {names}"
     );
     let evidence = format!("revision {}, does not list {names}", view.revision()?);
-    let is_stopped = others
+    let are_others_stopped = others
         .clone()
         .all(|m| m.process_state() == ProcessState::Exited);
     let finding = SPLIT
         .finding(Subject::Cluster, cause)
         .with_title("the cluster may be split")
-        .with_severity(if is_stopped {
+        .with_severity(if are_others_stopped {
             Severity::Warning
         } else {
             SPLIT.severity
@@ -218,6 +221,7 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     Some(finding)
 }
 
+/// Reports the unlisted endpoints that answer for another cluster.
 fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Finding> {
     let outsiders: Vec<_> = view
         .members
@@ -248,14 +252,14 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
         finding = view.advise_replacement(finding.with_remedy(remedy), member);
     }
     Some(outsiders.iter().fold(finding, |finding, (member, header)| {
-        let known = member.observed.member_list.value().map_or(0, Vec::len);
+        let member_count = member.observed.member_list.value().map_or(0, Vec::len);
         finding.with_evidence(
             format!("response header of {}", member.endpoint()),
             format!(
                 "cluster id {}, revision {}, {} in its member list",
                 header.cluster_id,
                 header.revision,
-                pluralize(known as u64, "member")
+                pluralize(member_count as u64, "member")
             ),
         )
     }))
@@ -269,6 +273,7 @@ pub(super) fn is_another_cluster(view: &ClusterView<'_>, member: &MemberView<'_>
         && (cluster != view.observation.cluster_id || view.has_own_quorum(member))
 }
 
+/// Reports a listed member that answers with another cluster id, and explains that id if possible.
 fn other_cluster_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
