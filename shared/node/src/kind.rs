@@ -48,7 +48,8 @@ pub(crate) fn url_host(url: &str) -> Option<String> {
 }
 
 impl NodeRequest<'_> {
-    /// The target's node among those of `--ssh` or `--via local`. `None` if two machines claim to be it.
+    /// Finds the target's node among those of `--ssh` or `--via local`. Returns `None` if no node
+    /// matches, or if several reachable nodes do.
     pub fn discovered_node(&self) -> Option<DiscoveredNode> {
         let peers = self.target.peer_urls.iter();
         let mut names: Vec<String> = peers.filter_map(|url| url_host(url)).collect();

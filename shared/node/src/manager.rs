@@ -112,8 +112,8 @@ pub trait MemberManager {
     /// Starts the process with the saved restart policy.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
 
-    /// Reverts what `write_join_settings` did under this stamp, while the member is stopped. A service needs
-    /// nothing, because stopping it removes the new settings.
+    /// Reverts what `write_join_settings` did under this stamp, while the member is stopped. A
+    /// systemd service keeps this empty default, because `stop` removes its join settings.
     async fn undo_join_settings(
         &self,
         _: &MemberDefinition,

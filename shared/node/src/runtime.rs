@@ -9,8 +9,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::view::RuntimeState;
 
-/// A process with restarts this recent is crash-looping even if it is running, because etcd can scan its
-/// database for a long time before each panic.
+/// How long an exit counts as recent. A crash-looping etcd can be running when it is observed,
+/// because it can scan its database for a long time before each panic.
 const RECENT_EXIT_WINDOW: SignedDuration = SignedDuration::from_mins(10);
 
 /// The state according to the runtime alone.

@@ -17,7 +17,7 @@ pub enum NotEditable {
     NotByLines,
 }
 
-/// Returns the text with the new settings.
+/// Sets `initial-cluster` and `initial-cluster-state`, and drops the flags in `join.removed`.
 pub fn with_join_settings(text: &str, join: &JoinSettings) -> Result<String, NotEditable> {
     let before = parse_mapping(text)?;
     let mut wanted = before.clone();

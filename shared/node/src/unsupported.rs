@@ -18,6 +18,8 @@ pub fn refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     refusal_for_candidate(&candidate, request.target_name, has_node_access)
 }
 
+/// Tries three explanations: a distribution manages the member, it has no systemd unit, or it is a
+/// pod that this access method cannot change.
 fn refusal_for_candidate(
     candidate: &Candidate<'_>,
     name: &str,
@@ -46,8 +48,8 @@ fn refusal_for_candidate(
     let process = candidate
         .member()
         .and_then(|member| member.observed.process.as_ref());
-    // The node was reached, so a systemd unit would have been found. Except on RKE2 and k3s, only the
-    // process shows what runs the member, so `process?` returns `None` if there is none.
+    // On a node that was reached, a systemd unit would have been found. RKE2, k3s and a plain
+    // process all need one. `process?` returns `None` if no process shows what runs the member.
     if has_node_access && (is_rancher || process?.kind == ProcessKind::LocalProcess) {
         return Some(refusal(
             "is not run by a systemd unit, so this tool cannot keep it stopped",

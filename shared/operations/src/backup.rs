@@ -56,6 +56,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         )
         .with_hint("omit `--via api-exec`"));
     }
+    // Hashes are slow, so ask for them only if a member may have wrong data and must be avoided.
     if ClusterView::new(&observation).revisions_disagree() {
         let with_hashes = true;
         observation = context.cluster.observe_members(with_hashes).await?;
@@ -119,8 +120,8 @@ fn best_source<'v, 'a>(view: &'v ClusterView<'a>) -> Option<&'v MemberView<'a>> 
         })
 }
 
-/// Replaces the advice in refusals. It is written for operations that keep a damaged snapshot,
-/// whereas this command deletes it.
+/// Converts a failure to an error with this command's own advice. The usual advice assumes that a
+/// damaged snapshot is kept, but this command deletes it.
 fn reword(failure: Failure, context: &Context) -> ShownError {
     let Failure::Refused(refusals) = &failure else {
         return failure.into_error();
@@ -135,6 +136,7 @@ fn reword(failure: Failure, context: &Context) -> ShownError {
     ))
 }
 
+/// Fails if etcd denies access, or if it needs a login and has no quorum to accept one.
 fn check_login(view: &ClusterView<'_>, context: &Context) -> Result<(), ShownError> {
     if let Some(refusal) = view.access_refusal() {
         return Err(ShownError::failed(refusal.sentence).with_hint(refusal.remedy));

@@ -108,8 +108,8 @@ impl DockerNode {
         let mut missing_flags = vec!["initial-cluster-state", "initial-cluster"];
         missing_flags.retain(|flag| config.get(flag).is_none());
         self.cache.borrow_mut().missing_flags = missing_flags;
-        let folder = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
-        let mut paths = DataPaths::from_config(&config, folder);
+        let working_dir = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
+        let mut paths = DataPaths::from_config(&config, working_dir);
         let all_mounts = mounts::from_inspect(&inspect);
         paths
             .tls_files
@@ -171,6 +171,7 @@ impl DockerNode {
         Ok(self.runner_with(&template.inspect, program, mounts))
     }
 
+    /// Like `runner_mounting`, for a caller that has already loaded the helper binary `program`.
     pub(super) fn runner_with(
         &self,
         inspect: &Value,

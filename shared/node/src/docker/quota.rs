@@ -16,6 +16,7 @@ use crate::transport::HelperRunner as _;
 use crate::{JoinSettings, MemberDefinition, MemberManager as _, NodeError};
 
 impl DockerNode {
+    /// Plans an edit of etcd's config file if it has one, and otherwise a new container.
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         let template = self.template().await?;
         let change = match &template.settings_file {
@@ -48,6 +49,7 @@ impl DockerNode {
         })
     }
 
+    /// Applies or undoes `change`, and restarts etcd. It can be repeated after an interruption.
     pub(super) async fn restart_with_quota(
         &self,
         change: &QuotaChange,
@@ -95,6 +97,7 @@ impl DockerNode {
         self.start(old).await
     }
 
+    /// Writes the new or the old text of the config file, and restarts the same container.
     async fn restart_with_file(
         &self,
         template: &Template,
@@ -112,7 +115,7 @@ impl DockerNode {
         let runner = self.runner_mounting(template, vec![mount.clone()]).await?;
         let words = ["write", path, "--from", HELPER_INPUT];
         runner.execute_with_input(&words, text).await?;
-        self.engine.stop_container(id, None).await?;
+        self.engine.stop_container(id, /* grace */ None).await?;
         Ok(self.engine.start_container(id).await?)
     }
 }

@@ -98,6 +98,7 @@ impl ManualCommands<'_> {
         }
     }
 
+    /// Returns commands that back up etcd's config file and put the join settings into it.
     fn edit_file(&self, file: &str, new: &JoinSettings, stamp: &str) -> Vec<String> {
         let backup = quote(&set_aside_path(file, stamp));
         let file = quote(file);
@@ -120,6 +121,7 @@ impl ManualCommands<'_> {
         .to_vec()
     }
 
+    /// Returns commands that rename the old container and run a copy with the join settings.
     fn recreate_commands(&self, new: &JoinSettings, stamp: &str) -> Vec<String> {
         let (host, name) = (quote(self.host), quote(self.container));
         let backup = quote(&names::set_aside_name(self.container, stamp));

@@ -58,8 +58,8 @@ impl SettingsFile {
     }
 }
 
-/// Returns the helper's mount and the file's path in it. An atomic replacement needs the file's
-/// directory, so a bind mount is made of its directory on the node.
+/// Returns the helper's mount and the file's path in it. For a bind mount, the helper mounts the
+/// file's whole directory, because replacing a file atomically needs a rename there.
 fn helper_mount(mount: &mounts::Mount, path: &str) -> Option<(Value, String)> {
     match mount.kind.as_str() {
         "bind" => {
@@ -85,7 +85,7 @@ pub(super) fn effective_settings(
     parse_config_file(&file.path, &file.text).unwrap_or(config)
 }
 
-/// Why the file cannot be changed safely.
+/// Explains why the config file cannot be changed safely, or returns `None` if it can.
 pub(super) fn edit_obstacle(
     file: &Result<SettingsFile, String>,
     config_file: &str,

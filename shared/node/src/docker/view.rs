@@ -37,6 +37,7 @@ pub fn restart_policy_argument(inspect: &Value) -> String {
     }
 }
 
+/// Lists the reasons not to re-create the container. `place` describes it in the messages.
 pub fn obstacles(containers: &MemberContainers, place: &str) -> Vec<Obstacle> {
     let mut found = Vec::new();
     let mut add = |refusal: RefusalId, sentence: String, remedy: &str| {

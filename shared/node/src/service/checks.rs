@@ -63,6 +63,7 @@ pub(super) fn check(service: &Service, running: Option<&EtcdConfig>) -> Result<(
     }
 }
 
+/// Checks a unit that runs etcd itself: its hooks, its paths and its flags.
 fn check_etcd(
     service: &Service,
     etcd: &EtcdService,
@@ -97,6 +98,7 @@ fn check_etcd(
     drop_ins::join_files(service.unit.name(), etcd, &JoinSettings::default()).map(drop)
 }
 
+/// Rejects RKE2 or k3s settings that prevent a join, or override etcd's paths or membership.
 fn check_rancher(server: &RancherServer) -> Result<(), UnitError> {
     for key in [
         "cluster-reset",

@@ -35,7 +35,7 @@ impl UnitControl {
         self.runner.machine.as_ref()
     }
 
-    /// Builds an error from `why`, or reports a lost connection, which is then the real cause.
+    /// Builds an error from `why`. If the connection to the node is lost, reports that instead.
     pub fn error(&self, why: impl std::fmt::Display) -> NodeError {
         match self.machine().check_connection() {
             Err(lost) => NodeError::from_machine(lost),

@@ -75,8 +75,8 @@ pub(super) fn join_drop_in(unit: &str, lines: &str) -> NewFile {
     NewFile::new(path(unit, JOIN_DROP_IN), &text)
 }
 
-/// The files that make an etcd service join the cluster, with the drop-in last. Each setting is
-/// overridden where it is made, because etcd exits if it is both a flag and a variable.
+/// Builds the files that make an etcd service join the cluster, with the drop-in last. A flag is
+/// overridden by a flag and a variable by a variable, because etcd exits if it is given both.
 pub(super) fn join_files(
     unit: &str,
     service: &EtcdService,
@@ -94,8 +94,8 @@ pub(super) fn join_files(
             UnitError::new(format!("--config-file={file}"), problem)
         })?;
         let copy = path(unit, JOIN_CONFIG);
-        let names_file = |word: &String| matches!(parse_flag(word), Some(("config-file", _)));
-        if command_line.command.iter().any(names_file) {
+        let is_file_flag = |word: &String| matches!(parse_flag(word), Some(("config-file", _)));
+        if command_line.command.iter().any(is_file_flag) {
             // With a configuration file, etcd ignores all other flags.
             command_line.command = vec![format!("--config-file={copy}")];
         } else {

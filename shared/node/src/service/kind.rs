@@ -28,6 +28,7 @@ impl NodeKind for SystemdService {
     }
 }
 
+/// Returns `None` unless the node was reached and has a unit that runs etcd, RKE2 or k3s.
 fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
     let node = request.discovered_node()?;
     let installation = node.installation?;
@@ -40,11 +41,11 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         None | Some(Distribution::Kubespray | Distribution::Etcdadm) if !is_container => None,
         _ => return None,
     };
-    let (entry, observed) = request.listed_member().unzip();
+    let (target_entry, observed) = request.listed_member().unzip();
     let healthy_peers = request
         .observation
         .listed()
-        .filter(|(listed, _)| Some(*listed) != entry && !listed.is_learner)
+        .filter(|(listed, _)| Some(*listed) != target_entry && !listed.is_learner)
         .filter(|(_, observed)| member_health(request.observation, observed).is_healthy())
         .flat_map(|(listed, _)| &listed.peer_urls)
         .filter_map(|url| url_host(url));

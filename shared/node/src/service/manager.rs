@@ -41,6 +41,8 @@ impl MemberManager for ServiceManager {
     /// Every observation is fresh.
     fn clear_cache(&self) {}
 
+    /// Returns the unit's text and two rescue scripts. One starts etcd with its old data, and the
+    /// other makes it join without data. Each first tests whether the write-ahead log exists.
     async fn definition(&self, settings: &JoinSettings) -> Result<MemberDefinition, NodeError> {
         let (service, name) = (self.load().await?, &self.control.name);
         // The unit of an RKE2 or k3s server can contain the token.
@@ -77,13 +79,14 @@ impl MemberManager for ServiceManager {
         })
     }
 
+    /// Stops the unit first if `access` will move or copy the data. Never returns `None`.
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
         let paths = match access {
             DataAccess::Lock | DataAccess::OwnFiles => self.data_paths().await?,
             DataAccess::Archive => self.ensure_stopped().await?.paths,
             DataAccess::SetAside => {
                 let service = self.ensure_stopped().await?;
-                // Name a peer before the data is moved. A server with neither would create a new cluster.
+                // Configure a peer first. A server with no data and no peer creates a new cluster.
                 if let Program::Rancher(server) = &service.program {
                     self.write_join_config(server).await?;
                 }
@@ -130,6 +133,7 @@ impl MemberManager for ServiceManager {
         data::lock_database(&self.control.runner, &service.paths).await
     }
 
+    /// Writes the join files and checks that they took effect. The guard stays until `start`.
     async fn write_join_settings(&self, settings: &JoinSettings, _: &str) -> Result<(), NodeError> {
         let service = self.ensure_stopped().await?;
         if let Program::Rancher(server) = &service.program {
@@ -139,7 +143,7 @@ impl MemberManager for ServiceManager {
             .write(&self.join_files(&service, settings).await?)
             .await?;
         self.control.reload().await?;
-        // The guard is lifted only after the settings have been read back.
+        // Read the settings back, as systemd now sees them.
         let service = self.load().await?;
         let would_join = match &service.program {
             Program::Etcd(etcd) => has_join_settings(&etcd.config.flags, settings),
@@ -186,7 +190,7 @@ impl MemberManager for ServiceManager {
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
         if self.rancher != Some(Distribution::Rke2) {
-            return self.control.journal(lines, None).await;
+            return self.control.journal(lines, /* since */ None).await;
         }
         let (machine, mut messages) = (self.control.machine(), Vec::new());
         // Each start of etcd has its own log. Read the last two, because the newest may be nearly empty.
@@ -228,6 +232,7 @@ impl MemberManager for ServiceManager {
         }
     }
 
+    /// Returns the commands for `step`, each wrapped in `sudo` and, for a remote node, in `ssh`.
     fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String> {
         let name = self.control.name.as_str();
         let mut commands = Vec::new();
@@ -266,8 +271,8 @@ impl ServiceManager {
         drop_ins::path(&self.control.name, GUARD_DROP_IN)
     }
 
-    /// The service, blocked and with only the operator's settings. It is stopped again if someone
-    /// removed the guard, or if an interrupted run had already prepared the join.
+    /// Returns the service once it is stopped, guarded and without join files. It is stopped again
+    /// if someone removed the guard, or if an interrupted run had already written the join files.
     async fn ensure_stopped(&self) -> Result<Service, NodeError> {
         let service = self.load().await?;
         if service.has_guard_drop_in() && service.unit.is_down() && !service.has_join_drop_in() {

@@ -54,8 +54,8 @@ impl ServiceManager {
             let names = self.control.machine().list(&directory).await;
             let is_drop_in = |name: &&String| name.ends_with(".conf") && !name.starts_with('.');
             let found = names.iter().flatten().filter(is_drop_in);
-            let mut others = found.filter(|name| *name != DROP_IN);
-            if let Some(name) = others.find(|name| !service.unit.has_drop_in(name)) {
+            let mut other_drop_ins = found.filter(|name| *name != DROP_IN);
+            if let Some(name) = other_drop_ins.find(|name| !service.unit.has_drop_in(name)) {
                 let why = format!("systemd has not loaded \"{directory}/{name}\"");
                 return Err(self.unchecked_settings_error(&why));
             }
@@ -71,6 +71,8 @@ impl ServiceManager {
         })
     }
 
+    /// Plans an edit of the file that sets the quota, or a new drop-in if no file does. Returns
+    /// `None` for RKE2 and k3s, and if the setting cannot be edited.
     async fn quota_edit(
         &self,
         service: &Service,
@@ -109,6 +111,7 @@ impl ServiceManager {
         Ok(None)
     }
 
+    /// Plans `edit` and writes nothing. `None` if the file is missing or `edit` does not apply.
     async fn edit_file(
         &self,
         path: &str,
@@ -138,14 +141,15 @@ impl ServiceManager {
         }
     }
 
+    /// Applies or undoes `edit`, and restarts the unit unless another flag has changed too.
     pub(super) async fn restart_with_quota(
         &self,
         edit: &FileEdit,
         direction: Direction,
     ) -> Result<(), NodeError> {
         let (control, path) = (&self.control, edit.path.clone());
-        let checked = self.load().await?;
-        self.check_hidden_settings(&checked).await?;
+        let service_before = self.load().await?;
+        self.check_hidden_settings(&service_before).await?;
         let current = self.read_file(&path).await?;
         match edit.target_content(direction, current.as_deref(), &control.runner.description)? {
             Some(text) => {
@@ -162,7 +166,7 @@ impl ServiceManager {
             None => control.remove_and_reload(&[path]).await?,
         }
         // Apart from the quota, the flags must be the same as before the reload.
-        let [before, after] = [checked, self.load().await?].map(|mut service| {
+        let [before, after] = [service_before, self.load().await?].map(|mut service| {
             service.config.flags.remove(FLAG);
             service.config.flags
         });

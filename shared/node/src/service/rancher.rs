@@ -32,7 +32,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 impl ServiceManager {
-    /// The file that the server needs in order to join a healthy peer. `None` if it already would.
+    /// Builds the config file that gives the server a healthy peer and a token to join with.
+    /// Returns `None` if its settings already have both.
     pub(super) async fn join_config(
         &self,
         server: &RancherServer,
@@ -43,19 +44,19 @@ impl ServiceManager {
             sentence: format!("{place} could not rejoin the cluster: {problem}"),
             remedy,
         };
-        let temporary = format!("{}/{JOIN_CONFIG}", server.drop_in_directory);
+        let temporary_path = format!("{}/{JOIN_CONFIG}", server.drop_in_directory);
         let mut text = String::new();
-        let configured = server.get("server").unwrap_or_default();
-        if self.resolve_healthy_peers(configured).await.is_none() {
+        let configured_url = server.get("server").unwrap_or_default();
+        if self.resolve_healthy_peers(configured_url).await.is_none() {
             let (url, _) = self.find_peer(server).await.ok_or_else(|| {
                 obstacle(
                     format!("no healthy server accepts connections from it on port {}", server.join_port()),
                     format!("Check that {} is running on the other servers, and that no firewall blocks that port.", self.control.name),
                 )
             })?;
-            // A greater source takes precedence, so the tool's file could not override this setting.
+            // Sources are ordered by precedence. The tool's file cannot override a higher one.
             if let Some((_, source)) = server.setting("server")
-                && *source > SettingSource::File(temporary.clone())
+                && *source > SettingSource::File(temporary_path.clone())
             {
                 return Err(obstacle(
                     format!("--server in {source} does not name another healthy server"),
@@ -78,7 +79,7 @@ impl ServiceManager {
                         .to_owned(),
                 ));
             }
-            // If a file is written anyway, repeat `token-file`, because it may replace the file that set it.
+            // The new file may overwrite the one that set `token-file`, so it repeats the setting.
             if server.get("token-file").is_none() || !text.is_empty() {
                 text += &format!("token-file: {}\n", json!(file));
             }
@@ -88,15 +89,15 @@ impl ServiceManager {
                 permanent_path(server),
                 &format!("# {RESET_WARNING}\n{text}"),
             ),
-            false => NewFile::new(temporary, &text),
+            false => NewFile::new(temporary_path, &text),
         };
         Ok((!text.is_empty()).then_some(file))
     }
 
     /// The hosts of the servers through which this one would join.
     pub(super) async fn join_peers(&self, server: &RancherServer) -> Vec<String> {
-        let configured = server.get("server").unwrap_or_default();
-        match self.resolve_healthy_peers(configured).await {
+        let configured_url = server.get("server").unwrap_or_default();
+        match self.resolve_healthy_peers(configured_url).await {
             Some(hosts) => hosts,
             None => self.find_peer(server).await.unwrap_or_default().1,
         }
@@ -118,8 +119,8 @@ impl ServiceManager {
         None
     }
 
-    /// The hosts that a URL leads to from the node, if all are healthy members and it accepts
-    /// connections.
+    /// Resolves the host of `url` on the node. Returns `None` unless the URL uses TLS, leads only
+    /// to healthy peers, and accepts a connection.
     async fn resolve_healthy_peers(&self, url: &str) -> Option<Vec<String>> {
         let endpoint = Endpoint::parse(url, /* default_tls */ false).ok();
         let Endpoint { host, port, .. } = endpoint.filter(|endpoint| endpoint.tls)?;

@@ -30,7 +30,7 @@ impl ServiceManager {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         };
-        let log = self.control.journal(LOG_LINES, None).await;
+        let log = self.control.journal(LOG_LINES, /* since */ None).await;
         let journalctl = join(["journalctl", "--follow", "--unit", name]);
         Err(format!(
             "etcd is healthy, but {name} has not started yet: it is {state}. Do not stop another \

@@ -74,7 +74,7 @@ pub(super) struct ServiceManager {
 }
 
 impl ServiceManager {
-    /// Reads the unit and its files again.
+    /// Reads the unit and its files. Refuses if the data paths have changed since the first call.
     pub(super) async fn load(&self) -> Result<Service, NodeError> {
         let (machine, runner) = (self.control.machine(), &self.control.runner);
         let unit = self.control.unit().await?;

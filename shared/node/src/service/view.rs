@@ -24,6 +24,7 @@ use crate::{MemberManager as _, NodeError, data, fatal_line};
 const LOG_LINES: u32 = 1000;
 
 impl ServiceManager {
+    /// Reads the current state of the unit, of etcd's process and of the data.
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let (service, runner) = (self.load().await?, &self.control.runner);
         let (inspection, is_database_locked, etcd, etcd_version) = futures_util::try_join!(
@@ -42,6 +43,7 @@ impl ServiceManager {
             runtime: match &etcd {
                 Some(etcd) if etcd.is_suspended => RuntimeState::Paused,
                 Some(_) if is_pod && service.unit.is_down() => RuntimeState::Running,
+                // During a join, a missing etcd is no crash: RKE2 may not have started it yet.
                 None if is_pod && !service.unit.is_down() && !service.has_join_drop_in() => {
                     RuntimeState::CrashLooping
                 }
@@ -56,6 +58,7 @@ impl ServiceManager {
             obstacles: inspection.obstacles,
             has_current_definition: true,
             record: inspection.record,
+            // RKE2 and k3s add their own member to the cluster when they start.
             joins_itself: self.rancher.is_some(),
             ..NodeView::default()
         };
@@ -79,16 +82,16 @@ impl ServiceManager {
     fn check_unit(&self, service: &Service, etcd: Option<RunningServer>, view: &mut NodeView) {
         // The settings of the running process are unknown if its config file is gone. Only then is
         // `config-file` still among its flags.
-        let running = etcd
+        let running_config = etcd
             .map(|etcd| etcd.config)
             .filter(|config| config.get("config-file").is_none());
-        let mut problems = Vec::from_iter(checks::check(service, running.as_ref()).err());
+        let mut problems = Vec::from_iter(checks::check(service, running_config.as_ref()).err());
         let advertised = service.config.urls("initial-advertise-peer-urls");
         if self.rancher.is_none() && !self.peer_urls.iter().all(|url| advertised.contains(url)) {
             let problem = format!("is not {}", self.peer_urls.join(","));
             problems.push(UnitError::new("initial-advertise-peer-urls", problem));
         }
-        // During a replacement, the pending change can be a drop-in that an interrupted run wrote.
+        // A lock file means an unfinished run, which may have written a drop-in without a reload.
         if service.unit.get("NeedDaemonReload") == "yes" && view.lock.is_none() {
             let problem = "means that its files have changed since systemd loaded them";
             problems.push(UnitError::new("NeedDaemonReload=yes", problem));

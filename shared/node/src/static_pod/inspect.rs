@@ -20,12 +20,13 @@ use crate::view::{NodeView, NodeWording, Obstacle, RuntimeState};
 use crate::{JoinSettings, NodeError};
 
 /// Enough log lines to include the previous exit of a process that has just restarted.
-const RESTART_LOG_LINES: u32 = 1000;
+const LONG_LOG_LINES: u32 = 1000;
 
 /// The number of log lines that are searched for the reason of an exit.
 const LOG_LINES: u32 = 60;
 
 impl StaticPodNode {
+    /// Reads the member's state. Without any manifest, the view has no settings and no data.
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let manifests = self.manifests().await?;
         let pod = self.observer.pod().await?;
@@ -87,7 +88,7 @@ impl StaticPodNode {
         let is_crash_looping = state == RuntimeState::CrashLooping;
         // A crash such as SIGBUS prints a long stack trace after its cause.
         let line_count = match is_crash_looping {
-            true => RESTART_LOG_LINES,
+            true => LONG_LOG_LINES,
             false => LOG_LINES,
         };
         let is_down = is_crash_looping || state == RuntimeState::Stopped;
@@ -97,7 +98,7 @@ impl StaticPodNode {
         if !restarted_recently(&pod.process, Timestamp::now()) {
             return None;
         }
-        let lines = self.observer.log(RESTART_LOG_LINES).await.ok()?;
+        let lines = self.observer.log(LONG_LOG_LINES).await.ok()?;
         fatal_line(lines.iter().map(String::as_str))
     }
 
@@ -121,6 +122,7 @@ impl StaticPodNode {
             .get_or_insert_with(|| text.to_owned());
     }
 
+    /// Reads etcd's version from its binary, or else from its log, or else from the image's tag.
     async fn version(&self, template: &Manifest) -> Option<Version> {
         if let Some(cached) = self.cache.borrow().version {
             return Some(cached);

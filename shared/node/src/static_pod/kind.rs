@@ -166,6 +166,7 @@ async fn wait_for_ready_node(
     }
 }
 
+/// Prepares access through helper pods. Refuses if no such pod could run on the node.
 async fn open_through_api(
     request: &NodeRequest<'_>,
     node: &NodeObservation,
@@ -241,6 +242,7 @@ fn helper_image(request: &NodeRequest<'_>, mirror: Option<&Manifest>) -> Option<
         .or_else(|| members.find_map(|member| member.process.as_ref()?.image.clone()))
 }
 
+/// `why` is the message of the node's Ready condition. `removal` is the command to remove a member.
 fn not_ready_refusal(node: &str, why: &str, removal: Option<String>) -> Refusal {
     let why = match why.trim_end_matches('.') {
         "" => String::new(),

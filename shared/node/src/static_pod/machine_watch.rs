@@ -65,7 +65,7 @@ impl MachinePodObserver {
         Ok(names.any(|name| name == self.member) || self.has_running_container().await)
     }
 
-    /// Asks CRI and Docker. If no runtime answers, the process list and the database lock decide.
+    /// Whether CRI or Docker reports a running etcd container. False if neither answers.
     async fn has_running_container(&self) -> bool {
         let pod = format!("etcd-{}", self.member);
         let labels = container_labels(&pod, "etcd");
@@ -102,6 +102,8 @@ impl MachinePodObserver {
 
 #[async_trait(?Send)]
 impl PodObserver for MachinePodObserver {
+    /// Derives the pod's state from its manifest, its process and its log files. Returns `None`
+    /// once the manifest has left the kubelet's directory and etcd has exited.
     async fn pod(&self) -> Result<Option<EtcdPod>, NodeError> {
         let is_running = self.is_running().await?;
         let path = names::active_manifest_path(names::MANIFEST_FILE);

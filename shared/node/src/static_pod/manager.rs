@@ -67,7 +67,7 @@ impl MemberManager for StaticPodNode {
         Ok(MemberDefinition {
             definition: json!({ "path": names::active_manifest_path(&file), "manifest": template.text }),
             rescue_before: script::rescue_script(&file, &template.text, member_dir.as_deref()),
-            rescue_after: script::rescue_script(&file, &after, None),
+            rescue_after: script::rescue_script(&file, &after, /* required_dir */ None),
             was_running: !manifests.active.is_empty(),
             name: file,
             ..MemberDefinition::default()
@@ -121,23 +121,25 @@ impl MemberManager for StaticPodNode {
 
     /// Stages the new manifest outside the kubelet's directory, and keeps the old one as a backup.
     async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError> {
-        let found = self.manifests().await?;
-        let mut current = found.active.iter().map(|(_, manifest)| manifest);
-        if current.any(|manifest| !has_join_settings(&manifest.config().flags, join)) {
+        let manifests = self.manifests().await?;
+        let mut active = manifests.active.iter().map(|(_, manifest)| manifest);
+        if active.any(|manifest| !has_join_settings(&manifest.config().flags, join)) {
             // Keep the database locked, so that this pod cannot open it.
             return Err(self.unexpected_manifest());
         }
         self.runner.stop_lock_holder().await?;
         self.invalidate_data_cache();
         let manifests = self.manifests().await?;
-        // An interrupted run may already have activated the new manifest.
+        // Check again, now that the database is unlocked. An active manifest with the join settings
+        // means that an interrupted run has already started the member.
         if let Some((_, manifest)) = manifests.active.first() {
             if has_join_settings(&manifest.config().flags, join) {
                 return self.back_up_old_manifest(&manifests, stamp).await;
             }
             return Err(self.unexpected_manifest());
         }
-        // A manifest that an earlier replacement staged may have an old image and old flags.
+        // Reuse a staged manifest only if it matches the edit of the stopped one. One that an
+        // earlier replacement staged may have an old image and old flags.
         let wanted = manifests.stopped.as_ref();
         let wanted = wanted.and_then(|stopped| edit_manifest(stopped, join).ok());
         let is_staged = manifests.staged.as_ref().is_some_and(|staged| {
@@ -184,6 +186,8 @@ impl MemberManager for StaticPodNode {
             .await
     }
 
+    /// Makes the backup with `stamp` the stopped manifest again, and backs up the new manifest.
+    /// Does nothing if there is no such backup.
     async fn undo_join_settings(&self, _: &MemberDefinition, stamp: &str) -> Result<(), NodeError> {
         self.invalidate_data_cache();
         let (manifests, old) = (self.manifests().await?, names::backup_manifest_path(stamp));
@@ -205,6 +209,7 @@ impl MemberManager for StaticPodNode {
         self.runner.execute(&["rename", &old, &stopped]).await
     }
 
+    /// Moves the stopped manifest back, if the member had an active manifest before the run.
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.runner.stop_lock_holder().await?;
         self.invalidate_data_cache();
@@ -272,6 +277,7 @@ impl MemberManager for StaticPodNode {
         commands
     }
 
+    /// Waits until the node is Ready and its API server answers. `None` if it has no API server.
     async fn wait_ready(&self, stop: &StopFlag) -> Option<Result<String, String>> {
         let node = &self.node;
         let servers = match self.manifests().await {
@@ -317,7 +323,8 @@ impl StaticPodNode {
         )
     }
 
-    /// Waits until the pod is gone and the database is unlocked.
+    /// Waits until the pod is gone, and then up to `UNLOCK_DEADLINE` for etcd to unlock the
+    /// database. A lock that the tool's own helper holds shows that etcd has done so.
     async fn wait_until_stopped(&self, paths: &DataPaths) -> Result<(), NodeError> {
         let began = Instant::now();
         let mut gone_since = None;
@@ -366,6 +373,7 @@ impl StaticPodNode {
         ))
     }
 
+    /// Renames the stopped manifest to a backup. Uses the current time if `stamp` is taken.
     async fn back_up_old_manifest(
         &self,
         manifests: &Manifests,
@@ -388,8 +396,8 @@ impl StaticPodNode {
             let args = ["mkdir", names::BACKUP_DIR, "--", "rename", from, to];
             return self.runner.execute(&args).await;
         }
-        // The original is removed only after a durable, identical copy exists. The kubelet ignores the
-        // temporary names, because they start with a dot.
+        // A rename cannot cross mounts, so copy the file, verify the copy and delete the original.
+        // The kubelet ignores the temporary names, because they start with a dot.
         let directory = from.rsplit_once('/').map_or("", |(directory, _)| directory);
         let original = format!(
             "{directory}/.kubectl-etcd-moved-{}",

@@ -17,6 +17,8 @@ pub fn edit_manifest(
     edit_command_line(manifest, |words| words.apply_join_settings(join))
 }
 
+/// Returns the manifest's text after `change`. Tries a line-by-line edit first, and keeps it only
+/// if it parses to the wanted pod.
 pub fn edit_command_line(
     manifest: &Manifest,
     change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommandError>,

@@ -60,6 +60,7 @@ impl Manifests {
     }
 }
 
+/// Lists both directories, then reads the manifests, the kubelet's kubeconfig and `/etc/hosts`.
 pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     let args = [
         &["stat", names::MANIFEST_DIR][..],

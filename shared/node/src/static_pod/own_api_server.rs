@@ -55,6 +55,7 @@ impl ApiServers {
         }
     }
 
+    /// The kubelet's API server URL, if that server runs on `node` and uses only the etcd there.
     async fn kubelet_server_if_dependent(&self, node: &NodeObservation) -> Option<&str> {
         let server = self.kubelet_server.as_deref()?;
         let resolved = resolve_host(server, &self.hosts_file).await;
@@ -130,8 +131,8 @@ pub fn kubeconfig_server(kubeconfig: &str) -> Option<String> {
     let current = config.current_context.as_ref();
     let context = config.contexts.iter().find(|c| Some(&c.name) == current);
     let cluster = context.and_then(|context| Some(&context.context.as_ref()?.cluster));
-    let named = config.clusters.iter().find(|c| Some(&c.name) == cluster);
-    let cluster = named.or(config.clusters.first())?;
+    let current_cluster = config.clusters.iter().find(|c| Some(&c.name) == cluster);
+    let cluster = current_cluster.or(config.clusters.first())?;
     cluster.cluster.as_ref()?.server.clone()
 }
 
@@ -189,17 +190,17 @@ fn is_node(
     node: &NodeObservation,
     is_client_on_node: bool,
 ) -> bool {
-    let is_address = |address: &IpAddr| {
-        let mut own = node.addresses.iter().filter_map(|own| own.parse().ok());
-        (is_client_on_node && address.is_loopback()) || own.any(|own: IpAddr| own == *address)
+    let is_node_address = |address: &IpAddr| {
+        let mut node_ips = node.addresses.iter().filter_map(|text| text.parse().ok());
+        (is_client_on_node && address.is_loopback()) || node_ips.any(|ip: IpAddr| ip == *address)
     };
     if let Ok(address) = host.parse() {
-        return is_address(&address);
+        return is_node_address(&address);
     }
     let mut names = std::iter::once(&node.name).chain(&node.addresses);
     (is_client_on_node && host.eq_ignore_ascii_case("localhost"))
         || names.any(|name| name.eq_ignore_ascii_case(host))
-        || (!resolved.is_empty() && resolved.iter().all(is_address))
+        || (!resolved.is_empty() && resolved.iter().all(is_node_address))
 }
 
 /// The host of a URL, an IPv6 address without its brackets.
@@ -251,6 +252,7 @@ fn kubelet_obstacle(server: &str, target: &NodeObservation) -> Obstacle {
     }
 }
 
+/// Explains that the user's kubeconfig points at the target's API server, and suggests others.
 fn kubeconfig_obstacle(
     server: &str,
     port: u16,

@@ -171,6 +171,7 @@ impl HelperRunner for PodRunner {
         runner.version_in_image(program, path.unwrap_or("")).await
     }
 
+    /// Runs the lock holder in a pod of its own, after removing the pod of an earlier holder.
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         if self.has_lock_holder().await? {
             return Ok(Vec::new());
@@ -187,8 +188,8 @@ impl HelperRunner for PodRunner {
             Err(HelperPodError::Ended { .. }) => {
                 let output = self.run(&[args, &["--test"]].concat(), None).await?;
                 // If the lock has become free, the caller can try again.
-                let free = matches!(output.first(), Some(Outcome::Lock { .. }));
-                Ok(if free { Vec::new() } else { output })
+                let is_lock_free = matches!(output.first(), Some(Outcome::Lock { .. }));
+                Ok(if is_lock_free { Vec::new() } else { output })
             }
             Err(error) => Err(error.into()),
         }

@@ -96,6 +96,7 @@ impl Defrag {
         Self::new(context, observation, Some(QuotaRecord::load(run)?.bytes)).await
     }
 
+    /// Selects and measures the members, and checks their nodes if a quota change is yet to begin.
     async fn new(
         mut context: Context,
         observation: Observation,
@@ -111,6 +112,7 @@ impl Defrag {
             context.run_mut().snapshot = None;
         }
         let had_alarm = view.has_nospace_alarm();
+        // `old_id` is the member that the user named, which is defragmented for a smaller gain.
         let mut selected: Vec<_> = view
             .voters()
             .filter(|member| match run.old_id {
@@ -128,7 +130,7 @@ impl Defrag {
             space: MemberDiskSpace::measure(&context, &observation, member).await,
         }))
         .await;
-        let lock = match context.cluster.etcdctl() {
+        let lock_holder = match context.cluster.etcdctl() {
             Some(_) => None,
             None => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
         };
@@ -144,7 +146,7 @@ impl Defrag {
             interrupted: quota.restarting_member().cloned(),
             is_raising,
             quota,
-            foreign_lock: lock.filter(|holder| holder.run != run.run),
+            foreign_lock: lock_holder.filter(|holder| holder.run != run.run),
             snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
             not_compared_reason: None,
             members,
@@ -183,6 +185,7 @@ impl Defrag {
     /// Whether the member gets a larger quota, and a defragmentation would not be worth its pause.
     pub(super) fn only_needs_quota(&self, id: MemberId) -> bool {
         let view = self.view();
+        // `live_share` is the fraction of the data that a compaction keeps.
         let has_little_history = self.contents.as_ref().and_then(Contents::live_share) > Some(0.9);
         let is_compact = view.member(id).is_some_and(|member| !member.may_shrink());
         self.quota.includes(id) && has_little_history && is_compact
@@ -206,15 +209,16 @@ impl Defrag {
         Failure::check_refusals(self.context.options.mark_overridden(refusals))
     }
 
+    /// The expected size of the snapshot. `None` if it is already saved, or none will be.
     fn pending_snapshot_bytes(&self) -> Option<u64> {
         let largest = self.view().voters().map(MemberView::database_bytes).max();
         largest.filter(|_| !self.uses_etcdctl() && self.context.run().snapshot.is_none())
     }
 }
 
-/// Observes the cluster, at first without a helper pod. Such a pod reads a client certificate if only the
-/// pods' etcdctl reaches the members. It is started only if there is work and no NOSPACE alarm, because
-/// creating it is a write. `is_named` says that the user selected one member.
+/// Observes the cluster. If only the pods' etcdctl reaches the members, a helper pod can read a
+/// client certificate. Creating that pod is a write, so it is done only if there is work and no
+/// NOSPACE alarm. `is_named` says that the user selected one member.
 async fn connect(
     environment: &Environment,
     is_named: bool,
@@ -257,6 +261,7 @@ impl Operation for Defrag {
         self.describe_plan()
     }
 
+    /// Orders the work: save a snapshot, compact, defragment, raise the quotas, disarm and verify.
     fn steps(&self) -> Steps<Self> {
         if !self.has_work() {
             return Vec::new();
@@ -310,6 +315,7 @@ impl Operation for Defrag {
         !self.quota.changes.is_empty() && self.rollback_refusal().is_none()
     }
 
+    /// Refuses if etcd accepts writes and a database no longer fits its old quota.
     fn rollback_refusal(&self) -> Option<Refusal> {
         let view = self.view();
         let needs_new_quota = self.quota.changes.iter().any(|change| {
@@ -354,6 +360,7 @@ impl ClusterOperation for Defrag {
         Candidate::new(self.view(), Target::default())
     }
 
+    /// During a restart, only that restart is checked, because its member is expected to be down.
     fn refusals(&self) -> Vec<Refusal> {
         let view = self.view();
         if let Some(member) = self.quota.restarting_member() {

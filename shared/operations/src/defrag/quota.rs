@@ -63,6 +63,8 @@ impl Step<Defrag> for RaiseQuota {
         StepText::new(effect, [])
     }
 
+    /// Finishes an interrupted restart, or else plans the member's change and makes it. The cluster
+    /// is checked a second time just before the restart, because the leader may have been moved.
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         if defrag.quota.is_restarting {
             return defrag.repeat_last_change(Direction::Apply).await;
@@ -133,6 +135,7 @@ impl Defrag {
         let id = change.member.id;
         self.context.lock_locally()?;
         self.observe(/* with_hashes */ false).await?;
+        // The lock in etcd needs a quorum, which may return only when this member starts.
         if self.view().quorum.healthy_voters > 0 {
             self.context.lock().await?;
         }
@@ -140,6 +143,7 @@ impl Defrag {
             let node = self.open_voter_node(&change.member).await?;
             self.check_safe_to_start(&change.member, &node).await?;
             self.observe(/* with_hashes */ false).await?;
+            // Decide on a new observation, because inspecting the node takes time.
             self.view().restart_blocker(id).map_or(Ok(()), refuse)?;
             self.transfer_leadership_from(id).await?;
             self.context.check_before_change().await?;
@@ -148,6 +152,7 @@ impl Defrag {
         self.end_restart(direction).await
     }
 
+    /// Records the restart, changes the quota, and waits for the member and its API server.
     async fn restart(
         &mut self,
         node: &ReachedNode,
@@ -158,19 +163,19 @@ impl Defrag {
             Direction::Apply => self.quota.bytes,
             Direction::Undo => change.old_bytes,
         };
-        let seems_done = self.running_quota(change.member.id) == Some(bytes);
+        let had_wanted_quota = self.running_quota(change.member.id) == Some(bytes);
         let is_pod = node.manager.pod_image().await?.is_some();
         self.quota.is_restarting = true;
         self.quota.save(&self.context)?;
         match node.manager.change_quota(&change.change, direction).await {
             // Someone else changed the settings, but the member has the wanted quota, so that is accepted.
             Err(node::NodeError::Refused(refusal))
-                if seems_done && refusal.id == RefusalId::CannotRaiseQuota => {}
+                if had_wanted_quota && refusal.id == RefusalId::CannotRaiseQuota => {}
             Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
             other => other.map_err(|error| self.restart_failure(error.into_shown()))?,
         }
         // The kubelet may still act on a manifest that an interrupted process wrote.
-        let delay = if seems_done && is_pod {
+        let delay = if had_wanted_quota && is_pod {
             KUBELET_DELAY
         } else {
             Duration::ZERO

@@ -33,6 +33,7 @@ pub(super) struct CheckedChange {
 }
 
 impl Defrag {
+    /// Opens the voter's node without a helper pod, or refuses with the reason why it cannot.
     pub(super) async fn open_voter_node(&self, voter: &Voter) -> Result<ReachedNode, Failure> {
         let name = &voter.target.name;
         // Without a quorum, there may be no member list, so the process is also looked up by name.
@@ -66,11 +67,12 @@ impl Defrag {
         refuse(refusal.with_commands([self.context.options.health_command()]))
     }
 
+    /// Refuses a change that the operator can still make by hand, unlike `refuse_unsafe_restart`.
     fn refuse_quota_change<T>(&self, why: &str) -> Result<T, Failure> {
         refuse(self.view().cannot_raise_quota(self.quota.bytes, why))
     }
 
-    /// Inspects the node, and refuses a start that would harm the cluster.
+    /// Refuses a start that would harm the cluster. The member may be down.
     pub(super) async fn check_safe_to_start(
         &self,
         voter: &Voter,
@@ -106,7 +108,7 @@ impl Defrag {
         self.refuse_with_health_command(Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy))
     }
 
-    /// Refuses if a running member would not come back from a restart as it is now.
+    /// Extends `check_safe_to_start` for a running member, which must come back as it is now.
     async fn check_safe_to_restart(
         &self,
         voter: &Voter,
@@ -163,8 +165,9 @@ impl Defrag {
         node: &ReachedNode,
     ) -> Result<CheckedChange, Failure> {
         let (node_view, view) = (self.check_safe_to_restart(voter, node).await?, self.view());
-        let running = view.member(voter.id).and_then(MemberView::reported_quota);
-        let Some(old_bytes) = running.filter(|_| running == configured_bytes(&node_view.settings))
+        let running_quota = view.member(voter.id).and_then(MemberView::reported_quota);
+        let Some(old_bytes) =
+            running_quota.filter(|_| running_quota == configured_bytes(&node_view.settings))
         else {
             return self.refuse_quota_change(&format!(
                 "{} does not run with the quota in its settings",
@@ -204,6 +207,7 @@ impl Defrag {
     /// Checks all nodes for the plan, so that no member is restarted if another one cannot be.
     pub(super) async fn check_nodes(&mut self) -> Result<(), Failure> {
         let view = self.view();
+        // A blocked cluster is refused anyway, so its nodes need no check.
         if self.quota.members.is_empty() || !view.defrag_blockers().is_empty() {
             return Ok(());
         }

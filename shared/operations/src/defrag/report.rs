@@ -24,6 +24,7 @@ fn reclaimable_bytes(member: &MemberView<'_>) -> u64 {
 }
 
 impl Defrag {
+    /// Builds the summary that the user confirms, with one row for each voter.
     pub(super) fn describe_plan(&self) -> Summary {
         let (view, cluster) = (self.view(), self.context.run().cluster);
         let refusals = self.refusals();
@@ -57,6 +58,7 @@ impl Defrag {
         self.members.iter().find(|other| other.id == member.id())
     }
 
+    /// Returns the cells for the columns MEMBER, SIZE, QUOTA, GAIN and PAUSE.
     fn plan_row(&self, member: &MemberView<'_>) -> Vec<String> {
         if member.observed.status.value().is_none() {
             return [member.label(), "unknown", "unknown", "unknown", "-"]
@@ -99,6 +101,7 @@ impl Defrag {
         })
     }
 
+    /// Lists the plan's notes on the risks of the pauses, and on the safeguards that are skipped.
     fn defrag_notes(&self, is_refused: bool) -> Vec<String> {
         let view = self.view();
         // The names of the selected members that meet a condition, or `None` if there are none.
@@ -130,6 +133,7 @@ impl Defrag {
         notes.into_iter().flatten().collect()
     }
 
+    /// Builds the final report, with each member's size before and after.
     pub(super) fn describe_result(&self) -> Report {
         let view = self.view();
         let schema = "kubectl-etcd/defrag-report/v1";
@@ -179,6 +183,7 @@ impl Defrag {
         (!self.quota.members.is_empty()).then_some(self.quota.bytes)
     }
 
+    /// Lists the plan's notes on the quota change. There are none without `--quota`.
     fn quota_notes(&self) -> Vec<String> {
         let (view, bytes) = (self.view(), self.quota.bytes);
         if self.quota.members.is_empty() {
@@ -202,6 +207,7 @@ impl Defrag {
         notes.into_iter().flatten().collect()
     }
 
+    /// Turns `report` into that of a quota change: where each quota is set, and what to do next.
     fn describe_quota(&self, report: &mut Report) {
         let (view, bytes) = (self.view(), self.quota.bytes);
         report.outcome = Outcome::Raised;

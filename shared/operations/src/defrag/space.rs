@@ -27,6 +27,7 @@ pub(super) struct MemberDiskSpace {
 }
 
 impl MemberDiskSpace {
+    /// Reads the member's free space, and guesses whether the snapshot directory shares its disk.
     pub async fn measure(
         context: &Context,
         observation: &Observation,

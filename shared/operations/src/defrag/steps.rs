@@ -74,7 +74,8 @@ impl Step<Defrag> for TransferLeadership {
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
-        // During the alarm, a run continues although a member's data differs. That member must not lead.
+        // During a NOSPACE alarm, the plan has not compared the members' data. Get the hashes now,
+        // so that a member with wrong data does not become the leader.
         if defrag.view().has_nospace_alarm() && defrag.view().observation.hash_revision.is_none() {
             defrag.observation = defrag.context.observe(/* with_hashes */ true).await?;
         }
@@ -205,6 +206,7 @@ impl Step<Defrag> for Disarm {
     }
 }
 
+/// Refuses if a voter's database is still close to its quota.
 fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
     let (selected_member, contents) = (defrag.context.run().old_id, defrag.contents.as_ref());
     let refusal = defrag.view().over_quota_refusal(selected_member, contents);
@@ -215,6 +217,7 @@ fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
 /// until the first copies of its last page can be reused. With large values, that can reach the quota
 /// again.
 async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
+    // Far below the quota, that growth is harmless and one write is enough.
     let is_small = |m: &MemberView<'_>| {
         m.quota_bytes()
             .is_none_or(|quota| m.database_bytes() < quota / 4)
@@ -238,6 +241,7 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Checks that etcd accepts writes, that no voter has left, and that the members' hashes agree.
 pub struct Verify;
 
 #[async_trait(?Send)]

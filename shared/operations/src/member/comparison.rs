@@ -27,6 +27,7 @@ impl ReplacementState {
         let may_differ = is_stopped_member
             || may_have_run_alone
             || self.view().responder(&self.target) == Responder::OtherCluster;
+        // Skip files whose owner is unknown. A resumed run compared the files before it began.
         let (Some(identity), None) = (self.node.data.identity, &self.unfinished_run) else {
             return;
         };

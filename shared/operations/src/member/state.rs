@@ -132,7 +132,8 @@ impl ReplacementState {
 
     /// Like [`Self::base_candidate`], with what the node, the journal and the options add.
     pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
-        let is_unlisted = self.node.data.identity.is_some_and(|identity| {
+        // Whether the data belongs to a member that is not listed and that this run did not remove.
+        let has_unlisted_data = self.node.data.identity.is_some_and(|identity| {
             // A member that was wiped and started alone usually gets another cluster id.
             let is_new_run_without_entry = self.unfinished_run.is_none() && self.entry().is_none();
             (Some(identity.cluster) == self.observation.cluster_id || is_new_run_without_entry)
@@ -149,7 +150,7 @@ impl ReplacementState {
             removes: self.id_to_remove(),
             is_new_member: self.entry_is_successor(),
             is_resumed: self.unfinished_run.is_some(),
-            has_unlisted_data: is_unlisted,
+            has_unlisted_data,
             also_remove: options.choices.also_remove.clone(),
             no_learner: options.choices.no_learner,
             unsafe_learner: options.overrides(RefusalId::VoterBesideOne),
@@ -315,8 +316,8 @@ impl ReplacementState {
         }
     }
 
-    /// Whether the process already has the new settings: `existing`, the current member list, and no
-    /// forbidden flag.
+    /// Whether the process already has the new settings: `existing`, the current member list, and
+    /// no forbidden flag. RKE2 and k3s (`joins_itself`) need no list, because they fetch their own.
     pub(crate) fn has_join_settings(&self) -> bool {
         let sorted_peers = |text: &str| {
             let mut peers: Vec<String> = text.split(',').map(|p| p.trim().to_owned()).collect();
@@ -333,7 +334,7 @@ impl ReplacementState {
                 }))
     }
 
-    /// Whether the new entry has been added, and the old data is gone.
+    /// Whether the old data is gone, and the new entry exists or RKE2 or k3s will add it.
     pub(crate) fn is_joining(&self) -> bool {
         (self.entry().is_some() || self.node.joins_itself)
             && self.id_to_remove().is_none()

@@ -156,6 +156,7 @@ impl DockerRunner<'_> {
         result
     }
 
+    /// Starts a helper container and connects to it. Removes the container if that fails.
     async fn start_agent(
         &self,
         args: &[&str],
@@ -187,6 +188,7 @@ impl DockerRunner<'_> {
         Ok((helper, machine?))
     }
 
+    /// Creates a container with the helper binary in it, without starting it. Returns its ID.
     async fn create(
         &self,
         name: &str,

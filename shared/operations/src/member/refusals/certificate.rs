@@ -73,9 +73,10 @@ pub(crate) fn validity_problem(
     };
     let https = urls.iter().filter(|url| url.starts_with("https://"));
     let hosts: Vec<String> = https
-        .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host))
+        .filter_map(|url| Some(Endpoint::parse(url, /* default_tls */ true).ok()?.host))
         .collect();
     let (path, facts) = (&certificate.path, &certificate.facts);
+    // Without an HTTPS URL, the member does not serve this certificate.
     if hosts.is_empty() {
         return None;
     }

@@ -54,13 +54,13 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
         && !data.is_restored
         && supersedes(cluster_revision, data.revision.unwrap_or(0))
     {
-        // The running cluster comes from a recovery, which already chose not to keep this member's data.
-        // A member whose list is unknown may have run alone since then.
+        // The jump in revision shows that the running cluster comes from a recovery, which already
+        // discarded this data. That holds only if the member has not run alone or been restored.
         return None;
     }
     let live_revision = state.live_revision();
-    // An empty database is at revision 1, and an unknown revision also passes this comparison. A restored
-    // database never counts as empty, because its log does not show what it holds.
+    // An empty database is at revision 1. An unknown revision (`None`) also counts as empty here. A
+    // restored database never does, because its log does not show what it holds.
     let is_empty = live_revision.max(data.revision) <= Some(1) && !data.is_restored;
     let cluster_has_its_data =
         is_empty || (data.is_contained_in_cluster && live_revision <= data.revision);
@@ -101,7 +101,8 @@ pub(super) fn with_choices(
     if refusal.id == RefusalId::HeldByAService {
         return refusal.with_commands([consent_command]);
     }
-    // The flag does not override `not-the-member`, so the command with it would be refused.
+    // Only `MoreDataThanHere` remains. If `NotTheMember` applies too, `consent_command` would still
+    // be refused, so offer only a recovery.
     let mismatch = super::target::check(state, &state.candidate(options));
     if mismatch.is_some_and(|other| other.id == RefusalId::NotTheMember) {
         let remedy = "Clients may have been told that those writes succeeded. Before you rename that data, check whether a recovery can keep it:".to_owned();

@@ -18,7 +18,7 @@ use engine::Options;
 /// All refusals that apply, with the overridden ones marked.
 pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     let candidate = state.candidate(options);
-    let mut found: Vec<_> = [
+    let mut all_refusals: Vec<_> = [
         target::check(state, &candidate),
         consent::check_unreplicated_writes(state),
         node::check_other_run(state, options),
@@ -33,46 +33,46 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     // If a blocker and an obstacle report the same fault, the obstacle has the more specific message.
     let obstacles = &state.node.obstacles;
     let is_obstacle = |blocker: &Refusal| obstacles.iter().any(|o| o.refusal == blocker.id);
-    found.extend(candidate.blockers().into_iter().filter(|b| !is_obstacle(b)));
-    found.sort_by_key(|refusal| refusal.id);
-    found.dedup_by_key(|refusal| refusal.id);
+    all_refusals.extend(candidate.blockers().into_iter().filter(|b| !is_obstacle(b)));
+    all_refusals.sort_by_key(|refusal| refusal.id);
+    all_refusals.dedup_by_key(|refusal| refusal.id);
     for obstacle in obstacles {
-        // Some obstacles concern only one step, and no longer matter once it is done.
+        // Some obstacles no longer matter once the new member (the successor) has data or runs.
         let no_longer_applies = match obstacle.refusal {
             RefusalId::AsideDir | RefusalId::DataNotCopyable => state.has_successor_data(),
             RefusalId::HeldByAService => state.runs_successor(),
             _ => false,
         };
         if !no_longer_applies {
-            found.push(obstacle_refusal(obstacle));
+            all_refusals.push(obstacle_refusal(obstacle));
         }
     }
-    for refusal in &mut found {
+    for refusal in &mut all_refusals {
         if refusal.id == RefusalId::ProcessPaused && refusal.commands.is_empty() {
             refusal.commands = vec![state.node.terms.unpause_command.clone()];
         }
     }
-    let found = found
+    let all_refusals = all_refusals
         .into_iter()
         .map(|refusal| consent::with_choices(refusal, state, options, "node"));
-    options.mark_overridden(found.collect())
+    options.mark_overridden(all_refusals.collect())
 }
 
-/// Adds the refusals against stopping the member and renaming its data to `found`. `is_reached`
+/// Extends `all_refusals` with the reasons not to stop the member and rename its data. `is_reached`
 /// tells whether its node was reached.
 pub(crate) fn check_removal(
     state: &ReplacementState,
     options: &Options,
-    mut found: Vec<Refusal>,
+    mut all_refusals: Vec<Refusal>,
     is_reached: bool,
 ) -> Vec<Refusal> {
-    found.extend(node::check_other_run(state, options));
+    all_refusals.extend(node::check_other_run(state, options));
     if is_reached && state.process_state() != ProcessState::Absent {
-        found.extend(target::check(state, &state.candidate(options)));
+        all_refusals.extend(target::check(state, &state.candidate(options)));
     }
     if let Some(refusal) = consent::check_unreplicated_writes(state) {
-        found.retain(|other| other.id != refusal.id);
-        found.push(consent::with_choices(refusal, state, options, "remove"));
+        all_refusals.retain(|other| other.id != refusal.id);
+        all_refusals.push(consent::with_choices(refusal, state, options, "remove"));
     }
     // These only prevent starting etcd, which a removal does not do.
     let irrelevant = [
@@ -82,6 +82,7 @@ pub(crate) fn check_removal(
     ];
     let refusals = state.node.obstacles.iter().map(obstacle_refusal);
     let refusals = refusals.filter(|refusal| !irrelevant.contains(&refusal.id));
-    found.extend(refusals.map(|refusal| consent::with_choices(refusal, state, options, "remove")));
-    options.mark_overridden(found)
+    all_refusals
+        .extend(refusals.map(|refusal| consent::with_choices(refusal, state, options, "remove")));
+    options.mark_overridden(all_refusals)
 }

@@ -15,6 +15,7 @@ const MB: u64 = 1_000_000;
 /// One WAL segment and the preallocated next one (`SegmentSizeBytes` in etcd's wal.go).
 const WAL_BYTES: u64 = 2 * 64 * MB;
 
+/// Refuses if another run holds the lock in etcd, or the lock file on the node.
 pub(super) fn check_other_run(state: &ReplacementState, options: &Options) -> Option<Refusal> {
     let node = &state.node;
     let own_run = state.unfinished_run.as_ref().map(|run| &run.run);
@@ -38,6 +39,7 @@ pub(super) fn check_other_run(state: &ReplacementState, options: &Options) -> Op
     Some(refusal.with_commands([options.command("status")]))
 }
 
+/// Refuses an etcd binary that is too old or too new for the oldest of the other healthy voters.
 pub(super) fn check_version(
     state: &ReplacementState,
     candidate: &Candidate<'_>,
@@ -69,6 +71,7 @@ pub(super) fn check_version(
     Some(Refusal::new(id, sentence, remedy))
 }
 
+/// Refuses flags that the installed etcd no longer has, unless the replacement removes them anyway.
 pub(super) fn check_flags(state: &ReplacementState) -> Option<Refusal> {
     let (node, version) = (&state.node, state.node.etcd_version?);
     let flags: Vec<_> = node
@@ -87,6 +90,7 @@ pub(super) fn check_flags(state: &ReplacementState) -> Option<Refusal> {
     (!flags.is_empty()).then(|| Refusal::new(RefusalId::UnsupportedFlags, sentence, remedy))
 }
 
+/// Refuses if the data disk, or a separate WAL disk, has no room for the new member.
 pub(super) fn check_disk_space(state: &ReplacementState) -> Option<Refusal> {
     let (data, has_new_data) = (&state.node.data, state.has_successor_data());
     let refusal = |directory: &str, free: u64, needed: u64| {
@@ -123,12 +127,12 @@ pub(super) fn check_disk_space(state: &ReplacementState) -> Option<Refusal> {
     let database = state.most_advanced().map_or(0, |m| m.database_bytes());
     // The database exists twice while it is received.
     let needed = database.saturating_mul(2).saturating_add(WAL_BYTES);
-    let gained = match &data.aside {
+    let extra_bytes = match &data.aside {
         // What the new member has already received needs no more space.
         _ if has_new_data => data.disk_bytes,
         Some(aside) => aside.freed_bytes,
         None => 0,
     };
-    let available = data.free_bytes.saturating_add(gained);
+    let available = data.free_bytes.saturating_add(extra_bytes);
     refusal(&data.data_dir, available, needed).filter(|_| available < needed)
 }

@@ -9,6 +9,7 @@ use etcd_api::Endpoint;
 
 use crate::member::state::{ProcessState, ReplacementState};
 
+/// Refuses if the node has no etcd, or one that cannot be identified as the member to change.
 pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<Refusal> {
     let (node, target) = (&state.node, &state.target);
     if state.process_state() == ProcessState::Absent {
@@ -66,14 +67,15 @@ fn was_checked_by_this_run(state: &ReplacementState) -> bool {
 /// cluster's member list, or its data has this cluster's id.
 fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<String> {
     let (node, cluster) = (&state.node, state.observation.cluster_id?);
-    let listed = Vec::from_iter(view.listed().flat_map(|(e, _)| e.peer_urls.clone()));
+    let listed_urls = Vec::from_iter(view.listed().flat_map(|(e, _)| e.peer_urls.clone()));
     if was_checked_by_this_run(state)
-        || state.target.has_any_peer_url(&listed)
+        || state.target.has_any_peer_url(&listed_urls)
         || node.data.identity.is_some_and(|id| id.cluster == cluster)
     {
         return None;
     }
     match view.initial_peers(&node.settings) {
+        // At least one peer in its `--initial-cluster` is a member of this cluster.
         InitialPeers::Listed => return None,
         InitialPeers::Unlisted(url) => {
             return Some(format!(
@@ -90,10 +92,10 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
     if !tokens.is_empty() && tokens.iter().all(|other| other != token) {
         return Some("its `--initial-cluster-token` differs from the other members'".to_owned());
     }
-    let port = |url: &String| Some(Endpoint::parse(url, true).ok()?.port);
+    let port = |url: &String| Some(Endpoint::parse(url, /* default_tls */ true).ok()?.port);
     let mut target_urls = state.target.peer_urls.iter();
     let unmatched_url =
-        target_urls.find(|url| listed.iter().all(|other| port(other) != port(url)))?;
+        target_urls.find(|url| listed_urls.iter().all(|other| port(other) != port(url)))?;
     Some(format!("no member uses the peer port of {unmatched_url}"))
 }
 
@@ -111,12 +113,13 @@ fn evidence_of_other_member(state: &ReplacementState, candidate: &Candidate<'_>)
             .find(|m| m.id() == identity.member)?;
         return Some(format!("its data belongs to member {}", other.label()));
     }
-    // A restore or a mistaken start on this cluster's nodes gives the data another cluster id.
-    let live = state.target_observation().filter(|seen| {
+    // The data has another cluster id, which a restore or a mistaken start can cause. It still
+    // counts as the target's if its member list names this cluster's nodes.
+    let live_member = state.target_observation().filter(|seen| {
         seen.header()
             .is_some_and(|h| h.cluster_id == identity.cluster)
     });
-    let live_list = live.and_then(|seen| seen.member_list.value());
+    let live_list = live_member.and_then(|seen| seen.member_list.value());
     let stored_list = state.file_summary.as_ref().map(|data| &data.members);
     let list = live_list.or(stored_list);
     if was_checked_by_this_run(state)
