@@ -17,6 +17,7 @@ pub fn complete(words: &[OsString]) -> String {
     cli::completion::complete(command(words), words)
 }
 
+/// Returns the command line's definition with completers, given the `words` typed so far.
 fn command(words: &[OsString]) -> Command {
     let words = words.to_vec();
     attach(Cli::command(), &|id| {
@@ -39,9 +40,10 @@ fn container_candidates(words: &[OsString]) -> Vec<CompletionCandidate> {
         return Vec::new();
     };
     let cache = NameCache::for_engine(engine.host());
-    let names = match (run_with_timeout(list_containers(&engine)), cache) {
+    let live_names = run_with_timeout(list_containers(&engine));
+    let names = match (live_names, cache) {
         (Some(names), cache) => {
-            // An error message would only disturb the prompt.
+            // A failure to save is ignored, because a message would disturb the shell's prompt.
             let _ = cache.map(|cache| cache.save(&names));
             names
         }

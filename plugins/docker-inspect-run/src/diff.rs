@@ -8,7 +8,8 @@ use containers::inspect::{InspectSource, diff, edit_container};
 use crate::args::Cli;
 use crate::{gather, new_image};
 
-/// Compares a container with another one, or with the one that the command would create.
+/// Applies the requested changes to a container's settings, and compares them with the container
+/// named `other`. Without `other`, compares the original with what the command would create.
 pub async fn show(
     cli: &Cli,
     other: Option<&str>,
@@ -23,20 +24,20 @@ pub async fn show(
     };
     let changes = cli.change.changes()?;
     let original = source.clone();
-    let mut prepared = edit_container(source, &changes, cli.output.fresh_volumes)?;
+    let mut edited = edit_container(source, &changes, cli.output.fresh_volumes)?;
     if changes.image.is_some() && !gather::reads_saved_output(&cli.input) {
         let engine = gather::engine(&cli.engine)?;
-        new_image::apply(&engine, &mut prepared, &changes, printer).await?;
+        new_image::apply(&engine, &mut edited, &changes, printer).await?;
     }
     let lines = match other {
         Some(other) => {
             let other_container = gather::diff_target(cli, &original, other).await?;
-            diff(&prepared.source, &other_container)
+            diff(&edited.source, &other_container)
                 .into_iter()
                 .map(|difference| difference.line)
                 .collect()
         }
-        None => prepared.differences_from(&original, cli.output.fresh_volumes),
+        None => edited.differences_from(&original, cli.output.fresh_volumes),
     };
     if lines.is_empty() {
         printer.note("no difference");

@@ -23,6 +23,7 @@ pub async fn recover_interrupted_run(
     stop: &Cancellation,
 ) -> Result<bool, ShownError> {
     let leftover_containers = leftovers(engine, name).await?;
+    // The old container is listed first if it is left, so the first leftover decides what to do.
     let Some(first) = leftover_containers.first() else {
         return Ok(false);
     };
@@ -42,6 +43,7 @@ pub async fn recover_interrupted_run(
     let mut question = is_remote.then_some("Has the run on the other machine stopped?");
     match first {
         Leftover::UnstartedNew(_) => {
+            // If the original is gone, only this container still holds its volumes and must stay.
             refuse_last_copy(engine, name, &leftover_containers).await?;
             printer.note(&format!(
                 "{run_description}: removing the container that it created and never started"

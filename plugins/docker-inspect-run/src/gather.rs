@@ -63,6 +63,8 @@ pub async fn diff_target(
     Ok(InspectSource::fetch(&engine(&cli.engine)?, name).await?)
 }
 
+/// Reads the named containers, or all if none is named, from `--file` or stdin. Fails if a name is
+/// missing, or if `--image-file` holds the image of none of these containers.
 fn read_saved(input: &Input) -> Result<Vec<InspectSource>, ShownError> {
     let file = input.file.as_deref().unwrap_or(Path::new("-"));
     let origin = origin(file);

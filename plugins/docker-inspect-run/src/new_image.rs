@@ -10,7 +10,7 @@ use docker_client::{Engine, EngineError};
 /// differences that the image alone causes.
 pub async fn apply(
     engine: &Engine,
-    prepared: &mut EditedContainer,
+    edited: &mut EditedContainer,
     changes: &Changes,
     printer: Printer,
 ) -> Result<Vec<Difference>, ShownError> {
@@ -27,10 +27,10 @@ pub async fn apply(
         }
         Err(error) => return Err(error.into()),
     };
-    let predicted = predict_with_image(&prepared.source, &prepared.request, &image);
-    let mut differences = diff(&prepared.source, &predicted);
-    // The user asked for these differences.
+    let predicted = predict_with_image(&edited.source, &edited.request, &image);
+    let mut differences = diff(&edited.source, &predicted);
+    // The change of the image itself is left out, because the user asked for it.
     differences.retain(|difference| !matches!(difference.field.as_str(), "Image" | "Config.Image"));
-    prepared.source = predicted;
+    edited.source = predicted;
     Ok(differences)
 }

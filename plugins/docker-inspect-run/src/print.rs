@@ -37,6 +37,7 @@ pub fn print(cli: &Cli, sources: Vec<InspectSource>, printer: Printer) -> Result
             printer.note(&format!("{}: {count} {values} redacted", request.name));
         }
         let name = request.name.clone();
+        // All containers share one Compose file, which is rendered after the loop.
         if cli.output.output == Format::Compose {
             requests.push(request);
             compose_engine.get_or_insert(engine);
@@ -45,8 +46,8 @@ pub fn print(cli: &Cli, sources: Vec<InspectSource>, printer: Printer) -> Result
         let mut spec = run_spec(&request, &engine);
         spec.redacted = cli.output.redact;
         // From API 1.44, a create request can name several networks. Saved output has no version.
-        let all_networks = engine.api.is_none() || engine.supports_api(1, 44);
-        let text = render(cli, &request, all_networks, &mut spec);
+        let accepts_all_networks = engine.api.is_none() || engine.supports_api(1, 44);
+        let text = render(cli, &request, accepts_all_networks, &mut spec);
         losses.extend(spec.losses.into_iter().map(|loss| (name.clone(), loss)));
         texts.push(text);
     }
@@ -78,8 +79,13 @@ pub fn print(cli: &Cli, sources: Vec<InspectSource>, printer: Printer) -> Result
 }
 
 /// Renders one container in any format except Compose, and updates `spec.losses` for that format.
-/// `all_networks` says whether the engine accepts several networks in one create request.
-fn render(cli: &Cli, request: &CreateRequest, all_networks: bool, spec: &mut RunSpec) -> String {
+/// `accepts_all_networks` says whether the engine takes several networks in one create request.
+fn render(
+    cli: &Cli,
+    request: &CreateRequest,
+    accepts_all_networks: bool,
+    spec: &mut RunSpec,
+) -> String {
     let verb = if cli.output.create {
         Verb::Create
     } else {
@@ -93,12 +99,14 @@ fn render(cli: &Cli, request: &CreateRequest, all_networks: bool, spec: &mut Run
         Format::Json => {
             // The JSON request also holds the settings that a command cannot express.
             spec.losses.clone_from(&request.losses);
-            let others = request.endpoints.iter().skip(1);
-            let others: Vec<&str> = others.map(|endpoint| endpoint.network.as_str()).collect();
-            if !all_networks && !others.is_empty() {
+            let extra_networks = request.endpoints.iter().skip(1);
+            let extra_networks: Vec<&str> = extra_networks
+                .map(|endpoint| endpoint.network.as_str())
+                .collect();
+            if !accepts_all_networks && !extra_networks.is_empty() {
                 let why = format!(
                     "this engine accepts only one network per request; connect {} afterwards",
-                    others.join(", ")
+                    extra_networks.join(", ")
                 );
                 spec.losses.push(Loss::new("NetworkSettings.Networks", why));
             }
@@ -107,7 +115,7 @@ fn render(cli: &Cli, request: &CreateRequest, all_networks: bool, spec: &mut Run
                 spec.losses
                     .push(Loss::new("ImageManifestDescriptor.platform", why));
             }
-            visible_json(&request.body(all_networks), /* pretty */ true)
+            visible_json(&request.body(accepts_all_networks), /* pretty */ true)
         }
         _ => {
             let style = ShellStyle {

@@ -29,6 +29,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     }
     let changes = cli.change.changes()?;
     let engine = gather::engine(&cli.engine)?;
+    // An interrupted run may have left the container under a temporary name.
     let name = original_name(&engine, container).await?;
     let steps = Steps::new(printer);
     let stop = signals::stop_on_signal(steps.clone());
@@ -50,6 +51,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     }
     let inspected = engine.inspect_named(&name).await?;
     let source = InspectSource::fetch(&engine, text(&inspected, "Id")).await?;
+    // An owner is a tool that manages the container: Swarm, Kubernetes, Compose or systemd.
     if let Some(warning) = check_owner(&source.container, cli.act.remove_old)? {
         printer.warning(&visible(&warning));
     }
@@ -99,6 +101,7 @@ fn engine_identity(info: &Value, host: &str) -> String {
     }
 }
 
+/// Builds the plan. Prints the settings that change, and those that cannot be carried over.
 async fn build_plan(
     engine: &Engine,
     cli: &Cli,
@@ -107,12 +110,12 @@ async fn build_plan(
     printer: Printer,
 ) -> Result<Plan, ShownError> {
     let old = source.clone();
-    let mut prepared = edit_container(source, changes, cli.output.fresh_volumes)?;
-    print_changes(&prepared.changed, printer);
-    for difference in new_image::apply(engine, &mut prepared, changes, printer).await? {
+    let mut edited = edit_container(source, changes, cli.output.fresh_volumes)?;
+    print_changes(&edited.changed, printer);
+    for difference in new_image::apply(engine, &mut edited, changes, printer).await? {
         printer.note(&format!("changed by the new image: {}", difference.line));
     }
-    let mut request = prepared.request;
+    let mut request = edited.request;
     for loss in &request.losses {
         printer.warning(&format!("{}: {}", loss.field, loss.why));
     }
@@ -188,6 +191,7 @@ async fn warn_of_data_loss(
     Ok(())
 }
 
+/// Says what will happen to the old container and its anonymous volumes.
 fn print_plan(plan: &Plan, printer: Printer) {
     printer.note(&format!(
         "\"{}\" will be {}; a new container from image \"{}\" will replace it",

@@ -31,8 +31,8 @@ pub async fn remove_old(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         ask::confirm(&format!("Remove {}?", names.join(", ")), printer, &stop).await?;
     }
     for name in names {
-        let (volumes, force) = (false, false);
-        engine.remove_container(&name, volumes, force).await?;
+        let (with_volumes, force) = (false, false);
+        engine.remove_container(&name, with_volumes, force).await?;
         printer.data(&format!("container/{name} removed"));
     }
     Ok(())

@@ -18,6 +18,7 @@ pub fn command() -> clap::Command {
     Cli::command()
 }
 
+/// Answers a request for completions or plugin metadata, or else runs the command in `argv`.
 pub fn run(argv: Vec<OsString>) -> ExitCode {
     net::install_crypto();
     let name = invoked_name(argv.first().map(OsString::as_os_str));

@@ -84,7 +84,7 @@ impl ModeArgs {
 pub fn accept_legacy_flags(command: clap::Command) -> clap::Command {
     let all = ReplaceArgs::augment_args(clap::Command::new("node"));
     let mut missing: Vec<_> = all.get_arguments().cloned().collect();
-    missing.retain(|flag| command.get_arguments().all(|own| own != flag));
+    missing.retain(|flag| command.get_arguments().all(|declared| declared != flag));
     command.args(missing.into_iter().map(|flag| flag.hide(true)))
 }
 
@@ -119,6 +119,7 @@ impl RunArgs {
         })
     }
 
+    /// Builds an operation's environment from these flags alone.
     pub fn environment(&self, printer: Printer) -> Result<Environment, ShownError> {
         environment(self.options()?, self.access.clone(), printer)
     }

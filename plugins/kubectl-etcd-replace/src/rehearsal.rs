@@ -46,6 +46,7 @@ pub async fn run_and_clean_up(
     remove_abandoned(setup).await?;
     let id = new_id();
     let folder = RehearsalDirectory::create(&setup.root, &id, setup.engine.host())?;
+    // `ending` is `None` if a signal interrupted the rehearsal.
     let ending = tokio::select! {
         ending = rehearse(setup, &folder, &id, spec, options) => Some(ending),
         () = shutdown_signal() => None,
@@ -92,6 +93,7 @@ enum Ending {
     Exited(u8),
 }
 
+/// Creates and corrupts the cluster, then replaces a member or, with `--lost-quorum`, recovers it.
 async fn rehearse(
     setup: &RehearsalSetup,
     folder: &RehearsalDirectory,
@@ -119,6 +121,7 @@ async fn rehearse(
     })
 }
 
+/// Recovers the cluster, checks that no acknowledged write was lost, and returns the exit code.
 async fn recover(setup: &RehearsalSetup, rehearsal: &Rehearsal) -> Result<u8, ShownError> {
     let (printer, began) = (setup.printer, Instant::now());
     let choices = Choices {
@@ -158,8 +161,8 @@ async fn run_operation(
 /// Announces and removes the leftovers of killed rehearsals.
 async fn remove_abandoned(setup: &RehearsalSetup) -> Result<(), ShownError> {
     let (engine, printer) = (&setup.engine, setup.printer);
-    let found = leftovers(engine, &setup.root).await?;
-    for id in found.ended {
+    let rehearsals = leftovers(engine, &setup.root).await?;
+    for id in rehearsals.ended {
         // Another process may have locked the directory since it was listed.
         let Ok(folder) = RehearsalDirectory::lock_existing(&setup.root, &id) else {
             continue;
@@ -169,13 +172,13 @@ async fn remove_abandoned(setup: &RehearsalSetup) -> Result<(), ShownError> {
         ));
         tear_down(setup, folder, &id).await?;
     }
-    for id in found.kept {
+    for id in rehearsals.kept {
         printer.note(&format!(
             "the rehearsal {id} was kept: remove it with `kubectl etcd-replace rehearse --on {} --remove {id}`",
             engine.host()
         ));
     }
-    for id in found.unknown {
+    for id in rehearsals.unknown {
         printer.warning(&format!(
             "the rehearsal {id} on {} was not started by you on this machine, and is left alone",
             engine.host()
@@ -216,10 +219,10 @@ pub async fn remove(
     id: &str,
     printer: Printer,
 ) -> Result<u8, ShownError> {
-    let found = leftovers(engine, root).await?;
-    let mut removable = found.kept.iter().chain(&found.ended);
+    let rehearsals = leftovers(engine, root).await?;
+    let mut removable = rehearsals.kept.iter().chain(&rehearsals.ended);
     if !removable.any(|known| known == id) {
-        let known: Vec<&str> = found.kept.iter().map(String::as_str).collect();
+        let known: Vec<&str> = rehearsals.kept.iter().map(String::as_str).collect();
         let error = ShownError::usage(format!("no rehearsal \"{id}\" of yours is kept here"));
         return Err(if known.is_empty() {
             error

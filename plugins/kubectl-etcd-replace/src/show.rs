@@ -10,6 +10,7 @@ use engine::Table;
 use engine::journal::Run;
 pub use engine::output::{Format, print_data, print_refusals};
 
+/// Prints the result of a rehearsed replacement, with the duration of each step.
 pub fn print_rehearsal(
     printer: Printer,
     format: Format,
@@ -46,6 +47,7 @@ pub fn print_rehearsal(
     Ok(())
 }
 
+/// Prints a table with one row for each run.
 pub fn print_runs(printer: Printer, runs: &[Run]) {
     let row = |run: &Run| {
         vec![

@@ -100,8 +100,10 @@ pub(crate) fn extract(
     }
 }
 
+/// Finds the one entry that begins like a bbolt database. Fails if there are none or several.
 fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
     let (mut records, mut snapshots) = (zip.entries(buffer), Vec::new());
+    // The extra iteration finds the end of an archive that has exactly `MAX_ENTRIES` entries.
     for _ in 0..=MAX_ENTRIES {
         let Some(record) = records.next_entry().map_err(io::Error::other)? else {
             return match snapshots[..] {

@@ -63,9 +63,9 @@ pub trait Visitor {
 /// # Errors
 /// The input is unreadable, damaged or beyond a limit.
 pub fn walk(input: &Path, visitor: &mut dyn Visitor) -> io::Result<()> {
-    let usage = LimitTracker::default();
+    let limits = LimitTracker::default();
     let mut walker = Walker {
-        usage: &usage,
+        limits: &limits,
         visitor,
     };
     let result = if input == Path::new("-") {
@@ -77,29 +77,31 @@ pub fn walk(input: &Path, visitor: &mut dyn Visitor) -> io::Result<()> {
     } else {
         walker.walk_pipe(&mut File::open(input)?)
     };
-    usage.check().and(result)
+    // An exceeded limit comes first, because a decoder or visitor may have hidden that error.
+    limits.check().and(result)
 }
 
 struct Walker<'w> {
-    usage: &'w LimitTracker,
+    limits: &'w LimitTracker,
     visitor: &'w mut dyn Visitor,
 }
 
 impl Walker<'_> {
     fn walk_pipe(&mut self, reader: &mut dyn Read) -> io::Result<()> {
-        let usage = self.usage;
+        let limits = self.limits;
         let count = |bytes| {
-            usage.add_stored(bytes);
+            limits.add_stored(bytes);
             Ok(())
         };
         self.walk_stream(&mut MeteredReader(reader, count), "", /* nesting */ 0)
     }
 
+    /// Visits the entries in name order. `path` is the directory's path as the visitor sees it.
     fn walk_directory(&mut self, directory: &Path, path: &str, depth: u64) -> io::Result<()> {
-        self.usage.check_directory_depth(depth)?;
+        self.limits.check_directory_depth(depth)?;
         let mut entries = Vec::new();
         for entry in fs::read_dir(directory)? {
-            self.usage.add_entries(1)?;
+            self.limits.add_entries(1)?;
             let entry = entry?;
             entries.push((entry.file_name(), entry.file_type()?));
         }
@@ -123,8 +125,8 @@ impl Walker<'_> {
     fn walk_file(&mut self, disk_path: &Path, path: &str) -> io::Result<()> {
         let mut file = File::open(disk_path)?;
         let bytes = file.metadata()?.len();
-        self.usage.check_size(bytes)?;
-        self.usage.add_stored(bytes);
+        self.limits.check_size(bytes)?;
+        self.limits.add_stored(bytes);
         match Format::detect(disk_path) {
             Some(Format::Zip) => self.walk_zip(file, path),
             _ => self.walk_stream(&mut file, path, /* nesting */ 0),
@@ -144,8 +146,8 @@ impl Walker<'_> {
             )),
             _ => return self.walk_decompressed(stream, path, nesting),
         };
-        let usage = self.usage;
-        let mut decoder = MeteredReader(decoder, |bytes| usage.add_unpacked(bytes));
+        let limits = self.limits;
+        let mut decoder = MeteredReader(decoder, |bytes| limits.add_unpacked(bytes));
         self.walk_decompressed(Stream::new(&mut decoder)?, path, nesting)
     }
 
@@ -165,25 +167,27 @@ impl Walker<'_> {
         io::copy(&mut stream, &mut io::sink()).map(drop)
     }
 
+    /// Visits the wanted, non-empty regular files of a tar archive.
     fn walk_tar(&mut self, reader: &mut dyn Read, path: &str, nesting: u64) -> io::Result<()> {
         // To limit the size of headers, each entry permits reading only its own data and one more header.
-        let (usage, allowed_bytes) = (self.usage, Cell::new(TAR_HEADER_BYTES));
-        usage.check_nesting(nesting)?;
+        let (limits, allowed_bytes) = (self.limits, Cell::new(TAR_HEADER_BYTES));
+        limits.check_nesting(nesting)?;
         let mut archive = tar::Archive::new(MeteredReader(reader, |bytes| {
             let before = allowed_bytes.replace(allowed_bytes.get().saturating_sub(bytes));
             let limit_mib = TAR_HEADER_BYTES >> 20;
-            usage.require(bytes <= before, limit_mib, "MiB for a tar header")
+            limits.require(bytes <= before, limit_mib, "MiB for a tar header")
         }));
         for entry in archive.entries()? {
             let mut entry = entry?;
             let kind = entry.header().entry_type();
+            // Count the bytes stored in the archive. For a sparse file, `size` includes the holes.
             let bytes = if kind.is_gnu_sparse() {
                 entry.header().entry_size()?
             } else {
                 entry.size()
             };
-            usage.add_entries(1)?;
-            usage.check_size(bytes)?;
+            limits.add_entries(1)?;
+            limits.check_size(bytes)?;
             allowed_bytes.set(bytes + TAR_HEADER_BYTES);
             let path = join(path, &entry.path_bytes());
             if kind.is_file() && bytes > 0 && self.wants(&path) {
@@ -194,20 +198,22 @@ impl Walker<'_> {
         Ok(())
     }
 
+    /// Visits the wanted, non-empty files of a zip archive. It needs a `File`, because it must
+    /// seek.
     fn walk_zip(&mut self, file: File, path: &str) -> io::Result<()> {
-        let usage = self.usage;
+        let limits = self.limits;
         let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
         let zip = ZipArchive::from_file(file, &mut buffer).map_err(io::Error::other)?;
         let mut records = zip.entries(&mut buffer);
         while let Some(record) = records.next_entry().map_err(io::Error::other)? {
             let bytes = record.uncompressed_size_hint();
-            usage.add_entries(1)?;
-            usage.check_size(bytes)?;
+            limits.add_entries(1)?;
+            limits.check_size(bytes)?;
             let path = join(path, record.file_path().as_ref());
             if bytes > 0 && !record.mode().is_symlink() && self.wants(&path) {
                 let entry = (record.wayfinder(), record.compression_method());
                 let result = open_zip_entry(&zip, entry).and_then(|reader| {
-                    let mut reader = MeteredReader(reader, |bytes| usage.add_unpacked(bytes));
+                    let mut reader = MeteredReader(reader, |bytes| limits.add_unpacked(bytes));
                     self.walk_stream(&mut reader, &path, /* nesting */ 1)
                 });
                 self.report_entry_error(&path, result)?;
@@ -224,7 +230,7 @@ impl Walker<'_> {
 
     /// Reports an entry's error to the visitor. Only an exceeded limit ends the walk.
     fn report_entry_error(&mut self, path: &str, result: io::Result<()>) -> io::Result<()> {
-        self.usage.check()?;
+        self.limits.check()?;
         if let Err(error) = result {
             self.visitor.unreadable(path, &error);
         }

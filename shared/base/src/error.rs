@@ -53,7 +53,7 @@ pub struct ShownError {
 }
 
 impl ShownError {
-    /// An error of `kind` with one sentence (lower case, no final period, the value at fault in it).
+    /// Creates an error. `message` is in lower case, names the faulty value and has no period.
     pub fn new(kind: Kind, message: impl Into<String>) -> Self {
         Self {
             kind,

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 /// The pause between two attempts.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// Allows attempts for a number of seconds, and at least one attempt for every five seconds. Fast
-/// failures therefore do not shorten the period, and attempts that time out still get repeated.
+/// Allows attempts until a deadline. It also guarantees one attempt for every five seconds of the
+/// period, even past the deadline, so that slow attempts that time out are still repeated.
 #[derive(Debug)]
 pub struct Retry {
     guaranteed_attempts: u32,

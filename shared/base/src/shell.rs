@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 /// are written as `$(printf ...)`, because a terminal that shows or pastes the text must not act on them.
 /// The caller must remove any NUL, which a shell word cannot hold.
 pub fn quote(word: &str) -> String {
-    // Shells leave these placeholders of our own flags alone, so they stay as the user typed them.
+    // The placeholders of `--ssh` and `--docker-host` need no quotes: shells do not expand them.
     let rest = word.replace("{address}", "").replace("{node}", "");
     // Shells expand a leading `~`, and zsh also a leading `=`.
     if !word.is_empty() && rest.chars().all(is_safe_unquoted) && !word.starts_with(['~', '=']) {

@@ -38,6 +38,7 @@ pub fn one_line(text: &str) -> String {
     text.trim_end().replace(char::is_control, " ")
 }
 
+/// Wraps one line at spaces. The later lines of a `- ` list item are indented.
 fn wrap_line(line: &str, max_width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut current = String::new();

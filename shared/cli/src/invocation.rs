@@ -41,9 +41,9 @@ impl ProgramNames {
     /// Returns the name that this process was invoked by, and records it for all later output.
     pub fn record_invoked_name(&self, argv0: Option<&OsStr>) -> &'static str {
         let on_path = which::which(self.file).ok();
-        let direct = !is_plugin_call(argv0.unwrap_or_default(), on_path);
+        let is_direct_call = !is_plugin_call(argv0.unwrap_or_default(), on_path);
         // Only tests call this twice. The first result is kept.
-        if *RUNS_WITHOUT_KUBECTL.get_or_init(|| direct) {
+        if *RUNS_WITHOUT_KUBECTL.get_or_init(|| is_direct_call) {
             self.file
         } else {
             self.plugin

@@ -55,8 +55,8 @@ pub async fn assess_cluster(
             }
         }
     };
-    // Observe again if a member may have stopped, started or lost its leader during that period, or if
-    // an election may be in progress.
+    // Observe again if an election may be in progress, or if a member may have stopped, started or
+    // lost its leader while the metrics were sampled.
     let election_wait = recheck::election_wait(&observation);
     if election_wait.is_some() || recheck::is_needed(&observation) {
         tokio::time::sleep(election_wait.unwrap_or_default()).await;
@@ -70,8 +70,8 @@ pub async fn assess_cluster(
             None => recheck::combine(&observation, second_observation),
         };
     }
-    // Cache only a member list that a quorum confirmed. If a smaller cluster now answers at the cached
-    // addresses, keep the list of the earlier one. During a recovery, the list is incomplete.
+    // Cache only a member list that a quorum confirmed, and not the incomplete list during a
+    // recovery. If a smaller cluster has replaced the cached one, the cached list stays.
     if observation.has_current_list()
         && observation.unfinished_recovery().is_none()
         && observation.access.replaced_cluster_note().is_none()
@@ -81,7 +81,7 @@ pub async fn assess_cluster(
         let _ = cache.save(&observation, &cache_keys);
     }
     let mut assessment = assess(observation);
-    // `--watch` is not thorough, because gathering this evidence reads whole files.
+    // This reads whole files of crashed members, which is too slow for each round of `--watch`.
     if is_thorough {
         let options = PostmortemOptions {
             copy_bytes: args.read_db.map(|mib| u64::from(mib) * 1024 * 1024),

@@ -31,7 +31,7 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let fleet = Fleet::load(args.access.kube.kubeconfig.clone())?;
     let all_contexts = fleet.context_names();
     let selected = select_contexts(&all_contexts, &args.fleet.contexts)?;
-    let ambiguous = ambiguous_settings(&all_contexts);
+    let settings_errors = ambiguous_settings(&all_contexts);
     forbid_prompts();
     raise_open_file_limit();
 
@@ -41,7 +41,7 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
         args.access.kube.context = Some(name.clone());
         args.access.kube.fleet = Some(fleet.clone());
         let command = format!("kubectl etcd-health {}", args.access.to_flags().join(" "));
-        let result = match ambiguous.get(name) {
+        let result = match settings_errors.get(name) {
             Some(error) => Err(error.clone()),
             None => check_in_thread(args, cancelled.clone(), printer).await,
         };
@@ -90,6 +90,7 @@ pub fn outcome(result: Result<Assessment, ShownError>) -> Outcome {
     }
 }
 
+/// Rejects the flags that cannot apply to several contexts, and a timeout that is too short.
 fn validate(args: &CheckArgs) -> Result<(), ShownError> {
     use OutputFormat::{ComponentStatus, ComponentStatusJson, Name};
     if matches!(args.output, Name | ComponentStatus | ComponentStatusJson) {
@@ -122,6 +123,8 @@ fn validate(args: &CheckArgs) -> Result<(), ShownError> {
     Ok(())
 }
 
+/// Returns the contexts that match a plain glob and no `!GLOB`. Without a plain glob, every context
+/// that is not excluded is selected. An empty selection is an error.
 fn select_contexts(
     all_contexts: &BTreeSet<String>,
     globs: &[String],
@@ -211,6 +214,7 @@ async fn check_in_thread(
                 .caused_by(error)
                 .with_hint("use a lower `--concurrency`")
         })?;
+    // The limit is also enforced here, because a blocked thread cannot notice its own timeout.
     let error = tokio::select! {
         Ok(result) = &mut receiver => return result,
         error = wait_for_stop(limit, cancelled) => error,

@@ -64,6 +64,7 @@ pub struct TopArgs {
     access: AccessArgs,
 }
 
+/// Reports on a file or on the running cluster. An interrupted watch returns its last exit code.
 pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
     if let Some(path) = &args.file {
         let spinner = printer.progress("reading the file", None);
@@ -85,6 +86,7 @@ pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
     })
 }
 
+/// Builds the report from a database, a data directory or a snapshot, which may be compressed.
 fn read_file(path: &Path) -> Result<Report, ShownError> {
     let source_name = path.display().to_string();
     let unknown_quota = None;
@@ -130,6 +132,7 @@ async fn run_rounds(
         let result = read_cluster(settings.clone(), args.sample, &progress).await;
         spinner.finish_and_clear();
         let result = result.map(|report| print(report, &settings.flags, args, printer));
+        // A watch continues after any error except a usage error, which every round would repeat.
         let is_usage_error = matches!(&result, Err(error) if error.kind() == Kind::Usage);
         let Some(seconds) = args.watch.filter(|_| !is_usage_error) else {
             return result;

@@ -20,6 +20,7 @@ use super::assess::assess_cluster;
 use super::check_args::CheckArgs;
 use crate::exit;
 
+/// Prints what would break in an upgrade of the cluster to `target`, and returns the exit code.
 pub async fn check_running_cluster(
     args: &CheckArgs,
     target: UpgradeTarget,

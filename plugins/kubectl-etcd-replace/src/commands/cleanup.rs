@@ -92,7 +92,8 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
             printer.data(&format!("kept    {}", leftover.name));
         }
     }
-    if kept_count < leftovers.len() {
+    let has_removed_any = kept_count < leftovers.len();
+    if has_removed_any {
         return Ok(exit::DONE);
     }
     let options = &replacement.context.options;
@@ -140,11 +141,12 @@ fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, 
     }))
 }
 
+/// Refuses while the member is not healthy, because its old data may still be needed. A member that
+/// `remove` took out of the cluster is exempt if all remaining voters are healthy.
 fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
     let name = &replacement.state.target.name;
     let health = replacement.state.target_health();
     let healthy = health.is_some_and(|health| health.is_healthy());
-    // A member that was removed on purpose is not expected to run.
     let view = ClusterView::new(&replacement.state.observation);
     let runs = load_runs(&replacement.context.options.runs_dir).unwrap_or_default();
     let latest_run = runs
@@ -163,6 +165,7 @@ fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
     })
 }
 
+/// Returns whether the user typed the leftover's name. Without a terminal, returns false.
 async fn confirm_removal(printer: Printer, leftover: &Leftover) -> Result<bool, ShownError> {
     if !io::stdin().is_terminal() {
         return Ok(false);

@@ -72,6 +72,7 @@ pub struct RehearseArgs {
     pub access: AccessArgs,
 }
 
+/// Runs a rehearsal, or with `--remove` deletes the cluster that an earlier one kept.
 pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError> {
     let (engine, address) = local_engine(args.on.as_deref())?;
     let root = rehearsals_directory()?;
@@ -96,6 +97,7 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
     let mut spec = cluster_spec(args, settings, printer).await?;
     if let Some(members) = args.members {
         spec.members = usize::from(members);
+        // The member to replace must exist even if `--members` has made the cluster smaller.
         spec.target_index = spec.target_index.min(spec.members - 1);
     }
     let options = RehearsalOptions {

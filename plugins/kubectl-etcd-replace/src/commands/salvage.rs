@@ -108,6 +108,8 @@ pub async fn run(args: &SalvageArgs, printer: Printer) -> Result<u8, ShownError>
     }
 }
 
+/// Salvages the files and writes the snapshot, unless it loses data without `--accept-data-loss`.
+/// The list of keys to review is written in either case.
 async fn rebuild<'a>(
     args: &'a SalvageArgs,
     etcd: Option<&Path>,
@@ -123,6 +125,7 @@ async fn rebuild<'a>(
     let draft = scratch.path().join("snapshot.db");
     let mut salvage = read_files(args, etcd, printer).await?;
     let mut summary = salvage.summary();
+    // This is asked again after each draft, because writing a draft updates the summary.
     let may_write = |summary: &Summary| !summary.loses_data() || args.accept_data_loss;
     if may_write(&summary) {
         (salvage, summary) = write_draft(salvage, etcd, &draft, printer).await?;
@@ -187,7 +190,8 @@ async fn read_files(
     Ok(salvage)
 }
 
-/// RKE2 and k3s keep etcd's settings in the data directory, so a copy still names its original path.
+/// Guesses the distribution from the data directory's original path, or else its current one. RKE2
+/// and k3s keep a `config` file in the directory, so even a copy names the original path.
 fn distribution_of(directory: &Path) -> Option<Distribution> {
     let config = Some(directory.join("config")).filter(|path| path.is_file());
     let config = config
@@ -211,6 +215,7 @@ async fn write_draft(
     printer: Printer,
 ) -> Result<(Salvage, Summary), ShownError> {
     let directory = draft.with_file_name("replay");
+    // A first attempt may have left its files here.
     let _ = std::fs::remove_dir_all(&directory);
     let mut replayed = None;
     if let Some(etcd) = etcd.filter(|_| salvage.needs_replay()) {
@@ -272,6 +277,7 @@ fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> ShownError {
     |source| SalvageError::Write { path, source }.into()
 }
 
+/// Formats the summary as text, with the commands that restore the snapshot if it was written.
 fn format_report(report: &Report<'_>) -> String {
     let mut lines = report.summary.table();
     lines.push(String::new());

@@ -45,6 +45,7 @@ struct Status {
     lock_error: Option<String>,
 }
 
+/// Prints the unfinished runs, and the lock's holder if etcd can be reached.
 pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut unfinished = load_runs(&runs_directory()?)?;
     unfinished.retain(Run::is_unfinished);
@@ -53,7 +54,7 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
     let (lock, lock_error) = match cancel_on_interrupt(read_lock_holder(args)).await {
         Ok(holder) => (holder, None),
         Err(error) if error.kind() == Kind::Interrupted => return Err(error),
-        // Access flags that reach no member may be wrong. Otherwise the local runs are still shown.
+        // Fail if the user's access flags reach no member, because the flags may be wrong.
         Err(error) if args.access.any_given() && !is_outage_expected => return Err(error),
         Err(error) => (None, Some(error.message().to_owned())),
     };

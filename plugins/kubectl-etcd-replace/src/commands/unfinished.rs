@@ -76,6 +76,7 @@ struct Flags {
     access: AccessArgs,
 }
 
+/// Parses the access flags that the run's journal stores as shell-quoted text.
 fn stored_access_flags(run: &Run) -> Result<AccessArgs, ShownError> {
     let words: Vec<String> = run
         .access_flags

@@ -61,7 +61,7 @@ pub async fn check_version(etcd: &Path, salvage: &Salvage) -> Result<(), ShownEr
 
 fn command(etcd: &Path) -> tokio::process::Command {
     let mut command = tokio::process::Command::new(etcd);
-    // The user's own settings could point it at the real data, or open a port.
+    // Inherited `ETCD_*` variables could point etcd at the real data, or make it open a port.
     let names = std::env::vars_os().map(|(name, _)| name);
     let settings = names.filter(|name| name.as_encoded_bytes().starts_with(b"ETCD_"));
     for name in settings.filter(|name| name != "ETCD_UNSUPPORTED_ARCH") {
@@ -91,6 +91,7 @@ pub async fn replay(etcd: &Path, directory: &Path) -> io::Result<()> {
         was_replayed = is_replayed;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+    // etcd exited by itself, so the replay failed. Its output gives the reason.
     let output = String::from_utf8_lossy(&std::fs::read(log)?).into_owned();
     let reason = node::fatal_line(output.lines());
     let reason = reason.or_else(|| output.lines().next().map(str::to_owned));

@@ -88,8 +88,8 @@ pub async fn open(
     let mut has_certificate = access.tls.cert.is_some() || is_plain_http;
     let mut read_error = None;
     if !has_certificate && etcd.placement != Placement::External {
-        // Start etcdctl now, so that its answers are ready if the image has no shell to read certificates
-        // with. A repair would start a helper pod instead.
+        // Start etcdctl now, so that its answers are ready if no certificate can be read. etcdctl
+        // cannot take a login, and a repair would start a helper pod instead.
         if settings.via.is_none() && settings.login.is_none() && !settings.is_repair {
             etcdctl.start_probes();
         }
@@ -129,6 +129,7 @@ pub async fn open(
         }
         return Ok(with_port_forward(access, target, discovery));
     }
+    // There is no certificate, so only the etcdctl in the pods can still query the members.
     access.notes.extend(read_error);
     if etcd.pods.iter().any(EtcdPod::is_running) && settings.login.is_none() {
         return with_etcdctl(settings, etcdctl, access);
@@ -157,6 +158,7 @@ fn with_port_forward(
     access
 }
 
+/// Starts a helper pod, which supplies its node's certificates and reaches members without a pod.
 async fn with_helper_pod(
     settings: &Settings,
     target: &Arc<KubeTarget>,
@@ -238,6 +240,7 @@ async fn read_certificate<'a>(
         })
         .collect();
     let (mut candidates, mut source_pods, mut first_error) = (Vec::new(), Vec::new(), None);
+    // One node's files may be broken, so read until a second pod has a valid certificate's CA.
     while !client_certificate::is_confirmed(&candidates)
         && let Some((answer, pod)) = reads.next().await
     {
@@ -252,12 +255,12 @@ async fn read_certificate<'a>(
                 let why = format!(
                     "certificates were not checked, because the image of {place} has no shell; --ssh can check them"
                 );
-                let is_first = pods
+                let is_first_pod = pods
                     .iter()
                     .find(|pod| pod.is_running())
                     .is_some_and(|first| first.name == pod.name);
                 let has_same_image = |other: &EtcdPod| other.process.image == pod.process.image;
-                if is_first && pods.iter().all(has_same_image) {
+                if is_first_pod && pods.iter().all(has_same_image) {
                     return Err(why);
                 }
                 why

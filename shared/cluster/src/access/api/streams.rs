@@ -59,6 +59,7 @@ impl PodStreams {
 
 #[async_trait]
 impl StreamFactory for PodStreams {
+    /// Forwards to the endpoint's pod. The helper is a fallback only if discovery saw no such pod.
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let no_route = |why: String| EtcdError::NoRoute {
             endpoint: endpoint.to_string(),
@@ -91,8 +92,8 @@ impl StreamFactory for PodStreams {
     }
 }
 
-/// Returns the pod that each kubeadm node has while its etcd runs. A static pod's name ends with that
-/// of its node (kubernetes pkg/kubelet/config/common.go).
+/// Maps each address of a kubeadm node to the namespace and name of its etcd pod, even if that pod
+/// does not exist now. The kubelet names it `etcd-NODE` (kubernetes pkg/kubelet/config/common.go).
 fn expected_pods(observation: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
     let is_kubeadm = has_kubeadm_static_pods(observation);
     let nodes = observation.nodes.iter().filter(|_| is_kubeadm);

@@ -46,6 +46,7 @@ pub(super) fn expand_pattern(pattern: &str, node: &str, address: &str) -> String
         true => format!("[{address}]"),
         false => address.to_owned(),
     };
+    // Drop brackets that the user wrote, so that they are not doubled.
     let pattern = pattern.replace("[{address}]", "{address}");
     pattern.replace("{address}", &host).replace("{node}", node)
 }

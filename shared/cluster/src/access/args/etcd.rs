@@ -8,8 +8,8 @@ use std::time::Duration;
 use super::group::push_flag;
 use super::parse_duration;
 
-/// etcdctl's flags, by etcdctl's names. The environment (`ETCDCTL_*`) is read by
-/// [`crate::access::Settings`], because an explicit flag of any kind beats it.
+/// The flags that etcdctl also has. [`crate::access::Settings`] reads the `ETCDCTL_*` variables
+/// instead of clap, because a kubectl, ssh or Docker flag also overrides them.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "etcd access")]
 pub struct EtcdArgs {
@@ -43,6 +43,7 @@ pub struct EtcdArgs {
 }
 
 impl EtcdArgs {
+    /// Appends the given flags, except the password and timeouts, for use in a suggested command.
     pub(super) fn push_flags(&self, flags: &mut Vec<String>) {
         if !self.endpoints.is_empty() {
             push_flag(flags, "--endpoints", &self.endpoints.join(","));

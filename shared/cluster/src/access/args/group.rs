@@ -98,7 +98,7 @@ impl AccessArgs {
         self.via.or(self.local.then_some(ViaArg::Local))
     }
 
-    /// Whether any access flag was given.
+    /// Whether any access flag was given, other than a password or a timeout.
     pub fn any_given(&self) -> bool {
         !self.to_flags().is_empty()
     }

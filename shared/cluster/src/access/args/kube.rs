@@ -8,9 +8,9 @@ use std::time::Duration;
 use super::group::push_flag;
 use super::parse_duration;
 
-/// kubectl's flags. `--user`, `--cluster` and `--insecure-skip-tls-verify` are etcd's here
-/// or could be taken for etcd's: Kubernetes' own carry a prefix, so that one switch never turns
-/// off both TLS checks.
+/// kubectl's flags. Its `--user`, `--cluster` and `--insecure-skip-tls-verify` have a `kube-`
+/// prefix here, because etcdctl has flags with the same names. One flag therefore never turns off
+/// the TLS checks of both etcd and the API server.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Kubernetes access")]
 pub struct KubeArgs {
@@ -48,13 +48,14 @@ pub struct KubeArgs {
 }
 
 impl KubeArgs {
-    /// Whether any of these flags was given.
+    /// Whether any of these flags was given, other than `--request-timeout`.
     pub fn any_given(&self) -> bool {
         let mut flags = Vec::new();
         self.push_flags(&mut flags);
         !flags.is_empty()
     }
 
+    /// Appends the given flags, except the timeout, for use in a suggested command.
     pub(super) fn push_flags(&self, flags: &mut Vec<String>) {
         if let Some(file) = &self.kubeconfig {
             push_flag(flags, "--kubeconfig", &file.to_string_lossy());

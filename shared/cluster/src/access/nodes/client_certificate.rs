@@ -32,8 +32,8 @@ pub fn best_index(candidates: &[TlsMaterial]) -> Option<usize> {
     })
 }
 
-/// Whether the remaining nodes need not be awaited. One valid certificate is not enough, because a
-/// node's CA may have been replaced together with it.
+/// Whether the best certificate is valid and a second node has its CA, so that no more nodes need
+/// be read. Validity alone is not enough: a node's CA and certificate may both have been replaced.
 pub fn is_confirmed(candidates: &[TlsMaterial]) -> bool {
     best_index(candidates).is_some_and(|index| {
         let tls = &candidates[index];

@@ -22,7 +22,7 @@ pub struct DiscoveredNode {
     pub installation: Option<Installation>,
     /// The node name, member name and addresses, as far as they are known.
     pub(crate) names: Vec<String>,
-    /// Whether the node was found only through the member list, which omits it after a removal.
+    /// Whether only the member list led to this node. It is not found once its member is removed.
     pub is_from_member_list: bool,
 }
 
@@ -86,7 +86,7 @@ impl DiscoveredNodes {
         self.early_samples().clear();
     }
 
-    /// Locks the metrics that were read from the responding members before waiting for an unresponsive node.
+    /// Returns the metrics that discovery read before it waited for an unresponsive node.
     pub(crate) fn early_samples(&self) -> MutexGuard<'_, Vec<MetricSample>> {
         lock(&self.early_samples)
     }

@@ -26,7 +26,7 @@ impl Opener {
         }
         let source = match (self.settings.endpoints_origin, &self.context) {
             (Origin::Environment, _) => "the environment (ETCDCTL_ENDPOINTS)".to_owned(),
-            // Name the source, because a context of the same name in another kubeconfig shares this file.
+            // The report names this file, because same-named contexts in all kubeconfigs share it.
             (Origin::ContextFile, Some(context)) => {
                 format!("the settings file of the context {}", context.name)
             }
@@ -34,10 +34,10 @@ impl Opener {
         };
         let tls = self.given_tls.clone();
         self.named.endpoints.clone_from(&seeds);
-        // The endpoints are known, so Docker engines that the user also named only supply their containers'
-        // state. The configurations are discarded, and there are no nodes for a pattern like `{address}`.
+        // The endpoints are known, so any Docker engines only report the state of their containers.
+        // The receiver for the containers' configurations is therefore dropped.
         let (config_sender, _) = mpsc::unbounded_channel();
-        let processes = self.query_engines(&config_sender, &[], &seeds)?;
+        let processes = self.query_engines(&config_sender, /* nodes */ &[], &seeds)?;
         Ok(Access {
             processes: processes.unwrap_or_else(|| receiver_with([])),
             kubernetes: self.kubernetes_in_background(),
@@ -51,11 +51,13 @@ impl Opener {
             return Err(ShownError::usage("`--via docker` needs an engine")
                 .with_hint("specify one with `--docker-host URL` or `--docker-context NAME`"));
         }
+        // A pattern such as `ssh://{address}` needs the nodes from Kubernetes or from the cache.
         let has_pattern = self.settings.has_docker_pattern();
         let known = self.known_nodes(has_pattern).await?;
         let (config_sender, mut config_receiver) = mpsc::unbounded_channel();
         let processes = self.query_engines(&config_sender, &known.nodes, /* seeds */ &[])?;
         let processes = processes.unwrap_or_else(|| receiver_with([]));
+        // Without this sender, the channel closes when the last engine has finished.
         drop(config_sender);
         let (seeds, tls) =
             docker::collect_endpoints(&mut config_receiver, self.settings.dial_timeout).await;

@@ -24,6 +24,7 @@ pub fn open(settings: Settings) -> LocalBoxFuture<'static, Result<Access, ShownE
     Box::pin(select_and_open(settings))
 }
 
+/// Chooses the method from the settings, the kubeconfig and this machine's files, and opens it.
 async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     let settings = Arc::new(settings);
     let (context, kubeconfig_error) = match current_context(&kube_options(&settings)) {
@@ -35,6 +36,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     };
     let in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
     let has_kubeconfig = context.is_some() || in_pod;
+    // With a kubeconfig, only a distribution's etcd counts. A plain service may be another cluster.
     let search = match settings.via {
         Some(Via::Local) => InstallationSearch::Processes,
         _ if has_kubeconfig => InstallationSearch::Distributions,
@@ -63,6 +65,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         has_local_etcd: local.is_some() && local_tls_error.is_none(),
         ..inputs
     });
+    // A broken kubeconfig is reported only if no method applies, or if the chosen one needs it.
     let via = match (via, kubeconfig_error) {
         (Err(no_method), Some(error)) => {
             let error = ShownError::from(error);
@@ -74,8 +77,8 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         (via, _) => via?,
     };
     let is_automatic = settings.via.is_none() && !settings.has_kube_flags;
-    let local_error = local_tls_error.filter(|_| via == Via::Api && is_automatic);
-    let fallback_note = local_error.map(|error| {
+    let fallback_reason = local_tls_error.filter(|_| via == Via::Api && is_automatic);
+    let fallback_note = fallback_reason.map(|error| {
         format!(
             "{}, so the Kubernetes API is used instead of this machine's files",
             error.message()

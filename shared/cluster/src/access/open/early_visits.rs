@@ -32,8 +32,8 @@ impl EarlyVisits {
 }
 
 impl Opener {
-    /// Logs in to the cached nodes if the API server is slow. If too few members are running for a
-    /// quorum, this also shortens the wait for the API server.
+    /// Logs in to the cached nodes if the API server is slow, and otherwise returns `None`. If too
+    /// few members are running for a quorum, this also shortens the wait for the API server.
     pub(super) async fn visit_cached_nodes(
         &mut self,
         discovery: &SshDiscovery<'_>,
@@ -57,13 +57,15 @@ impl Opener {
         let visits = discovery.run(&nodes).await.ok()?;
         let stopped_count = visits.iter().filter(|visit| is_etcd_down(visit)).count();
         let voters = cached.members.iter().filter(|member| !member.is_learner);
-        if cached.members.len().saturating_sub(stopped_count) < quorum_size(voters.count()) {
+        let max_running_count = cached.members.len().saturating_sub(stopped_count);
+        if max_running_count < quorum_size(voters.count()) {
             task.max_wait = WAIT_WITHOUT_QUORUM;
         }
         Some(EarlyVisits { nodes, visits })
     }
 }
 
+/// Whether etcd was found on the node, and all of its processes have exited or are restarting.
 fn is_etcd_down(visit: &NodeVisit) -> bool {
     use ProcessState::{Exited, Restarting};
     visit.survey.as_ref().is_some_and(|survey| {

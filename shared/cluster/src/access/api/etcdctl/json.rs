@@ -80,7 +80,8 @@ struct EndpointEntry<T> {
     value: T,
 }
 
-/// Parses a list of results and returns the entry for one endpoint.
+/// Parses a list of results and returns the entry for `endpoint`. A single entry is accepted under
+/// any name, because the pod's `ETCDCTL_ENDPOINTS` may give another address of the same member.
 fn entry_for<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Result<T, String> {
     let entries: Vec<EndpointEntry<T>> = parse_json(text)?;
     let is_only_entry = entries.len() == 1;

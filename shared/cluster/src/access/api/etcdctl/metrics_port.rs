@@ -32,6 +32,7 @@ pub(super) async fn open(
     }
 }
 
+/// Returns the first listener that serves metrics without TLS, if there is one.
 fn plain_http_listener(config: &EtcdConfig) -> Option<Endpoint> {
     let flags = [
         "listen-metrics-urls",

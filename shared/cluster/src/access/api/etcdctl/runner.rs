@@ -38,9 +38,10 @@ pub struct PodEtcdctl {
     batch: Arc<BatchCache>,
 }
 
-/// etcdctl's timeouts in a command for several members. They are short, as it waits for each of them in turn.
+/// etcdctl's timeouts for a batch, which is one command for several members. They are short,
+/// because etcdctl waits for each member in turn.
 const BATCH_TIMEOUT: Duration = Duration::from_millis(700);
-/// Limits the whole exec of such a command, because the pod's node may be the one that has failed.
+/// Limits the whole exec of a batch, because the pod's node may be the one that has failed.
 const BATCH_EXEC_TIMEOUT: Duration = BATCH_TIMEOUT.saturating_mul(4);
 
 /// The output of commands that queried all running members at once, because an exec costs far more
@@ -139,7 +140,7 @@ impl PodEtcdctl {
         }
     }
 
-    /// Runs all queries for one endpoint concurrently.
+    /// Returns the answers of the probe that `start_probes` began, or else queries the endpoint.
     pub async fn probe(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
         let started = self
             .batch
@@ -155,12 +156,14 @@ impl PodEtcdctl {
         self.query_all(endpoint).await
     }
 
+    /// Runs all queries for one endpoint, concurrently where they do not depend on each other.
     async fn query_all(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
         use ProbeErrorKind::{NoRoute, Refused};
         let list = self.query(endpoint, &["member", "list"], json::parse_member_list);
         let ((status, linearizable_read, alarms), member_list) =
             tokio::join!(self.query_status_read_and_alarms(endpoint), list);
-        // A member that serves a linearizable read also serves a serializable one.
+        // Save an exec if the result is known: a member that serves a linearizable read also serves
+        // a serializable one, and an unreachable member serves neither.
         let serializable_read = match &linearizable_read {
             Probe::Answered { .. } => linearizable_read.clone(),
             Probe::Failed { error } if matches!(error.kind, Refused | NoRoute) => {
@@ -188,6 +191,7 @@ impl PodEtcdctl {
     ) -> (Probe<Status>, Probe<ReadProbe>, Probe<Vec<Alarm>>) {
         let name = endpoint.to_string();
         let began = Instant::now();
+        // For a healthy member, the batch answers all three, because a status lists the alarms.
         if let Some(status) = self.healthy_status(&name).await
             && let Some(alarms) = alarms_from_status(&status)
         {
@@ -208,15 +212,16 @@ impl PodEtcdctl {
     }
 
     /// Returns the batched status if the member also passed `endpoint health`, a linearizable read.
+    /// Later calls for the same endpoint return `None`, because the batch is stale by then.
     async fn healthy_status(&self, name: &str) -> Option<Status> {
         let endpoints = self.batch_endpoints();
-        let is_first = self
+        let is_first_probe = self
             .batch
             .served_endpoints
             .lock()
             .ok()?
             .insert(name.to_owned());
-        if !is_first || !endpoints.iter().any(|endpoint| endpoint == name) {
+        if !is_first_probe || !endpoints.iter().any(|endpoint| endpoint == name) {
             return None;
         }
         let query = || {
@@ -284,6 +289,7 @@ impl PodEtcdctl {
         .await
     }
 
+    /// Runs one etcdctl command for `endpoint` alone, without the batch, and parses its output.
     async fn query<T>(
         &self,
         endpoint: &Endpoint,
@@ -308,8 +314,8 @@ impl PodEtcdctl {
             );
         }
         let began = Instant::now();
-        // etcdctl retries until its deadline even if nothing listens, and a member whose pod is not
-        // running is unlikely to respond.
+        // Wait less for a member whose own pod is not running. It is unlikely to respond, and
+        // etcdctl retries until its deadline even if nothing listens.
         let command_timeout = if is_pod_endpoint {
             self.command_timeout
         } else {
