@@ -56,7 +56,8 @@ impl Engine {
         self.get_object(&path).await
     }
 
-    /// Inspects a container in the API version that loses no setting, and returns the whole response.
+    /// Like [`Self::inspect_container`], but prefers an API version that still has
+    /// `Config.MacAddress`. The first call reveals whether the engine's default version is too new.
     pub async fn inspect_reply(&self, container: &str) -> Result<Reply, EngineError> {
         let path = inspect_path(container)?;
         let reply = self.call(Method::GET, &path, None).await?;

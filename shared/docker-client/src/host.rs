@@ -93,6 +93,7 @@ fn without_password(value: &str) -> String {
     value.to_owned()
 }
 
+/// Parses `[user@]host[:port][/path]`, the part of an address after `ssh://`.
 fn parse_ssh(rest: &str) -> Result<DockerHost, &'static str> {
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let (user, address) = match authority.rsplit_once('@') {

@@ -65,6 +65,7 @@ impl Http {
         Ok(header(&headers, "api-version").and_then(ApiVersion::parse))
     }
 
+    /// Makes a call and returns only the response's headers. Fails unless the status is 2xx.
     pub(super) async fn headers(
         &self,
         method: Method,
@@ -130,6 +131,7 @@ impl Http {
                 Value::Null
             } else {
                 serde_json::from_slice(&bytes).map_err(|error| {
+                    // The `Api-Version` header shows that the server is an engine.
                     if api_version.is_some() {
                         EngineError::invalid_response(&what, error)
                     } else {
@@ -146,6 +148,7 @@ impl Http {
         self.with_timeout(&what, timeout, work).await
     }
 
+    /// Builds a request for `path`, with `body` as JSON.
     fn request(
         &self,
         method: Method,

@@ -92,6 +92,7 @@ impl LineAssembler {
         }
     }
 
+    /// Appends `piece` to the stream's unfinished line, or else starts a new line with it.
     fn add_fragment(&mut self, stream: LogStream, piece: &str) {
         let ends_line = piece.ends_with('\n');
         let piece = piece.strip_suffix('\n').unwrap_or(piece);

@@ -95,6 +95,7 @@ pub fn resolve(
     };
     let context = match (&options.context, host) {
         (Some(name), _) => Some(name.clone()),
+        // An explicit address overrides DOCKER_CONTEXT and the current context.
         (None, Some(_)) => None,
         (None, None) => match (&environment.docker_context, &config_dir) {
             (Some(name), _) => Some(name.clone()),
@@ -103,6 +104,7 @@ pub fn resolve(
         },
     };
     let context = context.unwrap_or_else(|| "default".to_owned());
+    // The default context is not stored. It is built from the flags and the environment.
     let endpoint = if context == "default" {
         let host = match host {
             Some(host) if !host.is_empty() => DockerHost::parse(host)?,
@@ -139,7 +141,7 @@ fn current_context(config_dir: &Path) -> Result<Option<String>, EngineError> {
 }
 
 /// Applies the CLI's rules for `--tls…` and `DOCKER_TLS_VERIFY` (docker/cli
-/// `cli/flags/options.go`). The default certificate and key files are optional.
+/// `cli/flags/options.go`). Returns `None` for plain TCP. The default files may be missing.
 fn tls_from_options(
     options: &EngineOptions,
     environment: &Environment,

@@ -24,6 +24,7 @@ pub struct ArchiveEntry {
     pub bytes: Vec<u8>,
 }
 
+/// Returns all entries in the archive's order, with the content of each regular file.
 pub(super) fn read(tar: &[u8]) -> io::Result<Vec<ArchiveEntry>> {
     let mut archive = tar::Archive::new(Cursor::new(tar));
     let mut entries = Vec::new();

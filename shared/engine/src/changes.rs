@@ -20,6 +20,7 @@ fn describe_before_refusal(run: &Run, has_changed: bool) -> String {
         let line = describe(run, step).filter(|line| !lines.contains(line));
         lines.extend(line);
     }
+    // `run.furthest` also counts the steps of a machine from which the run was taken over.
     let furthest_on_this_machine = run.begun.iter().map(|(id, _)| *id).max();
     if run.furthest > furthest_on_this_machine {
         let line = "the steps that another machine took are only in its journal";

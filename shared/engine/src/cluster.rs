@@ -149,6 +149,8 @@ impl Cluster {
         self.discover(Some(seeds), /* with_hashes */ true).await
     }
 
+    /// Finds and observes the members, and caches how to reach them. `seeds`, if given, replace the
+    /// discovered endpoints as the first ones to ask.
     async fn discover(
         &self,
         seeds: Option<Vec<Endpoint>>,
@@ -189,6 +191,7 @@ impl Cluster {
             dialer,
         };
         let observation = observe(access, &options).await?;
+        // Remember every member, so that later observations do not depend on the first seeds.
         for member in &observation.members {
             if let Some(endpoint) = &member.endpoint
                 && let Ok(endpoint) = Endpoint::parse(endpoint, /* default_tls */ true)
@@ -198,8 +201,8 @@ impl Cluster {
             }
             discovery.processes.extend(member.process.clone());
         }
-        let foreign = endpoints::of_other_clusters(&observation);
-        discovery.seeds.retain(|seed| !foreign.contains(seed));
+        let foreign_urls = endpoints::of_other_clusters(&observation);
+        discovery.seeds.retain(|seed| !foreign_urls.contains(seed));
         discovery.cluster = ClusterView::new(&observation).answering_cluster();
         discovery.kubernetes.clone_from(&observation.kubernetes);
         *self.discovery.borrow_mut() = Some(discovery);
@@ -207,7 +210,7 @@ impl Cluster {
     }
 
     /// Probes the known members without repeating discovery. `with_hashes` also compares their
-    /// data.
+    /// data. Fails if only another cluster responds for [`SILENCE_SECONDS`].
     pub async fn observe_members(&self, with_hashes: bool) -> Result<Observation, ShownError> {
         let discovery = self.discovery.borrow().clone();
         let Some(discovery) = discovery else {
@@ -219,16 +222,17 @@ impl Cluster {
                 observe_known_members(self.settings.clone(), discovery.clone(), with_hashes)
                     .await?;
             let answering = ClusterView::new(&observation).answering_cluster();
-            let Some((expected_id, other)) = discovery.cluster.zip(answering) else {
+            // There are no ids to compare if no member responded, either at discovery or now.
+            let Some((expected_id, answering_id)) = discovery.cluster.zip(answering) else {
                 return Ok(observation);
             };
-            if other == expected_id {
+            if answering_id == expected_id {
                 return Ok(observation);
             }
             // The member under repair may have formed its own cluster while the others are electing a leader.
             if !retry.next_attempt() {
                 return Err(ShownError::failed(format!(
-                    "no member of cluster {expected_id} answers any more, only one of cluster {other}"
+                    "no member of cluster {expected_id} answers any more, only one of cluster {answering_id}"
                 )));
             }
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -270,6 +274,7 @@ impl Cluster {
     }
 }
 
+/// Observes the members once, through an `Access` that is rebuilt from the cached `discovery`.
 async fn observe_known_members(
     settings: Settings,
     discovery: Discovery,

@@ -64,7 +64,7 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
     let Plan { summary, .. } = &plan;
     if mode.dry_run {
         let command = match run.operation {
-            // `plan` is a dry run without the flag.
+            // The user may have typed the `plan` command, which has no `--dry-run` to drop.
             crate::Kind::Node | crate::Kind::Promote => {
                 "the `node` command with the same arguments,"
             }
@@ -89,6 +89,7 @@ pub async fn resume<O: Operation>(operation: &mut O) -> Result<u8, ShownError> {
     }
 }
 
+/// Asks for confirmation unless `yes` is set, and then undoes an unfinished run.
 pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8, ShownError> {
     if let Some(refusal) = operation.rollback_refusal() {
         let halt = Failure::Refused(vec![refusal]).into();
@@ -214,11 +215,13 @@ impl Halt {
     }
 }
 
-/// Some operations only learn that it is too late when they attempt the rollback.
+/// Whether `failure` says that it is too late for a rollback. Some operations learn that only by
+/// attempting one, so `can_roll_back` may still be true.
 fn rules_out_rollback(failure: &Failure) -> bool {
     matches!(failure, Failure::Refused(all) if all.iter().any(|it| it.id == RefusalId::TooLate))
 }
 
+/// Prints how to resume an unfinished run and, unless it `is_too_late`, how to roll it back.
 fn suggest_resume(operation: &impl Operation, is_too_late: bool) {
     let context = operation.context();
     let run = context.run();

@@ -64,12 +64,12 @@ impl Environment {
         Ok(found.unwrap_or(new))
     }
 
-    /// Restores the `--ssh` flag that [`Options::remember_node`] appended to the access flags of `run`.
-    /// Does nothing unless the current access flags equal the rest of the run's.
+    /// Restores the `--ssh` flag that [`Options::remember_node`] appended to the flags of `run`.
+    /// Does nothing if the user now passes different access flags than when the run began.
     pub fn add_ssh_destination_of(&mut self, run: &Run) {
-        if let Some((last, given)) = run.access_flags.split_last()
-            && given == self.options.access_flags
-            && let Some(destination) = last.strip_prefix("--ssh ")
+        if let Some((last_flag, original_flags)) = run.access_flags.split_last()
+            && original_flags == self.options.access_flags
+            && let Some(destination) = last_flag.strip_prefix("--ssh ")
         {
             self.settings
                 .ssh
@@ -105,17 +105,17 @@ pub struct Context {
 }
 
 impl Run {
-    /// A run that has no journal yet. `named` is the user's name for its subject.
-    pub fn new(operation: Kind, named: &str) -> Self {
+    /// Creates a run that has no journal yet. `subject_name` is the user's name for its subject.
+    pub fn new(operation: Kind, subject_name: &str) -> Self {
         let is_safe_in_path = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
-        let safe_name = named.replace(|c: char| !is_safe_in_path(c), "_");
+        let safe_name = subject_name.replace(|c: char| !is_safe_in_path(c), "_");
         let safe_name: String = safe_name.chars().take(64).collect();
         let stamp = stamp(Timestamp::now());
         Self {
             run: format!("{stamp}-{safe_name}-{}", std::process::id()),
             operation,
             member: Self::ALL_MEMBERS.to_owned(),
-            named: named.to_owned(),
+            named: subject_name.to_owned(),
             who: format!("{}@{}", user_name(), machine_name()),
             stamp,
             ..Self::default()
@@ -156,6 +156,7 @@ impl Context {
 
     /// The context of an operation that runs as one step of this run, with a journal of its own.
     pub fn nested(&self, cluster: Cluster, options: Options, mut run: Run) -> Self {
+        // The nested run may take over locks that earlier processes of the outer run left behind.
         run.tokens.extend(self.run().tokens);
         Self {
             lock_holder: self.lock_holder.clone(),
@@ -188,24 +189,24 @@ impl Context {
             return Ok(());
         }
         let journal = Journal::open(&self.options.runs_dir, &self.lock_holder.run)?;
-        let (run, stored) = (self.run.get_mut(), Run::load(journal.directory()));
+        let (run, stored_run) = (self.run.get_mut(), Run::load(journal.directory()));
         // The user may have resumed the run in another terminal while this one showed a prompt.
-        if run.last_at.is_some() && run.last_at != stored.as_ref().and_then(|run| run.last_at) {
+        if run.last_at.is_some() && run.last_at != stored_run.as_ref().and_then(|run| run.last_at) {
             return Err(ShownError::refused(format!(
                 "another process has worked on {} since this command checked it",
                 run.title()
             ))
             .with_hint("run the command again to check the current state"));
         }
-        if let Some(stored) = stored {
-            run.last_at = stored.last_at;
-            run.tokens.extend(stored.tokens);
+        if let Some(stored_run) = stored_run {
+            run.last_at = stored_run.last_at;
+            run.tokens.extend(stored_run.tokens);
         }
         self.journal = Some(journal);
         Ok(())
     }
 
-    /// Records that this process works on the run.
+    /// Records that this process works on the run: `Begun` in a new journal, or else `Resumed`.
     pub(crate) fn begin(&self) -> Result<(), ShownError> {
         let (run, options) = (self.run(), &self.options);
         let (token, aside_dir) = (self.lock_holder.token.clone(), options.aside_dir.clone());

@@ -54,7 +54,8 @@ pub enum Attempt {
     HeldBy(LockHolder),
 }
 
-/// Takes the lock if it is free, or if it belongs to a process of this run in `exited_tokens`.
+/// Takes the lock if it is free, or if an exited process of the same run left it behind.
+/// `exited_tokens` identifies those processes.
 pub async fn take(
     client: &EtcdClient,
     holder: &LockHolder,

@@ -58,6 +58,7 @@ pub fn print_refusals(printer: Printer, refusals: &[Refusal]) {
     }
 }
 
+/// Prints the summary and the numbered steps as text. An empty title suppresses the plan.
 pub fn print_plan(printer: Printer, plan: &Plan) {
     let summary = &plan.summary;
     if summary.title.is_empty() {
@@ -96,6 +97,7 @@ pub fn print_plan(printer: Printer, plan: &Plan) {
     printer.data(&with_invoked_names(lines.join("\n").trim_end()));
 }
 
+/// Prints the result of a finished run in `format`, followed by its warnings.
 pub fn print_report(
     printer: Printer,
     format: Format,
@@ -103,11 +105,11 @@ pub fn print_report(
     elapsed: Duration,
 ) -> Result<(), ShownError> {
     if format == Format::Text {
-        let mut all = report.facts.clone();
+        let mut facts = report.facts.clone();
         if let Some(snapshot) = &report.snapshot {
-            all.push(("snapshot", snapshot.display().to_string()));
+            facts.push(("snapshot", snapshot.display().to_string()));
         }
-        all.push(("journal", report.journal.display().to_string()));
+        facts.push(("journal", report.journal.display().to_string()));
         let mut lines = vec![format!(
             "{} {} in {:.1} s: {}",
             Style::Good.paint(report.outcome),
@@ -115,7 +117,7 @@ pub fn print_report(
             elapsed.as_secs_f64(),
             report.result
         )];
-        for (label, value) in all {
+        for (label, value) in facts {
             lines.push(format!("  {label}: {value}"));
         }
         lines.extend(report.next.iter().map(|text| format!("\n{text}")));

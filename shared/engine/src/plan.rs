@@ -59,6 +59,7 @@ pub struct PlannedStep {
 }
 
 impl Plan {
+    /// Builds the plan from the operation's latest observation, including steps that are done.
     pub fn for_operation<O: Operation>(operation: &O) -> Self {
         let mut is_reversible = true;
         let steps = operation.steps().into_iter().map(|step| {

@@ -74,6 +74,7 @@ impl Progress {
         Some(step.line(&format!("done in {seconds:.1} s")))
     }
 
+    /// Makes `bar` the current bar until the caller drops it.
     pub fn show(&self, bar: ProgressBar) -> ProgressBar {
         let mut bars = self.bars.borrow_mut();
         bars.retain(|bar| bar.upgrade().is_some());

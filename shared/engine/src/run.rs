@@ -44,7 +44,8 @@ pub async fn execute<O: Operation>(operation: &mut O) -> Result<Report, Halt> {
         let report = operation.report()?;
         let context = operation.context();
         if context.is_locked() {
-            // The lock file and the helpers may belong to another process by now.
+            // `finish` removes the node's lock file and run record. That must not happen if
+            // another process has taken them over.
             context.check_lock_not_lost().await?;
         }
         finish(operation, report.outcome).await?;
@@ -86,16 +87,19 @@ async fn with_journal<O: Operation, T>(
     tokio::select! {
         result = Box::pin(work(operation)) => result,
         never = lease.keep_alive(&cluster) => match never {},
+        // The outer run already reports the waits of a nested one.
         never = progress.report_waits(printer), if !is_nested => match never {},
     }
 }
 
+/// Opens the journal, lets the operation save its own records, and then records the start.
 fn begin<O: Operation>(operation: &mut O) -> Result<(), ShownError> {
     operation.context_mut().open_journal()?;
     operation.checkpoint(StepId::Observe)?;
     operation.context().begin()
 }
 
+/// Runs one step between its `Step` and `Done` events. A failed step gets no `Done`.
 async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result<(), Failure> {
     let (id, member) = (step.id(), step.member());
     operation.context().check_stop()?;
@@ -105,8 +109,8 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
         member: member.clone(),
     })?;
     operation.context().progress.begin(id, member.clone());
-    // `check_before_change` normally sets this flag. An operation that stops the cluster cannot check the
-    // lock in etcd before a change, so each of its steps is assumed to change something.
+    // `check_before_change` normally sets `has_changed`. An operation that stops the cluster cannot
+    // check the lock in etcd before a change, so each of its steps is assumed to change something.
     let context = operation.context();
     let stops_cluster = context.run().operation.stops_cluster();
     context.has_changed.set(stops_cluster);
@@ -129,14 +133,14 @@ async fn after_failure<O: Operation>(operation: &mut O, failure: Failure) -> Fai
         }
         Ok(())
     };
-    let undone = undo.await;
+    let undo_result = undo.await;
     // A failure to undo is returned instead of the refusal, so the refusal must be printed here.
-    if let (Err(_), Failure::Refused(refusals)) = (&undone, &failure) {
+    if let (Err(_), Failure::Refused(refusals)) = (&undo_result, &failure) {
         let context = operation.context();
         output::print_refusals(context.printer, refusals);
         changes::print_before_refusal(context);
     }
-    let failure = undone.err().unwrap_or(failure);
+    let failure = undo_result.err().unwrap_or(failure);
     let context = operation.context_mut();
     context.attribute_to_quorum_loss(failure).await
 }

@@ -45,13 +45,14 @@ pub async fn locate(
     unfinished: Option<&Run>,
     hint: impl Fn(&Observation) -> Option<String>,
 ) -> Result<(Observation, String, ResolvedTarget), ShownError> {
+    // A new run has only one name, which fills both places.
     let names = unfinished.map_or([name; 2], |run| [&run.member, &run.named]);
     let find_by_names = |observation: &Observation| {
-        let [first, second] = names.map(|name| {
+        let [by_member_name, by_typed_name] = names.map(|name| {
             let located = find(observation, name, is_known_node(cluster, name));
             located.map(|located| (name.to_owned(), located))
         });
-        let found = first.or_else(|error| second.map_err(|_| error));
+        let found = by_member_name.or_else(|error| by_typed_name.map_err(|_| error));
         found.map_err(|error| match hint(observation) {
             Some(hint) => error.with_hint(hint),
             None => error,
@@ -64,13 +65,13 @@ pub async fn locate(
         (None, Ok((_, found))) => ClusterView::new(&observation).other_cluster_of(&found.target),
         (None, Err(_)) => None,
     };
-    let other = target_cluster.filter(|cluster| Some(*cluster) != observation.cluster_id);
-    let seeds = other.map_or_else(Vec::new, |id| endpoints::of_cluster(&observation, id));
+    let other_cluster = target_cluster.filter(|cluster| Some(*cluster) != observation.cluster_id);
+    let seeds = other_cluster.map_or_else(Vec::new, |id| endpoints::of_cluster(&observation, id));
     if !seeds.is_empty() {
         observation = cluster.observe_at(seeds).await?;
     }
-    let (named, located) = find_by_names(&observation)?;
-    Ok((observation, named, located))
+    let (matched_name, located) = find_by_names(&observation)?;
+    Ok((observation, matched_name, located))
 }
 
 fn is_known_node(cluster: &Cluster, name: &str) -> bool {
@@ -92,10 +93,13 @@ pub fn find(
         .iter()
         .filter(|member| matches_name(member, observation, name))
         .collect();
+    // RKE2 and k3s name a member after its node, plus a suffix that changes at each join. Without
+    // an exact match, ignore that suffix. Either name may have it, so both orders are tried.
     if let Some(distribution) = observation.distribution().filter(|_| matching.is_empty()) {
         matching.extend(members.iter().filter(|member| {
-            let own = Target::new(member.listed.as_ref(), member.process.as_ref()).name;
-            distribution.is_same_node(&own, name) || distribution.is_same_node(name, &own)
+            let member_name = Target::new(member.listed.as_ref(), member.process.as_ref()).name;
+            distribution.is_same_node(&member_name, name)
+                || distribution.is_same_node(name, &member_name)
         }));
     }
     // A backup's container or a leftover helper does not make the node's name ambiguous.
@@ -114,6 +118,7 @@ pub fn find(
         ))
         .with_hint("name it by its id or its peer address"));
     }
+    // All matches are now the same member. Prefer the one with an entry, which has the id.
     let listed = matching.iter().find(|m| m.listed.is_some());
     let Some(member) = listed.or(matching.first()) else {
         let is_known = is_node || is_kubernetes_node(observation, name);
@@ -134,19 +139,20 @@ fn process_of<'a>(
     member: &'a MemberObservation,
     observation: &'a Observation,
 ) -> Option<&'a ProcessObservation> {
-    let own = member.process.as_ref();
+    let observed_process = member.process.as_ref();
     let Some(listed) = &member.listed else {
-        return own;
+        return observed_process;
     };
-    let all = observation.members.iter().flat_map(|m| &m.process);
+    let all_processes = observation.members.iter().flat_map(|m| &m.process);
     let belongs_to_other_member = |process: &&ProcessObservation| {
         let mut others = observation.listed();
         others.any(|(other, _)| other.id != listed.id && shares_url(process, other))
     };
-    own.into_iter()
-        .chain(all)
+    observed_process
+        .into_iter()
+        .chain(all_processes)
         .find(|process| shares_url(process, listed))
-        .or_else(|| own.filter(|process| !belongs_to_other_member(process)))
+        .or_else(|| observed_process.filter(|process| !belongs_to_other_member(process)))
 }
 
 fn has_member_settings(member: &MemberObservation) -> bool {
@@ -189,6 +195,7 @@ pub fn fill_from_config(target: &mut Target, config: &EtcdConfig) {
     }
 }
 
+/// Whether `name` is the member's name, id or address, or the name of its node.
 fn matches_name(member: &MemberObservation, observation: &Observation, name: &str) -> bool {
     let has_address =
         |urls: &[String], address: &str| urls.iter().any(|url| is_address(url, address));
@@ -229,15 +236,18 @@ fn advertised_peer_urls(process: &ProcessObservation) -> Vec<String> {
 }
 
 fn shares_url(process: &ProcessObservation, member: &ListedMember) -> bool {
-    let own = advertised_peer_urls(process);
-    member.peer_urls.iter().any(|url| own.contains(url))
+    let own_urls = advertised_peer_urls(process);
+    member.peer_urls.iter().any(|url| own_urls.contains(url))
 }
 
 /// Compares two entries by id, and anything else by peer URL.
 fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
     let advertises_any = |member: &MemberObservation, urls: &[String]| {
-        let own = member.process.as_ref().map(advertised_peer_urls);
-        own.unwrap_or_default().iter().any(|url| urls.contains(url))
+        let own_urls = member.process.as_ref().map(advertised_peer_urls);
+        own_urls
+            .unwrap_or_default()
+            .iter()
+            .any(|url| urls.contains(url))
     };
     match (&a.listed, &b.listed) {
         (Some(a), Some(b)) => a.id == b.id,
@@ -251,6 +261,7 @@ fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
 }
 
 fn unknown_name_error(observation: &Observation, name: &str) -> ShownError {
+    // If the member list cannot be read, the name may be correct, so report that failure instead.
     if let Some(refusal) = ClusterView::new(observation).unreadable_list_refusal() {
         return refusal.to_error();
     }

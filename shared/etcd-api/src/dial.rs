@@ -137,6 +137,7 @@ impl Dialer {
         let first_error = FirstError::default();
         let stream = self.open_stream(endpoint, /* h2 */ true).await?;
         let stream = ErrorRecorder::new(stream, name.clone(), Arc::clone(&first_error));
+        // tonic calls its connector for each connection. This one hands out the open stream once.
         let unused_stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         let connector = tower::service_fn(move |_: http::Uri| {
             let taken = unused_stream.lock().ok().and_then(|mut slot| slot.take());

@@ -25,7 +25,7 @@ impl Endpoint {
             text: text.to_owned(),
             why: why.to_owned(),
         };
-        // This comes first, because every other error repeats the text.
+        // Check for a password first, because every other error would print it as part of `text`.
         if let Some((_, address)) = text.rsplit_once('@') {
             return Err(EtcdError::BadEndpoint {
                 text: format!("…@{address}"),

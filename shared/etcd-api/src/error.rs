@@ -161,7 +161,8 @@ impl EtcdError {
         }
     }
 
-    /// Classifies a gRPC status. The connection's `first_error` takes precedence.
+    /// Classifies a gRPC status. `first_error`, the connection's first read error, takes precedence
+    /// because HTTP/2 hides it behind a generic status.
     pub(crate) fn from_status(
         endpoint: &str,
         call: &str,
@@ -189,8 +190,8 @@ impl EtcdError {
         if is_etcd_message(message) || is_from_server {
             return server_error(classify_server_error(message, status.code()));
         }
-        // tonic reports these if an HTTP server without gRPC responds. It reads the first byte of a
-        // page as the compression flag.
+        // tonic reports these messages if a plain HTTP server responds. The last one arises because
+        // tonic reads the first byte of the body as gRPC's compression flag.
         let no_grpc = [
             "mapped from HTTP status code",
             "invalid content-type",
@@ -229,6 +230,7 @@ fn is_etcd_message(message: &str) -> bool {
         || message.contains("context deadline exceeded")
 }
 
+/// Classifies an error that etcd itself sent, mainly by its text.
 fn classify_server_error(message: &str, code: Code) -> ProbeErrorKind {
     let has = |text: &str| message.contains(text);
     if has("no leader") || has("leader changed") || has("request timed out") {
@@ -250,6 +252,7 @@ fn classify_server_error(message: &str, code: Code) -> ProbeErrorKind {
     }
 }
 
+/// Returns the kind and the reason of a failure to verify the server's certificate.
 fn classify_certificate_error(error: &CertificateError) -> (ProbeErrorKind, String) {
     match error {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => (
@@ -276,6 +279,7 @@ fn classify_certificate_error(error: &CertificateError) -> (ProbeErrorKind, Stri
     }
 }
 
+/// Explains a TLS alert that can mean a rejected client certificate. Returns `None` for others.
 fn describe_alert(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
         AlertDescription::CertificateRequired => {

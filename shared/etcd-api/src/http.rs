@@ -76,6 +76,7 @@ impl HttpConnection {
             })?
     }
 
+    /// Requests `path` and reads the whole page, without a timeout. `call` names it in errors.
     async fn send(&mut self, path: &str, call: &str) -> Result<HttpPage, EtcdError> {
         let endpoint = &self.endpoint;
         let request = http::Request::get(path)

@@ -31,8 +31,9 @@ pub struct TlsProbe {
 }
 
 impl TlsProbe {
-    /// Performs a handshake and sends no data. `verifier` must really verify, and `trust` decides whether
-    /// its rejection aborts the handshake.
+    /// Performs a handshake and sends no data. The verdict of `verifier` is recorded, so it must
+    /// not be one that accepts everything. `trust` decides whether a rejection aborts the
+    /// handshake.
     pub async fn handshake(
         dialer: &Dialer,
         verifier: Arc<dyn ServerCertVerifier>,

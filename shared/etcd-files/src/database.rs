@@ -54,6 +54,7 @@ pub fn check_source(
     } else {
         report_invalid_metas(&metas, source.len(), &mut faults);
     }
+    // The two meta pages describe the last two commits. bbolt uses the newest valid one.
     let mut valid_metas: Vec<Meta> = metas.iter().filter_map(|meta| meta.ok()).collect();
     valid_metas.sort_by_key(|meta| std::cmp::Reverse(meta.txid));
     let mut report = DbReport {
@@ -94,6 +95,7 @@ pub fn check_source(
                 }
             });
         } else if let Some(fault) = check_revisions(&walk) {
+            // The tree is well formed, but it lacks revisions.
             faults.push(fault);
         }
         report.state = Some(walk.state.clone());
@@ -104,6 +106,7 @@ pub fn check_source(
     }
     report.faults = faults.into_faults();
     if let Some(walk) = newest_walk {
+        // Some of etcd's messages can be predicted only now that all used pages are known.
         walk.complete_messages(&mut report.faults);
     }
     report.update_verdict();

@@ -26,8 +26,8 @@ impl Context {
         loop {
             let observation = self.cluster.observe_members(with_hashes).await?;
             let view = ClusterView::new(&observation);
-            // `take` clears the time, and it stays cleared if the quorum is back. One healthy voter proves
-            // that, because it has answered a linearizable read.
+            // A healthy voter has answered a linearizable read, so there is a quorum. In that case
+            // `no_quorum_since` stays cleared by `take`.
             let since = self.no_quorum_since.take().unwrap_or_else(Instant::now);
             if view.quorum.healthy_voters > 0 {
                 return Ok(observation);
@@ -51,7 +51,8 @@ impl Context {
 
 /// Whether enough voters are running to elect a leader, and access to them is not refused.
 fn may_elect(view: &ClusterView<'_>) -> bool {
-    // A member that cannot serve a login is running too. The login only needs a quorum.
+    // `answers_as_listed` means that a member responds with the ids in the member list. A member
+    // that cannot serve a login is running too: the login fails only for lack of a quorum.
     let members = view.members.iter();
     let running = members
         .filter(|m| (m.is_voter() && m.answers_as_listed) || m.observed.cannot_serve_login());

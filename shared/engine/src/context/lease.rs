@@ -35,7 +35,8 @@ impl Lease {
         }
     }
 
-    /// Asks all members at once, so that a silent one cannot use up the remaining time.
+    /// Returns whether any member renewed the lease. All are asked at once, so that a silent one
+    /// cannot use up the lease's remaining time.
     async fn renew(&self, cluster: &Cluster, lease: i64) -> bool {
         let endpoints = self.endpoints.borrow().clone();
         let renewals = endpoints.iter().map(|endpoint| async move {

@@ -3,7 +3,8 @@
 //! Takes, checks and releases the locks of a run: a leased key in etcd, and a file beside the member's
 //! data. A run takes them before its first change, and reads them again before every change.
 //!
-//! A resumed run spans several processes, so a lock names both the run and the token of one process.
+//! A resumed run spans several processes, so a lock names the run and the token of one process. A
+//! "survivor" is a healthy voter other than the member that the run changes.
 
 use std::time::{Duration, Instant};
 
@@ -76,9 +77,11 @@ impl Context {
         });
     }
 
-    /// Takes the lock in etcd. The key of an earlier process of this run is taken over if the journal
-    /// shows that the process has exited, or else when its lease expires.
+    /// Takes the lock in etcd. The key of an earlier process of this run is taken over if the
+    /// journal shows that the process has exited, or else when its lease expires. If an alarm
+    /// forbids writes, takes a lock on this machine instead and leaves the run without a lease.
     async fn acquire_etcd_lock(&mut self) -> Result<(), Failure> {
+        // Only one process can have the journal open, so the earlier ones in it have exited.
         let (began, exited_tokens) = (Instant::now(), self.run().tokens);
         let mut retry = Retry::for_seconds(RETRY_SECONDS);
         let mut progress = None;
@@ -117,6 +120,7 @@ impl Context {
         }
     }
 
+    /// Writes the lock file if the run has a node, and marks the run as locked.
     async fn write_lock_file(&mut self) -> Result<(), Failure> {
         // Without a lease, nothing shows whether the process that wrote the file is still running.
         // So fail if it is another process of this run that this machine's journal does not know.
@@ -157,8 +161,9 @@ impl Context {
         }
     }
 
-    /// Reads the holder of the lock file. There is no such file if the run has no node, or if the data is in
-    /// a container's own layer. This process then counts as the holder.
+    /// Reads the holder of the lock file, or `None` if the file is missing. A run uses no such file
+    /// if it has no node, or if the data is in a container's own layer. This process then counts as
+    /// the holder.
     async fn read_lock_file(&self) -> Result<Option<LockHolder>, Failure> {
         let Some(node) = &self.node else {
             return Ok(Some(self.lock_holder.clone()));
@@ -185,6 +190,8 @@ impl Context {
         self.check_lock(/* is_interruptible */ true).await
     }
 
+    /// Fails unless this process holds the key in etcd or, without a lease, the lock file. A failed
+    /// read of the key is retried on the next member. Ctrl-C ends that only if `is_interruptible`.
     async fn check_lock(&self, is_interruptible: bool) -> Result<(), Failure> {
         if self.lease.id.get().is_none() {
             return self.check_lock_file().await;
@@ -244,17 +251,17 @@ impl Context {
         if !self.is_locked && !has_lease {
             return Ok(());
         }
-        let mut released = self.release_etcd_lock().await;
+        let mut release_result = self.release_etcd_lock().await;
         let mut retry = Retry::for_seconds(RETRY_SECONDS);
-        while released.is_err() && retry.next_attempt() {
+        while release_result.is_err() && retry.next_attempt() {
             // A member that was just restarted may be needed for the quorum.
             tokio::time::sleep(RETRY_PAUSE).await;
             self.observe(/* with_hashes */ false).await?;
-            released = self.release_etcd_lock().await;
+            release_result = self.release_etcd_lock().await;
         }
         // Without a lease, a failure is harmless: any key is from an earlier process, and will expire.
         if has_lease {
-            released?;
+            release_result?;
         }
         if let Some(node) = self.node.as_ref().filter(|_| self.is_locked) {
             node.release().await?;

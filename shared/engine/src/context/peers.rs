@@ -46,6 +46,7 @@ impl Peers {
 impl Context {
     /// Selects the members to talk to: the healthy voters other than `target`.
     pub fn set_peers(&mut self, observation: &Observation, target: &Target) {
+        // `Candidate` is a view of the cluster that separates the target from the other members.
         let candidate = Candidate::new(ClusterView::new(observation), target.clone());
         let endpoint = |member: &MemberView<'_>| member.observed.endpoint.clone();
         let mut survivors: Vec<_> = candidate.survivors().collect();
@@ -84,8 +85,8 @@ impl Context {
         Ok(endpoint.ok_or_else(|| self.no_survivor_error())?)
     }
 
-    /// Returns an error that names the members to bring back. If none is known to be down, the network
-    /// may be at fault, and restarting a running member would cost the quorum.
+    /// Returns an error that names the members to bring back. If none is known to be down, the
+    /// network may be at fault, so the hint warns against restarting a member that is running.
     pub fn no_survivor_error(&self) -> ShownError {
         match self.peers.down.as_str() {
             "" => ShownError::failed(
@@ -106,13 +107,15 @@ impl Context {
     /// If a step failed because the quorum was lost, reports that instead of the symptom.
     pub(crate) async fn attribute_to_quorum_loss(&mut self, failure: Failure) -> Failure {
         let error = match failure {
+            // The cluster is unknown before `set_peers`, so there is no quorum to check.
             Failure::Failed(error) if self.peers.cluster.is_some() => error,
             other => return other,
         };
         let mut retry = Retry::for_seconds(QUORUM_LOSS_SECONDS);
         loop {
             let _ = self.observe(/* with_hashes */ false).await;
-            if !self.peers.has_leader && !self.peers.has_survivor() {
+            let is_quorum_lost = !self.peers.has_leader && !self.peers.has_survivor();
+            if is_quorum_lost {
                 break;
             }
             if self.stop.is_set() || !retry.next_attempt() {
@@ -120,15 +123,18 @@ impl Context {
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
-        let cause = self.no_survivor_error();
-        if cause.message() == error.message() {
-            return cause.into();
+        let quorum_error = self.no_survivor_error();
+        if quorum_error.message() == error.message() {
+            return quorum_error.into();
         }
         // Keep the message, causes and hints of the step's error below the new message.
-        let cause = cause.caused_by(error.message());
-        let cause = error.causes().iter().fold(cause, ShownError::caused_by);
+        let quorum_error = quorum_error.caused_by(error.message());
+        let quorum_error = error
+            .causes()
+            .iter()
+            .fold(quorum_error, ShownError::caused_by);
         let hints = error.hints().iter();
-        hints.fold(cause, ShownError::with_hint).into()
+        hints.fold(quorum_error, ShownError::with_hint).into()
     }
 
     /// The member list on which all healthy members agree. A failure is returned only after any
@@ -160,10 +166,10 @@ impl Context {
                 )));
             }
             let (_, list) = client.member_list(/* linearizable */ true).await?;
-            let (first, expected) = agreed.get_or_insert_with(|| (endpoint, list.clone()));
+            let (first_endpoint, expected) = agreed.get_or_insert_with(|| (endpoint, list.clone()));
             if ids(&list) != ids(expected) {
                 return Err(ShownError::failed(format!(
-                    "the member lists of {first} and {endpoint} differ"
+                    "the member lists of {first_endpoint} and {endpoint} differ"
                 )));
             }
         }

@@ -154,7 +154,7 @@ impl Run {
                 self.tokens.push(token);
             }
             Event::BegunAgain { old_id, stamp } => {
-                // Except for what was set aside, everything concerned the previous member.
+                // Forget the progress on the previous member. Its set-aside data stays listed.
                 (self.old_id, self.stamp) = (Some(old_id), stamp);
                 (self.step, self.furthest, self.added) = (None, None, None);
                 (self.snapshot, self.restart_policy) = (None, None);
@@ -175,7 +175,7 @@ impl Run {
                     .iter_mut()
                     .filter(|(_, current_path)| *current_path == from)
                     .for_each(|(_, current_path)| current_path.clone_from(&to));
-                // A repeated step has recorded the same data twice by now.
+                // If the step was repeated, the new path is now listed twice.
                 let mut seen = BTreeSet::new();
                 self.set_aside.retain(|pair| seen.insert(pair.clone()));
             }

@@ -24,10 +24,10 @@ pub fn endpoints_from_config(config: &EtcdConfig) -> Vec<Endpoint> {
     let mut client_urls: Vec<Endpoint> = urls("advertise-client-urls");
     client_urls.extend(urls("listen-client-urls"));
     client_urls.retain(is_routable);
-    let Some(first) = client_urls.first().cloned() else {
+    let Some(own_endpoint) = client_urls.first().cloned() else {
         return Vec::new();
     };
-    let mut endpoints = vec![first.clone()];
+    let mut endpoints = vec![own_endpoint.clone()];
     let own_peer_urls = urls("initial-advertise-peer-urls");
     for pair in config.get("initial-cluster").unwrap_or_default().split(',') {
         let Some((_, url)) = pair.split_once('=') else {
@@ -37,11 +37,11 @@ pub fn endpoints_from_config(config: &EtcdConfig) -> Vec<Endpoint> {
             continue;
         };
         let is_own =
-            peer.host == first.host || own_peer_urls.iter().any(|own| own.host == peer.host);
+            peer.host == own_endpoint.host || own_peer_urls.iter().any(|own| own.host == peer.host);
         if !is_own && is_routable(&peer) {
             endpoints.push(Endpoint {
                 host: peer.host,
-                ..first
+                ..own_endpoint
             });
         }
     }

@@ -11,8 +11,8 @@ const SECTIONS: [(&str, &str); 2] = [
     ("peer-transport-security", "peer-"),
 ];
 
-/// Parses the scalar entries and the TLS sections of etcd's `--config-file` into flags. With such a
-/// file, etcd ignores its other flags and its environment.
+/// Parses the scalars and TLS sections of etcd's `--config-file` into flags. With such a file, etcd
+/// ignores its other flags and its environment. Returns `None` unless `text` is a YAML mapping.
 pub fn parse_config_file(path: &str, text: &str) -> Option<EtcdConfig> {
     let value: Value = base::yaml::parse(text).ok()?;
     let mut config = EtcdConfig {

@@ -8,7 +8,7 @@ use diagnosis::model::EtcdConfig;
 
 use crate::Endpoint;
 
-/// Returns, for each etcd server of one host, whether it belongs to the cluster to be checked.
+/// Returns, for each etcd server of one host, whether it is in the target: the cluster to check.
 ///
 /// A second etcd on the same nodes may store Kubernetes events (kubespray: client port 2381), and can
 /// be healthy while the main one is not. `ports` are the target's client ports, if known. Otherwise the
@@ -21,15 +21,15 @@ pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
         let lowest_port = server_ports.first().copied();
         (!is_target, is_for_events(config), lowest_port)
     };
-    let Some(main) = configs.iter().min_by_key(|config| rank(config)) else {
+    let Some(best_match) = configs.iter().min_by_key(|config| rank(config)) else {
         return Vec::new();
     };
-    // If the main etcd is missing from the host, the one for events must not be taken for it.
-    let (lacks_target_port, stores_events, _) = rank(main);
+    // The events etcd ranks first on a host that lacks the main one. Select no server then.
+    let (lacks_target_port, stores_events, _) = rank(best_match);
     let is_events_alone = lacks_target_port && stores_events;
     configs
         .iter()
-        .map(|config| !is_events_alone && may_share_cluster(main, config))
+        .map(|config| !is_events_alone && may_share_cluster(best_match, config))
         .collect()
 }
 
@@ -46,6 +46,7 @@ pub fn may_share_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
     if !peers.0.is_empty() && !peers.1.is_empty() {
         return !peers.0.is_disjoint(&peers.1);
     }
+    // Without peer URLs, compare the client ports. Unknown ports rule nothing out.
     let ports = (client_ports(one), client_ports(other));
     ports.0.is_empty() || ports.1.is_empty() || !ports.0.is_disjoint(&ports.1)
 }
@@ -66,6 +67,7 @@ fn client_ports(config: &EtcdConfig) -> BTreeSet<u16> {
         .collect()
 }
 
+/// Returns `host:port` of every peer URL in the settings, including the server's own.
 fn peers(config: &EtcdConfig) -> BTreeSet<String> {
     let list = |flag: &str| config.get(flag).unwrap_or_default().split(',');
     list("initial-cluster")

@@ -55,6 +55,8 @@ impl Sink for OnlyBuckets {
     }
 }
 
+/// Checks the root bucket of the commit `meta`, and lists the buckets in it. A bucket whose header
+/// is cut short is recorded as lost.
 pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBucket {
     let mut walker = Walker::new(context, Mode::Verify);
     let root = Unit {
@@ -139,7 +141,8 @@ impl BucketTree {
         walker.split_into_units(&self.name, self.order, &self.root_unit(), depth)
     }
 
-    /// Chooses the depth at which to split the bucket into a suitable number of units.
+    /// Chooses the depth whose pages become the units. Descends until a level has enough pages, or
+    /// the next level would use too much memory.
     pub(crate) fn split_depth(&self, context: &WalkContext<'_>) -> usize {
         let mut window = ReadAheadBuffer::new(context.source);
         let mut level = vec![self.root];
@@ -147,7 +150,7 @@ impl BucketTree {
             if level.len() >= ENOUGH_UNITS {
                 return depth;
             }
-            let mut next = Vec::new();
+            let mut next_level = Vec::new();
             let mut key_bytes = 0;
             for &page in &level {
                 let Some(children) = children(context, &mut window, page) else {
@@ -155,12 +158,12 @@ impl BucketTree {
                     return depth;
                 };
                 key_bytes += children.iter().map(|&(length, _)| length).sum::<u64>();
-                next.extend(children.into_iter().map(|(_, child)| child));
-                if next.len() > MAX_UNITS || key_bytes > MAX_UNIT_KEY_BYTES {
+                next_level.extend(children.into_iter().map(|(_, child)| child));
+                if next_level.len() > MAX_UNITS || key_bytes > MAX_UNIT_KEY_BYTES {
                     return depth;
                 }
             }
-            let Some(&first) = next.first() else {
+            let Some(&first) = next_level.first() else {
                 return depth;
             };
             // The overhead of a unit exceeds the cost of walking one leaf.
@@ -168,7 +171,7 @@ impl BucketTree {
             if are_leaves && level.len() >= ENOUGH_ABOVE_LEAVES {
                 return depth;
             }
-            level = next;
+            level = next_level;
         }
         MAX_SPLIT_DEPTH
     }

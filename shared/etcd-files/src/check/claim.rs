@@ -7,7 +7,7 @@ use crate::fault::{EtcdMessage, FaultKind, panic_messages};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind, is_all_zeros};
 use crate::window::ReadAheadBuffer;
 
-/// How far an out-of-bounds overflow is searched for a page that is in use. This is 1 GB of 4 KB pages.
+/// Limits the search for a used page when a header claims too many overflow pages (1 GB at 4 KB).
 const MAX_SCANNED_PAGES: u64 = 262_144;
 
 /// A page whose header is valid, and that is in bounds and referenced only once.
@@ -48,6 +48,9 @@ pub(crate) fn claim_page(
     };
     let offset = context.page_offset(id);
     let (high_water, file_pages) = (context.high_water, context.file_pages);
+    // Reject a page that is past the end of the file, or that bbolt has not allocated (at or past
+    // the high-water mark). etcd reads an unallocated page anyway, so its header decides the
+    // message.
     if id >= context.page_limit() {
         let messages = if id >= file_pages {
             EtcdMessage::page_beyond_file(id, context.page_bytes)
@@ -65,7 +68,7 @@ pub(crate) fn claim_page(
 
     // Read the whole page, because the caller needs it next.
     let page_bytes = usize::try_from(context.page_bytes).unwrap_or(PAGE_HEADER_BYTES);
-    let head = match window.read(offset, page_bytes) {
+    let header = match window.read(offset, page_bytes) {
         Ok(bytes) => PageHeader::parse(bytes)?,
         Err(error) => {
             context.visited.set(id);
@@ -76,8 +79,8 @@ pub(crate) fn claim_page(
 
     // Claim the first page, and check its header.
     let messages = || {
-        let is_id_in_use = head.id != id && context.visited.get(head.id);
-        panic_messages::for_page_header(id, head, context.high_water, is_id_in_use, &stack())
+        let is_id_in_use = header.id != id && context.visited.get(header.id);
+        panic_messages::for_page_header(id, header, context.high_water, is_id_in_use, &stack())
     };
     if context.is_reserved(id) {
         return fail(FaultKind::ReservedPage, messages());
@@ -90,20 +93,25 @@ pub(crate) fn claim_page(
         let messages = panic_messages::multiple_references(id, &stack);
         return fail(FaultKind::MultipleReferences { cycle }, messages);
     }
-    if head.id != id {
+    if header.id != id {
         let kind = if window.read(offset, page_bytes).is_ok_and(is_all_zeros) {
             FaultKind::ZeroedPage
         } else {
-            FaultKind::WrongPageId { found: head.id }
+            FaultKind::WrongPageId { found: header.id }
         };
         return fail(kind, messages());
     }
-    if !matches!(head.kind(), PageKind::Branch | PageKind::Leaf) {
-        return fail(FaultKind::WrongPageType { flags: head.flags }, messages());
+    if !matches!(header.kind(), PageKind::Branch | PageKind::Leaf) {
+        return fail(
+            FaultKind::WrongPageType {
+                flags: header.flags,
+            },
+            messages(),
+        );
     }
 
     // Claim the overflow pages.
-    let end = id + u64::from(head.overflow) + 1;
+    let end = id + u64::from(header.overflow) + 1;
     if end > context.page_limit() {
         // bbolt marks overflow pages without a bounds check. It fails at the first one that is in
         // use, either now or when its walk reaches that page.
@@ -114,7 +122,7 @@ pub(crate) fn claim_page(
             |page| panic_messages::multiple_references(page, &stack()),
         );
         let kind = FaultKind::OverflowOutOfBounds {
-            overflow: head.overflow,
+            overflow: header.overflow,
             high_water: context.high_water,
         };
         return fail(kind, messages);
@@ -131,14 +139,14 @@ pub(crate) fn claim_page(
         });
     }
     Some(OpenPage {
-        header: head,
+        header,
         offset,
         bytes: (used_page.unwrap_or(end) - id) * context.page_bytes,
     })
 }
 
-/// Opens a page that an earlier walk has checked. Each page opens only once per walk, because a
-/// damaged tree may have a cycle.
+/// Opens a page that an earlier walk has checked, and reports no faults. Returns `None` if the page
+/// is invalid, or if this walk has opened it before, as happens in a tree with a cycle.
 pub(crate) fn reopen_page(
     context: &WalkContext<'_>,
     window: &mut ReadAheadBuffer<'_>,
@@ -146,10 +154,10 @@ pub(crate) fn reopen_page(
 ) -> Option<OpenPage> {
     let offset = context.page_offset(id);
     let page_bytes = usize::try_from(context.page_bytes).ok()?;
-    let head = PageHeader::parse(window.read(offset, page_bytes).ok()?)?;
-    let end = id.checked_add(u64::from(head.overflow) + 1)?;
-    let is_valid = head.id == id
-        && matches!(head.kind(), PageKind::Branch | PageKind::Leaf)
+    let header = PageHeader::parse(window.read(offset, page_bytes).ok()?)?;
+    let end = id.checked_add(u64::from(header.overflow) + 1)?;
+    let is_valid = header.id == id
+        && matches!(header.kind(), PageKind::Branch | PageKind::Leaf)
         && end <= context.page_limit()
         && context.revisited.set(id);
     if !is_valid {
@@ -157,7 +165,7 @@ pub(crate) fn reopen_page(
     }
     let used_page = (id + 1..end).find(|&page| !context.revisited.set(page));
     Some(OpenPage {
-        header: head,
+        header,
         offset,
         bytes: (used_page.unwrap_or(end) - id) * context.page_bytes,
     })

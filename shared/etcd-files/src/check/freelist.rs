@@ -15,8 +15,8 @@ const ENTRY_BYTES: u64 = 8;
 const META_PAGES: u64 = 2;
 const BATCH_ENTRIES: u64 = 8192;
 
-/// Checks a stored free list against the pages in use, and returns its length. etcd does not store
-/// one on Linux.
+/// Checks a stored free list against the pages in use, and returns its length. Returns `None` if
+/// its page is unusable or no list is stored. etcd does not store one on Linux.
 pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -> Option<u64> {
     let page = context.freelist?;
     let offset = context.page_offset(page);
@@ -47,6 +47,7 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
     let (first_entry, count) = if header.count == COUNT_FOLLOWS {
         let entry = window.read(offset + PAGE_HEADER_BYTES as u64, ENTRY_BYTES as usize);
         let stored_count = entry.ok().and_then(|bytes| u64_at(bytes, 0));
+        // The ids start after the count. An unreadable count fails the capacity check below.
         (1, stored_count.unwrap_or(u64::MAX))
     } else {
         (0, u64::from(header.count))
@@ -104,7 +105,7 @@ fn check_entries(
     }
 }
 
-/// Every page could have a fault, so those beyond the log's limit are only counted.
+/// Logs a fault of `page`, or only counts it once the log is full, since every page could have one.
 fn report_page(context: &WalkContext<'_>, faults: &mut FaultLog, page: u64, kind: FaultKind) {
     match faults.is_full() {
         true => faults.count(&kind),

@@ -44,7 +44,8 @@ impl Sink for DiscardSink {
     }
 }
 
-/// Checks the order and range of `key`, as bbolt's own check does.
+/// Checks that `key` follows `previous` and is in `from..to`, as bbolt's own check does. Only a
+/// page's first key is compared with `from`, because the order covers the later ones.
 pub(crate) fn order_fault(
     index: u16,
     key: &[u8],
@@ -148,7 +149,7 @@ pub(crate) fn visit_leaf_records(
             sink.end_record(tally.crc, tally.key_bytes + tally.value_bytes);
         }
     }
-    // Any other fault describes the damage more precisely.
+    // Look for gaps and trailing data last, because any other fault is more precise.
     if verify
         && findings.faults.is_empty()
         && let Some(index) = misplaced_element(page, count)

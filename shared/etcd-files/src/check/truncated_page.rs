@@ -34,6 +34,7 @@ pub(crate) fn truncated_page_messages(
     let is_id_in_use = context.visited.get(header.id);
     let mut predictions =
         panic_messages::for_page_header(id, header, context.high_water, is_id_in_use, stack);
+    // The file ends within this page, so all of its overflow pages are missing.
     if header.overflow > 0 {
         predictions.extend(EtcdMessage::beyond_file());
     }
@@ -69,6 +70,7 @@ pub(crate) fn truncated_page_messages(
                     break;
                 }
             }
+            // A zeroed element points to page 0, which is a meta page.
             predictions.extend(panic_messages::child_on_meta_page());
             // Read as a branch, page 0 has a first child far beyond the end of the file.
             predictions.extend(EtcdMessage::beyond_file());

@@ -133,6 +133,8 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.tally
     }
 
+    /// Walks page `id` and everything below it. `depth` counts from the unit's root. While a bucket
+    /// is being split, a page at the split depth becomes a unit instead.
     fn walk_page(
         &mut self,
         id: u64,
@@ -174,7 +176,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    /// Opens a page and reports the faults of its header.
+    /// Opens a page and reports the faults of its header. Returns `None` if it cannot be walked.
     fn open(&mut self, site: &PageSite<'_>) -> Option<OpenPage> {
         let PageSite { id, range, path } = *site;
         if self.mode == Mode::Reread {
@@ -210,6 +212,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         id == context.file_pages && context.source.len() > context.page_offset(id)
     }
 
+    /// Checks a branch's layout and key order, and walks each child, even one whose key is damaged.
     fn walk_branch(
         &mut self,
         id: u64,
@@ -239,6 +242,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             self.report_lost(site, FaultKind::EmptyBranch, vec![message]);
         }
         let keys = branch_keys(&page, count);
+        // Look for gaps and trailing data only if all keys are readable. The loop reports the rest.
         if count > 0
             && keys.iter().all(Option::is_some)
             && let Some(index) = misplaced_element(&page, count)
@@ -283,6 +287,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
+    /// Reads a leaf at once, passes its records to `sink`, and records its buckets and faults.
     fn walk_leaf(
         &mut self,
         site: &PageSite<'_>,
@@ -341,6 +346,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.bucket_order = order;
         self.root_steps = bucket_path.len();
         self.tally = UnitTally::default();
+        // An inline page has no id, so its faults are reported at the leaf that contains it.
         let id = bucket_path.last().map_or(0, |step| step.page);
         let site = &PageSite {
             id,
@@ -390,10 +396,10 @@ impl<'g, 'a> Walker<'g, 'a> {
             let Some(element) = LeafElement::parse(&table, index) else {
                 break;
             };
-            let outside = element.end_offset() > open_page.bytes
+            let is_out_of_bounds = element.end_offset() > open_page.bytes
                 || element.key_offset < table_bytes as u64
                 || element.key_bytes > MAX_KEY_BYTES;
-            if outside {
+            if is_out_of_bounds {
                 let kind = out_of_bounds(index, element, open_page.bytes);
                 let messages = element_messages(&kind);
                 self.report_element_fault(site, kind, messages, index);
@@ -490,6 +496,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         fits
     }
 
+    /// Reports a fault of element `index`. A misplaced element also marks the page's keys as lost.
     fn report_element_fault(
         &mut self,
         site: &PageSite<'_>,
@@ -531,6 +538,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
+    /// Logs a fault with etcd's predicted `messages`, except in a reread, which would repeat it.
     fn report_fault(
         &mut self,
         site: &PageSite<'_>,
