@@ -28,6 +28,7 @@ pub fn check_streamed(path: &Path, trailer: Trailer) -> Result<DbReport, DbError
     check_file_and_trailer(path, CheckOptions::default(), Some(trailer), &|_| {})
 }
 
+/// Checks the database, and hashes a snapshot unless `known_trailer` already has the result.
 fn check_file_and_trailer(
     path: &Path,
     options: CheckOptions,

@@ -46,6 +46,7 @@ pub(crate) fn meta_pages(metas: &[Result<Meta, MetaFault>; 2]) -> Vec<MetaPage> 
         .collect()
 }
 
+/// Adds a fault for each invalid meta page, with etcd's error if bbolt could not open the file.
 pub(crate) fn report_invalid_metas(
     metas: &[Result<Meta, MetaFault>; 2],
     file_bytes: u64,

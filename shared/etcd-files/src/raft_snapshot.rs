@@ -122,6 +122,7 @@ enum ReadOutcome {
     Broken(&'static str),
 }
 
+/// Verifies the CRC in the outer `snappb.Snapshot`, and decodes the inner message's metadata.
 fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
     let mut window = ReadAheadBuffer::new(source);
     if source.is_empty() {

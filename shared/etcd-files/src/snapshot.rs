@@ -64,6 +64,7 @@ pub enum SnapshotError {
 }
 
 impl SnapshotVerifier {
+    /// Hashes all bytes received so far except the last 32, which stay in `tail`.
     pub fn push(&mut self, bytes: &[u8]) {
         self.bytes += bytes.len() as u64;
         let unhashed_bytes = self.tail.len() + bytes.len();

@@ -55,11 +55,12 @@ pub(crate) fn walk_state<'a>(
             part: CheckPhase::PagesAgain,
             bytes: source.len(),
         });
-        return walk_once(source, meta, hash, 1, progress);
+        return walk_once(source, meta, hash, /* threads */ 1, progress);
     }
     walk
 }
 
+/// Checks every bucket and the free list, and computes the sizes and hashes.
 fn walk_once<'a>(
     source: &'a dyn Source,
     meta: &Meta,
@@ -84,7 +85,7 @@ fn walk_once<'a>(
     let mut nested: Vec<(&BucketTree, Vec<u8>)> = Vec::new();
     let mut walker = Walker::new(&context, Mode::Verify);
     for (bucket, tally) in buckets.iter().zip(&mut tallies) {
-        // The bucket `key` is walked last, because its scan needs the compact revision from `meta`.
+        // The bucket `key` is walked last, because its scan needs the stored compact revision.
         if bucket.name == "key" {
             continue;
         }
@@ -220,8 +221,8 @@ impl Walk<'_> {
                 continue;
             };
             let mut predicted = fault.etcd_says.iter();
-            let is_reported = predicted.any(|text| text.age == BboltVersions::Before137);
-            if is_reported || !self.context.visited.get(found) {
+            let has_old_bbolt_message = predicted.any(|text| text.age == BboltVersions::Before137);
+            if has_old_bbolt_message || !self.context.visited.get(found) {
                 continue;
             }
             let header = window

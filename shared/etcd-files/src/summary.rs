@@ -129,6 +129,7 @@ impl Ending {
             return Self::Cut;
         }
         let faults = wal.faults.iter().filter(|fault| !fault.is_before_start);
+        // Any fault other than the remains of an interrupted write counts as lost entries.
         let endings = faults.map(|fault| match fault.kind {
             FileFaultKind::TornTail | FileFaultKind::BytesBehindEnd => Self::Torn,
             _ => Self::Cut,

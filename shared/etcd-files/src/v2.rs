@@ -71,6 +71,7 @@ pub fn read_v2_content(
     }
     let open = |path: &Path| FileSource::open(path).map_err(|error| DbError::io(path, error));
 
+    // Start from the newest raft snapshot that the WAL records as committed.
     let snapshot = report.raft_snapshots.iter().rfind(|snapshot| {
         wal.committed_snapshots()
             .any(|index| Some(index) == snapshot.index)
@@ -221,6 +222,7 @@ struct ConfChange {
 impl Entry {
     const CONF_CHANGE: i32 = 1;
 
+    /// Returns the entry's membership change or v2 client request, or `None` if it has neither.
     fn change(&self) -> Option<Change> {
         if self.kind == Self::CONF_CHANGE {
             return ConfChange::decode(&*self.data).ok().map(Change::Membership);
@@ -256,6 +258,7 @@ impl ConfChange {
             // The WAL also contains the additions that etcd rejected.
             _ if is_learner_in_v3.is_none() => return,
             Self::ADD_OR_PROMOTE => Some(false),
+            // An existing member keeps its role.
             Self::ADD_LEARNER => Some(members.get(&id).copied().unwrap_or(true)),
             _ => return,
         };

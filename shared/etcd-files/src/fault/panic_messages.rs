@@ -187,7 +187,7 @@ fn as_go_int(id: u64) -> i64 {
 }
 
 /// Predicts the message of `verifyKeyOrder`, which old bbolt versions lack. `page` is the leaf or,
-/// for a branch, the element's child.
+/// for a branch, the element's child. Returns `None` if `fault` is not about key order.
 pub(crate) fn key_order(
     fault: &FaultKind,
     kind: PageKind,

@@ -43,6 +43,7 @@ pub(crate) fn find_disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
     let Some(consistent_index) = state.and_then(|state| state.identity.consistent_index) else {
         return faults;
     };
+    // etcd replaces a database that is behind the snapshot with that snapshot's `.snap.db`.
     if let Some(snapshot) = files.start_index
         && snapshot > consistent_index
         && !files.snapshot_databases.contains(&snapshot)
@@ -74,6 +75,7 @@ pub(crate) fn newest_usable_snapshot(snapshots: &[RaftSnapshot]) -> Option<&Raft
     snapshots.iter().rfind(|snapshot| snapshot.index.is_some())
 }
 
+/// Reports a database that is ahead of the WAL. Skips a damaged WAL, whose true end is unknown.
 fn check_database_against_wal(consistent_index: u64, wal: &WalReport) -> Option<FileFault> {
     if wal.has_damage_in_needed_segments() || wal.segments.is_empty() {
         return None;

@@ -106,6 +106,7 @@ fn check_single_file(path: &Path, report: &mut FilesReport) -> Result<(), DbErro
     Ok(())
 }
 
+/// Checks the database, the raft snapshots and the WAL, and then compares them with each other.
 fn check_all_files(
     files: &Files,
     options: &InspectOptions,
@@ -149,13 +150,13 @@ fn check_all_files(
         let check =
             |start| check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error));
         let mut wal = check(start)?;
-        let recorded = wal.committed_snapshots().max();
-        // etcd 3.7 starts from the snapshot that the WAL records. A damaged WAL may hide its latest record,
-        // so it is then trusted only if it names a newer snapshot than the `.snap` files do.
-        let is_record_trusted = recorded > start || wal.verdict != Verdict::Damaged;
-        if !reads_snapshot_files && recorded != start && is_record_trusted {
-            snapshot_index = recorded;
-            wal = check(Some(recorded.unwrap_or(0)))?;
+        let wal_snapshot_index = wal.committed_snapshots().max();
+        // etcd 3.7 starts from the WAL's latest snapshot record, so check again from there. Damage
+        // may hide that record, so trust a damaged WAL only if it is ahead of the `.snap` files.
+        let is_record_trusted = wal_snapshot_index > start || wal.verdict != Verdict::Damaged;
+        if !reads_snapshot_files && wal_snapshot_index != start && is_record_trusted {
+            snapshot_index = wal_snapshot_index;
+            wal = check(Some(wal_snapshot_index.unwrap_or(0)))?;
         }
         if let (Some(path), Some(database)) = (&files.database, &mut report.database) {
             let file = open_file(path)?;

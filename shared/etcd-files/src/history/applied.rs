@@ -45,6 +45,7 @@ pub fn compare_with_log<S: Source>(
     }
 }
 
+/// Looks for an applied entry whose write the tree lacks. Returns `None` unless a loss is proved.
 fn find_lost_write<S: Source>(
     database: &dyn Source,
     state: &DbState,
@@ -56,6 +57,7 @@ fn find_lost_write<S: Source>(
     let consistent_index = identity.consistent_index?;
     let metas = read_metas(database).into_iter().flatten();
     let meta = metas.max_by_key(|meta| meta.txid);
+    // Give up if the file's newest transaction is not the one that `state` describes.
     let meta = meta.filter(|meta| meta.txid == state.txid)?;
     let context = WalkContext::new(database, &meta, progress);
     let buckets = walk_root_bucket(&context, &meta).buckets;
@@ -66,10 +68,10 @@ fn find_lost_write<S: Source>(
         return None;
     }
     // This also marks the tree's pages as visited, which the search of unlinked pages below relies on.
-    let effective = first_effective_entry(&context, bucket, &tail);
+    let effective_entry = first_effective_entry(&context, bucket, &tail);
     // An alarm or authentication may have rejected that entry. Only an unlinked record then proves a loss.
     let is_unrestricted = identity.alarms.is_empty() && !identity.auth_is_enabled;
-    let (entry, page) = match effective.filter(|_| is_unrestricted) {
+    let (entry, page) = match effective_entry.filter(|_| is_unrestricted) {
         Some(entry) => (entry, None),
         None => entry_with_unlinked_record(&context, content, &tail)
             .map(|(entry_index, page)| (entry_index, Some(page)))?,
@@ -92,6 +94,7 @@ fn find_lost_write<S: Source>(
     Some(Fault::new(kind, page, offset))
 }
 
+/// Reads the WAL from shortly before the consistent index. Returns `None` if a read fails.
 fn read_tail<S: Source>(
     wal: &WalReport,
     open: impl Fn(&str) -> io::Result<S>,
@@ -178,10 +181,10 @@ fn first_effective_entry(
     found.map(|(entry, _)| entry)
 }
 
-/// An entry whose record is in an unlinked page and newer than the tree, and that page.
-///
-/// Newer records alone are normal. An unfinished transaction leaves them, and a snapshot includes
-/// free pages that the member reused while it was sent. Their entries follow the consistent index.
+/// Finds an applied entry whose record is newer than the tree and lies in an unlinked page. Returns
+/// the entry's index and the page. A newer record alone proves nothing: unfinished transactions and
+/// pages reused while a snapshot was sent also leave such records, but their entries follow the
+/// consistent index.
 fn entry_with_unlinked_record(
     context: &WalkContext<'_>,
     content: &KeyContent,

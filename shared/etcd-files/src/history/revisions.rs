@@ -28,9 +28,9 @@ fn find_revision_fault(context: &WalkContext<'_>, content: &KeyContent) -> Optio
     if last_revision >= compact_revision {
         return None;
     }
-    // A sound tree can end before the compact revision, because older releases compact away a final deletion.
-    // But a compaction keeps a record of every key that exists at its revision. So a loss is proved if a page
-    // outside the tree shows such a key that was written after the tree's last record.
+    // A sound tree can end before the compact revision, because older releases compact away a final
+    // deletion. But compaction keeps a record of every key that exists at the compact revision. So
+    // look outside the tree for a key that existed then and was written after `last_revision`.
     let mut is_proved = false;
     visit_unlinked_records(context, compact_revision, |_, revision, kv| {
         let was_created_since =

@@ -48,7 +48,7 @@ impl AppliedLogTail {
         }
     }
 
-    /// Takes the entries in the order in which they were written.
+    /// Adds the entry at `index`. Call it in the order in which the entries were written.
     pub(super) fn add(&mut self, index: u64, request: Request) {
         // Start again after a gap in the log, because a missing entry may have made the last write.
         if index.saturating_sub(self.last_index) > 1 {
@@ -60,17 +60,18 @@ impl AppliedLogTail {
         self.last_index = index;
         let is_applied = index <= self.consistent_index;
         let mut writes = request.writes.iter();
-        let may_be_last = writes.any(|write| self.last_write.may_result_from(write));
+        let may_be_last_write = writes.any(|write| self.last_write.may_result_from(write));
         // Once an alarm or authentication is turned off, the database no longer shows that it may have
         // rejected the earlier requests.
-        if request.lifts_restriction || (is_applied && may_be_last) {
+        if request.lifts_restriction || (is_applied && may_be_last_write) {
             self.applied.clear();
         } else if is_applied {
             if !request.writes.is_empty() {
                 self.applied.push((index, request));
             }
         } else if !self.applied.is_empty() {
-            if may_be_last && matches!(self.last_write, LastWrite::Record(_)) {
+            // An entry that etcd will replay matters only if an applied write may be lost.
+            if may_be_last_write && matches!(self.last_write, LastWrite::Record(_)) {
                 self.replays_last_write = Some(index);
             }
             request

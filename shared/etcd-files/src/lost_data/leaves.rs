@@ -73,7 +73,8 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         }
     }
 
-    /// The bytes and the element count of a leaf that may hold a wanted revision.
+    /// Returns a leaf's bytes and element count, or `None` if it is unreadable or has no wanted
+    /// key.
     fn leaf(&mut self, page: u64, is_wanted: impl Fn(&[u8]) -> bool) -> Option<(&[u8], u16)> {
         let first_page = self.read(page, 0)?;
         let header = PageHeader::parse(first_page)?;
@@ -83,6 +84,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         if !elements.clone().any(may_be_wanted) {
             return None;
         }
+        // Read only as far into the overflow pages as the start of the last value.
         let ends = elements.map(|element| {
             element
                 .end_offset()

@@ -85,9 +85,11 @@ pub(crate) struct KeyScan {
     pub(crate) tally: UnitTally,
     pub(crate) faults: FaultLog,
     pub(crate) lost: Vec<LostRange>,
+    /// The names of nested buckets, which etcd never creates.
     pub(crate) nested: Vec<Vec<u8>>,
 }
 
+/// Walks the bucket `key` and returns its faults, its statistics and, if it is sound, its hash.
 pub(crate) fn scan_keys(
     context: &WalkContext<'_>,
     bucket: &BucketTree,
@@ -287,7 +289,7 @@ impl<'s, 'a> Scan<'s, 'a> {
     /// Computes the hash. Rereads only the units whose CRC cannot be derived from the first pass.
     fn hash(&mut self, compact_revision: i64, revision: i64) -> HashKv {
         let has_live_keys = self.count.live > 0;
-        let known: Vec<Option<CrcAndBytes>> = (0..self.tallies.len())
+        let known_crcs: Vec<Option<CrcAndBytes>> = (0..self.tallies.len())
             .map(|unit| self.known_crc(unit, compact_revision, revision, has_live_keys))
             .collect();
         let make_sink =
@@ -300,7 +302,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             vec![sink]
         } else {
             let name = (self.bucket.name.as_str(), self.bucket.order);
-            let needs_reread = |unit: usize| known.get(unit).is_some_and(Option::is_none);
+            let needs_reread = |unit: usize| known_crcs.get(unit).is_some_and(Option::is_none);
             let tallies = self.tallies.iter().enumerate();
             let to_reread = tallies.filter(|(unit, _)| needs_reread(*unit));
             let pages: u64 = to_reread.map(|(_, tally)| tally.pages()).sum();
@@ -317,7 +319,10 @@ impl<'s, 'a> Scan<'s, 'a> {
             )
             .sinks
         };
-        let mut parts: Vec<CrcAndBytes> = known.iter().map(|part| part.unwrap_or((0, 0))).collect();
+        let mut parts: Vec<CrcAndBytes> = known_crcs
+            .iter()
+            .map(|part| part.unwrap_or((0, 0)))
+            .collect();
         for (unit, crc, bytes) in sinks.iter_mut().flat_map(|sink| sink.hashes.drain(..)) {
             if let Some(part) = parts.get_mut(unit) {
                 *part = (crc, bytes);
@@ -343,25 +348,27 @@ impl<'s, 'a> Scan<'s, 'a> {
         has_live_keys: bool,
     ) -> Option<CrcAndBytes> {
         let tally = self.tallies.get(unit)?;
-        let end = (tally.crc, tally.key_bytes + tally.value_bytes);
+        let whole_unit = (tally.crc, tally.key_bytes + tally.value_bytes);
+        // A unit without a span has no revisions, so the hash omits nothing from it.
         let Some(span) = self.spans.get(unit)?.as_ref() else {
-            return Some(end);
+            return Some(whole_unit);
         };
         if span.to > revision {
             return None;
         }
         if span.from > compact_revision {
-            return Some(end);
+            return Some(whole_unit);
         }
+        // The hash also omits compacted deletions, which the `superseded` bitmap does not identify.
         if span.has_deletions || span.is_incomplete {
             return None;
         }
         // etcd omits no compacted record from the hash if no key exists.
         if !has_live_keys {
-            return Some(end);
+            return Some(whole_unit);
         }
         let superseded = self.superseded.bits(unit);
-        Some(crc_without(&span.checkpoints, &superseded, end))
+        Some(crc_without(&span.checkpoints, &superseded, whole_unit))
     }
 }
 
@@ -491,6 +498,7 @@ impl<'a> KeySink<'a> {
         }
     }
 
+    /// Adds a record to the statistics and to its unit's span. Returns the record's fault, if any.
     fn check(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         let Some(revision) = Revision::parse(key) else {
             return Some(FaultKind::NotARevision {
@@ -520,11 +528,11 @@ impl<'a> KeySink<'a> {
                 sequence: None,
             }),
         }
-        let is_bump = value_bytes == 0 && revision.sub == 0 && !revision.is_tombstone;
+        let is_revision_bump = value_bytes == 0 && revision.sub == 0 && !revision.is_tombstone;
         if revision.main > self.limits.complete_after
             && let Some(span) = self.spans.last_mut()
         {
-            let next = Sequence::from_record(revision, is_bump);
+            let next = Sequence::from_record(revision, is_revision_bump);
             match &mut span.sequence {
                 Some(sequence) => sequence.append(&next),
                 None => span.sequence = Some(next),
@@ -537,7 +545,7 @@ impl<'a> KeySink<'a> {
         // `snapshot restore --bump-revision` (etcd 3.4.27, 3.5.10, 3.6) writes an empty record at
         // the new revision (`modifyLatestRevision` in etcdutl/snapshot/v3_snapshot.go). etcd treats
         // it as a key with an empty name, so it survives compaction and is hashed.
-        if is_bump {
+        if is_revision_bump {
             self.is_bumped |= revision.main <= self.latest.up_to;
             return None;
         }
@@ -562,6 +570,7 @@ impl Sink for KeySink<'_> {
         fault
     }
 
+    /// Saves a checkpoint after a compacted record, or marks the span incomplete if none fits.
     fn end_record(&mut self, crc: u32, bytes: u64) {
         let Some(span) = self.spans.last_mut().filter(|_| self.is_compacted) else {
             return;

@@ -32,7 +32,10 @@ impl Sequence {
 
     /// The start of the history after a compaction. An empty store is at revision 1.
     pub(super) fn after_compaction(compact_revision: i64) -> Self {
-        Self::from_record(Revision::first_of(compact_revision.max(1)), false)
+        Self::from_record(
+            Revision::first_of(compact_revision.max(1)),
+            /* is_bump */ false,
+        )
     }
 
     pub(super) fn append(&mut self, next: &Self) {

@@ -49,7 +49,7 @@ pub(crate) struct WalChecker {
 }
 
 impl WalChecker {
-    /// Reads one segment; `is_last` when none follows.
+    /// Checks a segment's records up to the first damage. Only the last segment may end torn.
     pub(crate) fn check_segment(
         &mut self,
         name: &str,
@@ -252,6 +252,9 @@ impl WalChecker {
         true
     }
 
+    /// Checks the space after a segment's last record, which ends at `offset`. It must hold only
+    /// zeros. The last segment must also have room left, because etcd preallocates it and starts
+    /// another when it is full.
     fn check_segment_end(
         &mut self,
         name: &str,
@@ -279,8 +282,9 @@ impl WalChecker {
         }
     }
 
-    /// Reports an incomplete write, or a wrong length if the claimed bytes contain complete
-    /// records. Complete records after those bytes may belong to the same write or to later ones.
+    /// Reports the record at `offset`, which looks torn. An intact record within its claimed length
+    /// shows that the length is damaged. An intact record beyond that length gets a different
+    /// fault, because it may belong to either the interrupted write or a later one.
     fn report_torn_record(&mut self, name: &str, window: &mut ReadAheadBuffer<'_>, offset: u64) {
         let length = window.read(offset, 8).ok();
         let length = length.and_then(|bytes| bytes.try_into().ok());

@@ -34,6 +34,7 @@ impl WalReport {
     }
 }
 
+/// Checks that the segments cover `start` (see [`check_wal`]), are consecutive and are intact.
 fn check_segments<S: Source>(
     segments: &[Segment],
     open: impl Fn(&str) -> io::Result<S>,

@@ -119,6 +119,7 @@ impl WalHistory {
         let kept_count = index.checked_sub(self.offset.saturating_add(1));
         match kept_count.filter(|kept_count| *kept_count <= self.entries.len() as u64) {
             Some(kept_count) => self.entries.truncate(kept_count as usize),
+            // The entry is not adjacent to the held ones, which must stay free of gaps.
             None => self.restart_after(index.saturating_sub(1)),
         }
         let changes = &mut self.member_changes;
@@ -221,25 +222,25 @@ impl WalHistory {
         &self.member_changes
     }
 
-    /// The term of the first start of this member that the log shows.
+    /// The term in which the log first shows `member_id` starting.
     pub fn first_start_term(&self, member_id: u64) -> Option<u64> {
         self.started.get(&member_id).copied()
     }
 
-    /// Whether the log has reached the term in which it first received data. Until then, a member
-    /// whose data was wiped may lack entries that it confirmed before the wipe.
+    /// Whether the log's last entry is from the term in which the member first received data, or
+    /// later. Until then, a wiped member may lack entries that it confirmed before the wipe.
     pub fn has_caught_up(&self) -> bool {
-        let end = self.end().term;
+        let end_term = self.end().term;
         match self.arrival {
-            FirstDataArrival::Unknown => end > BOOTSTRAP_TERM,
+            FirstDataArrival::Unknown => end_term > BOOTSTRAP_TERM,
             FirstDataArrival::NotYet => false,
-            FirstDataArrival::BeforeNextState => end >= self.term,
-            FirstDataArrival::InTerm(term) => end >= term,
+            FirstDataArrival::BeforeNextState => end_term >= self.term,
+            FirstDataArrival::InTerm(term) => end_term >= term,
         }
     }
 
-    /// The first term in which the member, without any data, voted in a cluster that had some.
-    /// After a wipe, that vote can elect a leader that lacks acknowledged writes.
+    /// The first term in which this member voted while it had no data but the cluster did. After a
+    /// wipe, that vote can elect a leader that lacks acknowledged writes.
     pub fn first_vote_without_data(&self) -> Option<u64> {
         self.blank_votes.first().copied()
     }

@@ -52,14 +52,14 @@ impl WalReplay {
         if end.index == 0 || report.has_damage_in_needed_segments() {
             return None;
         }
-        let recorded = raft_snapshots.iter().filter_map(|file| {
+        let recorded_snapshots = raft_snapshots.iter().filter_map(|file| {
             let (index, term) = (file.index?, file.term?);
             let is_recorded = report.snapshots.contains(&EntryPosition { index, term });
             is_recorded.then(|| (index, Some(file.name.clone())))
         });
         // A replay can start at index 0, which needs no snapshot, or at any snapshot that the log records.
         let starts: Vec<_> = std::iter::once((0, None))
-            .chain(recorded)
+            .chain(recorded_snapshots)
             .filter_map(|(index, raft_snapshot)| {
                 let first_segment = report.segments.iter().rposition(|segment| {
                     parse_segment_name(&segment.name).is_some_and(|(_, first)| first <= index)
@@ -94,7 +94,7 @@ impl WalReplay {
         })
     }
 
-    /// The latest start that a database which has applied this entry can use.
+    /// Returns the latest start at or before `applied_index`, the database's last applied entry.
     pub fn start_for(&self, applied_index: u64) -> Option<&ReplayStart> {
         let mut starts = self.starts.iter();
         starts.rfind(|start| start.index <= applied_index)

@@ -31,7 +31,7 @@ pub struct WalScan {
 }
 
 impl WalScan {
-    /// Reads the log in `directory`, of which `report` is the check, up to its first damage.
+    /// Reads the log in `directory` up to the first damage that its check, `report`, found.
     ///
     /// # Errors
     /// A segment cannot be read, or has changed since the check.
@@ -60,6 +60,7 @@ impl WalScan {
         Ok(scan)
     }
 
+    /// Adds the entries, raft states and snapshot records of one segment to the history.
     fn read_segment(&mut self, path: &Path, used_bytes: u64, own_member_id: u64) -> io::Result<()> {
         let file = FileSource::open(path)?;
         let mut window = ReadAheadBuffer::new(&file);
@@ -86,6 +87,7 @@ impl WalScan {
         Ok(())
     }
 
+    /// Classifies an entry and records it, with any member change, member start or hashed password.
     fn add_entry(&mut self, entry: &FullEntry) -> io::Result<()> {
         let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
         let mut change = None;
@@ -101,6 +103,7 @@ impl WalScan {
             }
             classify(request, data)
         };
+        // Unrelated clusters can write identical empty entries and bootstrap entries.
         if data.is_empty() || term == BOOTSTRAP_TERM {
             kind = EntryKind::Generic;
         }
@@ -158,7 +161,8 @@ impl ConfChange {
     }
 }
 
-/// What a request does, and the member whose start it announces.
+/// Returns an entry's kind and, if it announces a member's start, that member's id. `request` is
+/// `data` decoded as a v3 request. An unrecognised request counts as a write.
 fn classify(request: Option<Request>, data: &[u8]) -> (EntryKind, Option<u64>) {
     // Field 10 has a different type in v3 and v2 requests, so neither decodes as the other.
     let (is_internal, started_member) = if let Some(request) = request {

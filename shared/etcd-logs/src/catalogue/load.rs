@@ -101,6 +101,7 @@ impl Catalogue {
         Self::new(groups, self.events.clone())
     }
 
+    /// Checks that the ids in `explained_by` exist, and builds the prefilter from all patterns.
     fn new(groups: Vec<(&'static str, Group)>, events: Vec<Event>) -> Result<Self, CatalogueError> {
         let signatures: Vec<Signature> = groups
             .iter()

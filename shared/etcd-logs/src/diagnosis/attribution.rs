@@ -44,7 +44,8 @@ impl LogDiagnosis {
 }
 
 impl Catalogue {
-    /// Diagnoses a log that is the only evidence about its member.
+    /// Diagnoses a log that is the only evidence about its member. Lowers the faults of peers and
+    /// clients to warnings, and reports recurring unrecognized errors as findings.
     pub(crate) fn diagnose_saved(&self, scan: &Scan) -> LogDiagnosis {
         let mut diagnosis = self.diagnose_selection(scan);
         let (is_working, is_catching_up) = (diagnosis.is_working(scan), diagnosis.is_catching_up());
@@ -61,6 +62,7 @@ impl Catalogue {
             if finding.id == TLS_EXPIRED && finding.last.text.contains(" is before ") {
                 blame_clock(finding);
             } else if is_catching_up && finding.id == "timeout" {
+                // Requests can time out until the member has installed the leader's snapshot.
                 finding.severity = Severity::Warning;
             } else if is_working
                 && is_connection_error(signature)
@@ -72,9 +74,11 @@ impl Catalogue {
             let is_cause_or_independent = position == 0 || !signature.echo;
             is_damaged |= finding.severity > Severity::Warning && is_cause_or_independent;
         }
+        // The verdict was computed before the severities above were lowered.
         if !is_damaged {
             diagnosis.verdict = diagnosis.verdict.min(Verdict::Warning);
         }
+        // Each of these findings replaces any note that quotes the same error.
         for finding in scan.unknown_errors.iter().map(unrecognized_error_finding) {
             diagnosis
                 .notes
@@ -110,6 +114,7 @@ fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
     let may_be_own_fault = match (is_reported_by_remote, is_expired) {
         // The other end reports that this member's certificate has expired.
         (true, true) => true,
+        // The other end reports a different error, or this member saw an expired certificate.
         (true, false) | (false, true) => is_local || remote_count > 1,
         (false, false) => signature.origin == Origin::Connection && hit.peers.len() > 1,
     };

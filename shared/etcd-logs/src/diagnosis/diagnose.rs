@@ -50,7 +50,8 @@ impl Catalogue {
         self.diagnose_hits(scan, &self.triage(scan, |hit| is_rejected_probe(hit, scan)))
     }
 
-    /// Diagnoses a log that the user chose. An excerpt may hold just one of many rejections.
+    /// Like [`Self::diagnose`], but for a log that the user saved. A short excerpt may show only
+    /// one of many rejected connections, so they are not dismissed as health checks there.
     pub(super) fn diagnose_selection(&self, scan: &Scan) -> LogDiagnosis {
         let is_discounted = |hit: &Hit| !is_excerpt(scan) && is_rejected_probe(hit, scan);
         self.diagnose_hits(scan, &self.triage(scan, is_discounted))
@@ -164,13 +165,13 @@ fn is_excerpt(scan: &Scan) -> bool {
 /// Whether the rejected connections look like those of a health check, which connects to the peer port to
 /// read its certificate. They are few, or they come at intervals from the member's own node.
 fn is_rejected_probe(hit: &Hit, scan: &Scan) -> bool {
-    // etcd 3.4 escapes the quotes in this error, and a failed reverse lookup can be appended to it.
-    // It then matches other signatures.
-    let is_general_match = matches!(&*hit.id, "tls-bad-cert" | "net-dns")
+    // The "does not match any of DNSNames" error normally matches `tls-san`. It matches these two
+    // signatures instead if etcd 3.4 escapes its quotes or appends a failed reverse lookup.
+    let is_misclassified_san_error = matches!(&*hit.id, "tls-bad-cert" | "net-dns")
         && [&hit.first, &hit.last]
             .iter()
             .all(|line| line.text.contains("does not match any of DNSNames"));
-    let is_rejected_address = (is_general_match
+    let is_rejected_address = (is_misclassified_san_error
         || hit.id == "tls-san" && hit.captured.contains_key("names"))
         && hit.peers.is_empty()
         && hit.last.text.contains("rejected connection");
@@ -178,14 +179,16 @@ fn is_rejected_probe(hit: &Hit, scan: &Scan) -> bool {
         return false;
     }
     let own_urls = scan.identity.client_urls.as_deref().unwrap_or_default();
-    let is_own = |host: &String| own_urls.contains(&format!("://{host}:"));
-    let is_from_own_node = !hit.clients.is_empty() && hit.clients.iter().all(is_own);
+    let is_own_host = |host: &String| own_urls.contains(&format!("://{host}:"));
+    let is_from_own_node = !hit.clients.is_empty() && hit.clients.iter().all(is_own_host);
     let mut pairs = hit.recent.windows(2);
     let has_pauses = pairs.any(|pair| pair[1].duration_since(pair[0]) > MAX_RETRY_GAP);
     hit.count < MIN_PEER_REJECTIONS || (is_from_own_node && has_pauses)
 }
 
-/// Returns the id of the cause. The reason for an exit takes precedence over the lowest rank.
+/// Returns the id of the cause, or `None` if no signature qualifies. After a failed exit it tries,
+/// in order: a cause in the exit lines, a disk write error, a problem logged just before the exit,
+/// and a symptom in the exit lines.
 fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
     let all: Vec<&Signature> = current.iter().map(|(signature, _)| *signature).collect();
     let Some(failure) = &scan.run.failure else {
@@ -195,7 +198,8 @@ fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
         let candidates = current.iter().filter(|(s, hit)| keep(s, hit));
         root_cause(&Vec::from_iter(candidates.map(|(s, _)| *s)), &all)
     };
-    // This is used only if the exit lines name no cause, so any signatures in them are symptoms.
+    // An exit gives no reason if systemd reported it, or if its lines match only symptoms. This is
+    // used only after the search of the exit lines fails, so any `failure.ids` are symptoms.
     let gives_no_reason = failure.writer == ExitReporter::Supervisor || !failure.ids.is_empty();
     // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
     let blames_etcd =
@@ -220,6 +224,7 @@ fn is_in_exit_lines(signature: &Signature, scan: &Scan) -> bool {
     failure.is_some_and(|failure| failure.ids.contains(&signature.id))
 }
 
+/// Whether the hit was last seen within [`EXIT_CAUSE_WINDOW`] of the exit, or a time is unknown.
 fn is_shortly_before(hit: &Hit, failure: &Failure, scan: &Scan) -> bool {
     let exit = failure.evidence.time.or(scan.stats.last_time);
     exit.zip(hit.last.time)
@@ -249,11 +254,11 @@ fn is_leader_flapping(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     if signature.id != "raft-lostleader" {
         return false;
     }
-    let needed = signature.at_least as usize;
+    let min_leader_losses = signature.at_least as usize;
     let (Some(end), Some(last)) = (scan.stats.last_time, hit.recent.last()) else {
         return false;
     };
-    let first_index = hit.recent.len().checked_sub(needed);
+    let first_index = hit.recent.len().checked_sub(min_leader_losses);
     let Some(first) = first_index.and_then(|index| hit.recent.get(index)) else {
         return false;
     };

@@ -10,6 +10,7 @@ use super::types::Finding;
 use crate::catalogue::{Severity, Signature};
 use crate::scan::{ExitReporter, Failure, Hit, Identity, Scan, UNLISTED_ERROR};
 
+/// Builds a hit's finding. The member's identity supplies the template values that its lines lack.
 pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding {
     let identity = &scan.identity;
     let mut values = hit.captured.clone();
@@ -32,6 +33,7 @@ pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -
     let cause = template.and_then(|template| fill_template(template, &values));
     let mut cause = cause.unwrap_or_else(|| signature.title.clone());
     let (mut remedy, command) = remedy(signature, scan.stats.platform);
+    // etcd's request traces show whether slow requests were expensive or only waited for raft.
     let [waited, expensive] =
         ["request-waited", "expensive-read"].map(|id| unresolved_count(scan, id));
     if signature.id == "slow-apply" && waited > 0 {

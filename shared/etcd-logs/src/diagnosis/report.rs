@@ -24,7 +24,7 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
     }
     write_finding_list(&mut out, "Related symptoms:", &diagnosis.echoes);
     for other in &diagnosis.others {
-        write_finding(&mut out, other, None);
+        write_finding(&mut out, other, /* crashed_function */ None);
     }
     write_finding_list(&mut out, "Minor findings:", &diagnosis.noted);
     write_finding_list(&mut out, "Earlier in the log:", &diagnosis.earlier);
@@ -43,6 +43,7 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
     out
 }
 
+/// Writes the verdict, the member's identity, the extent of the log and the member's final state.
 fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
     let verdict = match diagnosis.verdict {
         Verdict::Sound => "sound",
@@ -100,6 +101,7 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
     }
 }
 
+/// Writes a finding in full, with its first line, its count and its remedy.
 fn write_finding(out: &mut String, finding: &Finding, crashed_function: Option<&String>) {
     let _ = writeln!(out, "\n{}", title(finding));
     // The first line usually says more than the lines that follow from it.

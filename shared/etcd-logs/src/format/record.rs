@@ -50,6 +50,7 @@ pub(crate) struct Record<'l> {
 }
 
 impl<'l> Record<'l> {
+    /// Parses the text after `header`. Only the zap formats have fields.
     #[inline]
     pub(crate) fn parse(line: &'l str, header: Header) -> Self {
         let body = line
@@ -67,6 +68,7 @@ impl<'l> Record<'l> {
             Format::ZapJson => {
                 record.message = "".into();
                 record.read_fields(body);
+                // zap always writes `msg`, so a record without a message is incomplete.
                 record.truncated |= record.message.is_empty();
             }
             Format::ZapConsole => {
