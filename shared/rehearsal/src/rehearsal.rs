@@ -98,6 +98,7 @@ impl Rehearsal {
         let client = client(&settings).await?;
         fill::fill(&client).await?;
         let broken_count = if options.lost_quorum {
+            // This is the fewest members whose loss leaves no majority.
             members.div_ceil(2)
         } else {
             1

@@ -37,7 +37,7 @@ pub async fn restore(
             snapshot_mount.clone(),
             request::mount(&name, request::DATA_MOUNT_POINT),
         ];
-        // This stands for a failure until one of the programs has run.
+        // The code -1 reports a failure unless etcdutl or etcdctl runs and replaces it.
         let mut output = ContainerOutput {
             code: -1,
             text: String::new(),

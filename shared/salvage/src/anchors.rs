@@ -175,8 +175,8 @@ impl<'a> Timeline<'a> {
     }
 }
 
-/// Returns the most anchors that fit each other. A client can put a value again whose first record or
-/// entry is gone, and such a pair does not fit its neighbors.
+/// Returns the longest sequence in which each anchor [`precedes`] the next. This drops the false
+/// anchors that arise when a client repeats a put whose first record or entry is gone.
 fn longest_chain(mut anchors: Vec<Anchor>) -> Vec<Anchor> {
     anchors.sort_unstable_by_key(|anchor| (anchor.revision, Reverse(anchor.entry)));
     // This is the longest increasing subsequence. `ends` has the best last anchor for each length.
@@ -209,6 +209,7 @@ pub(crate) fn revision_bounds(anchors: &[Anchor], end: Anchor, position: usize) 
     let next = next.copied().unwrap_or(end);
     let previous = anchors[..index].last().map_or(0, |anchor| anchor.revision);
     let distance = next.entry.saturating_sub(position) as i64;
+    // Each of the `distance` entries up to `next` raised the revision by at most one.
     let lowest = previous.max(next.revision - distance - 1);
     // At distance 0, the entry wrote `next.revision` itself, so the exclusive bound is one higher.
     (lowest, next.revision + i64::from(distance == 0))

@@ -63,10 +63,12 @@ fn auth_copies(database: &Database) -> impl Iterator<Item = AuthCopy<'_>> {
     all.filter(|candidate| candidate.buckets.has_auth_data())
 }
 
-/// Chooses among copies that should be equal, of which the most trusted comes first. A client's value can
-/// imitate any number of bucket lists, so only a copy that a meta page points to can win by majority.
+/// Chooses among copies that should be equal, given with the most trusted first. Returns `None` if
+/// they disagree and none wins. Only a copy that a meta page points to can win by majority, because
+/// a client's value can imitate any number of bucket lists.
 fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     let first = copies.first()?;
+    // The cap makes the copies of both meta pages equally trusted.
     let trust = first.list.trust.min(Trust::PreviousMeta);
     let trusted = copies.iter().filter(|copy| copy.list.trust >= trust);
     // Copies of one version differ only by damage, which can also hit the most trusted one.
@@ -118,11 +120,12 @@ fn check_against_log<'a>(
     let stored_count = log.count_until(consistent_index.min(log.last_index()))?;
     let unchanged = unchanged_auth_range(&log.entries, stored_count);
     let applied = stored_count.clamp(*applied.start(), *applied.end());
-    // An anchor is a write that took effect, so its header shows what etcd required then.
+    // An anchored write took effect, so its header shows the authentication revision of that time.
     let write = anchors
         .iter()
         .rfind(|anchor| unchanged.contains(&anchor.entry));
-    // etcd 3.4 can commit a change of this data without its index.
+    // etcd 3.4 can commit an authentication change without its index. So the index dates the copy
+    // only if no change follows, or if a write comes before the next change.
     let is_exact = consistent_index <= log.last_index()
         && (unchanged.end == log.entries.len()
             || write.is_some_and(|write| write.entry >= stored_count));
@@ -175,7 +178,7 @@ pub(crate) fn buckets_at(
     Some((best.applied, agreed_buckets(&copies)?))
 }
 
-/// Orders the versions of the authentication data. Only enabling does not raise its revision.
+/// Returns a sort key for authentication data. Every change but `auth enable` raises the revision.
 fn auth_version(buckets: &SmallBuckets) -> (u64, bool) {
     let revision = buckets.auth_revision().max(REVISION_WITHOUT_USERS);
     (revision, buckets.is_auth_enabled())
@@ -238,11 +241,12 @@ pub(crate) struct AuthRequirements {
 }
 
 impl AuthRequirements {
-    /// Derives the requirements. `off_at` is a raft index at which authentication is known to have been off.
+    /// Derives the requirements for a result whose data is in `state`. Authentication is known to
+    /// have been off at the raft index `off_at`. `was_off` is the user's `--auth-was-off`.
     pub fn from_inputs(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
-        let later = last_committed_buckets(inputs)
-            .filter(|later| matches!(state, AuthState::AtIndex(own_index) if later.0 > own_index));
-        if let Some((index, _)) = later {
+        let newer_copy = last_committed_buckets(inputs)
+            .filter(|copy| matches!(state, AuthState::AtIndex(own_index) if copy.0 > own_index));
+        if let Some((index, _)) = newer_copy {
             state = AuthState::AtIndex(index);
         }
         let known_index = match state {
@@ -259,7 +263,7 @@ impl AuthRequirements {
         let is_uncertain = state == AuthState::Outdated || readable_until < highest_index(inputs);
         let best_log = inputs.logs.iter().take(1);
         let mut entries = best_log.flat_map(|log| log.entries_after(off_at).iter().rev());
-        let mut sent = entries.clone().map(|entry| entry.auth_revision);
+        let mut sent_revisions = entries.clone().map(|entry| entry.auth_revision);
         let logged_setting = entries.find_map(|entry| match entry.request {
             Request::Login if known_index <= end => Some(true),
             // A request to enable it can fail, so readable data overrules the request.
@@ -276,17 +280,18 @@ impl AuthRequirements {
             .filter(SmallBuckets::is_auth_enabled);
         Self {
             newest: newest_version(inputs),
-            newer_buckets: later.map(|(_, buckets)| buckets),
+            newer_buckets: newer_copy.map(|(_, buckets)| buckets),
             is_lost,
             is_uncertain,
             is_enabled_in_log: logged_setting == Some(true),
             enabled_revision: enabled.map(|buckets| buckets.auth_revision()).max(),
-            sent_revision: sent.find(|revision| *revision > 0).unwrap_or(0),
+            sent_revision: sent_revisions.find(|revision| *revision > 0).unwrap_or(0),
             was_off,
         }
     }
 
-    /// Checks the data with which the result ends. `None` stands for data that the replay will change.
+    /// Fails if the result's authentication data is lost or outdated, or would turn authentication
+    /// off without proof. `result` is `None` if the replay has yet to change the data.
     pub fn check(&self, result: Option<&SmallBuckets>) -> Result<(), SalvageError> {
         let result = self.newer_buckets.as_ref().or(result);
         let (is_enabled, revision) =
@@ -339,8 +344,10 @@ fn last_readable_index(logs: &[Log], mut index: u64) -> u64 {
     index
 }
 
+/// Returns the highest [`auth_version`] with which a database ends, and that database's path.
 fn newest_version(inputs: &Inputs) -> Option<((u64, bool), PathBuf)> {
-    // A backup with older keys can be from before a restore, which also took back these changes.
+    // Skip a backup with older keys: a restore since then may have undone its authentication
+    // changes.
     let recent = inputs.databases.iter().filter(|db| {
         db.has_comparable_indexes || db.verified.highest_revision >= inputs.confirmed_revision()
     });

@@ -60,6 +60,7 @@ pub(crate) struct BucketList {
 pub(crate) struct SmallBuckets(BTreeMap<&'static str, BucketRecords>);
 
 impl BucketList {
+    /// Reads the list at `page`. Returns `None` if it or its bucket `meta` is unreadable.
     pub fn read(bolt: &BoltFile, page: u64, trust: Trust) -> Option<Self> {
         let buckets = bolt.buckets_at(page).ok()?;
         let meta = bolt.read_bucket(buckets.get(&b"meta"[..])?).ok()?;

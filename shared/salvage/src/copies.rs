@@ -133,6 +133,7 @@ impl<'a> Version<'a> {
                 .map(|copy| copy.1)
                 .fold(RecordEvidence::Fragment, RecordEvidence::max),
             is_logged: is_logged && record.flaw < Flaw::Certain,
+            // A flaw is a sign of overwritten pages. A stronger sign needs stronger evidence.
             is_intact: match record.flaw {
                 Flaw::None => true,
                 Flaw::Possible => is_logged || is_repeated || linking.clone().any(shows_no_loss),
@@ -153,7 +154,8 @@ impl<'a> Version<'a> {
         (self.record.revision, self.record.key)
     }
 
-    /// How much doubt `rival` casts on this version, which was chosen.
+    /// Rates the doubt that `rival` casts on this chosen version. `has_majority` means that at
+    /// least two members link this version, and that they outvote all rivals together.
     fn dispute_with(&self, rival: &Self, has_majority: bool) -> Dispute {
         if rival.revision_and_key() != self.revision_and_key() {
             let is_credible = rival.is_linked()
@@ -241,6 +243,7 @@ pub(crate) fn best_copies<'a>(
 /// Chooses by the log, and then by a majority of members. Unlinked copies never outvote linked ones.
 fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
     let best_sourced = versions.iter().max_by_key(|version| version.source)?;
+    // A version with a weaker source needs a link, the log's support, or a leaf with the same key.
     let eligible = versions.iter().filter(|version| {
         version.is_linked()
             || version.source == best_sourced.source

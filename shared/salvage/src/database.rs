@@ -111,6 +111,7 @@ impl Database {
             has_meta: self.bolt.meta.is_some(),
         };
         self.verified = roots.verify();
+        // Repeat the removal of imitated pages, now for the values of the last commit's tree.
         if self.last_commit_lists().next().is_some() {
             self.forget_pages(&self.pages_inside_values(self.verified.tree.records()));
         }
@@ -135,7 +136,7 @@ impl Database {
         self.has_comparable_indexes = has_comparable_indexes(self, &logged_at, evidence.logs);
     }
 
-    /// The pages that lie inside the values of these records, although they have a header.
+    /// Returns the pages that begin inside these records, if their values seem to imitate a page.
     fn pages_inside_values(&self, records: impl Iterator<Item = usize>) -> BTreeSet<u64> {
         let records = records
             .map(|position| &self.pages.records[position])
@@ -151,6 +152,7 @@ impl Database {
         self.bucket_lists.retain(|list| !pages.contains(&list.page));
     }
 
+    /// Reads the bucket lists, most trusted first. `owners` are the members that wrote the logs.
     fn read_lists(&mut self, owners: &[u64]) {
         let metas = read_metas(&self.bolt.source);
         let trust = |page: u64| match self.bolt.meta {

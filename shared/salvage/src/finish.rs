@@ -64,32 +64,32 @@ impl Salvage {
         let requirements = self.auth_requirements();
         requirements.check(Some(&auth))?;
         let auth = requirements.newer_buckets.unwrap_or(auth);
-        let (mut written, mut denied) = (ReplayedRecords::new(), BTreeSet::new());
+        let (mut written, mut denied_keys) = (ReplayedRecords::new(), BTreeSet::new());
         write_snapshot(snapshot, |writer| {
-            let mut bumped = None;
+            let mut bumped_revision = None;
             writer.write_bucket(b"key", |records| {
                 match &replayed {
                     Some(bolt) => {
                         written = self.copy_records(bolt, records, watch)?;
-                        denied = self.possibly_denied_keys(bolt)?;
+                        denied_keys = self.possibly_denied_keys(bolt)?;
                     }
                     None => self.write_records(records, watch)?,
                 }
                 let highest = self.highest_revision().max(self.last_revision(&written));
-                bumped = bump.map(|bump| highest + bump);
-                bumped.map_or(Ok(()), |revision| put_revision_bump(records, revision))
+                bumped_revision = bump.map(|bump| highest + bump);
+                bumped_revision.map_or(Ok(()), |revision| put_revision_bump(records, revision))
             })?;
             for name in AUTH_BUCKETS {
                 writer.write_small_bucket(name.as_bytes(), &auth.get(name))?;
             }
-            self.write_small_buckets(writer, replayed.as_ref(), bumped)
+            self.write_small_buckets(writer, replayed.as_ref(), bumped_revision)
         })?;
-        for &key in &denied {
+        for &key in &denied_keys {
             let doubts = &mut self.plan.keys.doubts;
             doubts.insert(key, ReviewReason::PossiblyDenied);
         }
         let mut summary = self.verify(&written);
-        if let Some((log, _)) = self.entries_to_replay().filter(|_| !denied.is_empty()) {
+        if let Some((log, _)) = self.entries_to_replay().filter(|_| !denied_keys.is_empty()) {
             summary.case = SalvageCompleteness::Incomplete;
             summary.omissions.push(Omission {
                 file: log.directory.display().to_string(),
@@ -140,7 +140,7 @@ impl Salvage {
         &self,
         writer: &mut BoltWriter<'_>,
         replayed: Option<&BoltFile>,
-        bumped: Option<i64>,
+        bumped_revision: Option<i64>,
     ) -> io::Result<()> {
         let original = |name: &str| self.plan.buckets.get(name);
         let leases = match replayed {
@@ -158,7 +158,7 @@ impl Salvage {
         meta.extend(self.compaction_marks());
         let index = self.last_index().to_be_bytes();
         meta.insert(CONSISTENT_INDEX.to_vec(), index.to_vec());
-        if let Some(revision) = bumped {
+        if let Some(revision) = bumped_revision {
             mark_compacted(&mut meta, revision);
         }
         writer.write_small_bucket(b"meta", &meta)
@@ -173,6 +173,7 @@ impl Salvage {
         cluster
             .entry(CLUSTER_VERSION.to_vec())
             .or_insert(text.clone());
+        // Only a missing bucket `meta` needs the remaining fields.
         if !meta.is_empty() {
             return;
         }

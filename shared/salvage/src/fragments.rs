@@ -56,6 +56,7 @@ impl Fragment {
         }
     }
 
+    /// Parses a revision at `offset` and the record after it. Returns `None` if they do not fit.
     fn parse_at(bytes: &[u8], offset: usize) -> Option<Self> {
         // etcd appends `t` to the revision of a deletion.
         let is_tombstone = *bytes.get(offset.checked_add(REVISION_BYTES)?)? == b't';

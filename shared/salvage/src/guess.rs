@@ -62,6 +62,7 @@ struct KeyWrite<'a> {
 }
 
 /// Infers each key's state after `entries`. `newest` holds the newest record of each key, by id.
+/// `anchors` pair entries with the revisions they wrote, and `end` stands for the following entry.
 pub(crate) fn guess_key_states(
     entries: &[Entry],
     (anchors, end): (&[Anchor], Anchor),
@@ -141,7 +142,7 @@ impl Guesser<'_> {
         self.guesses.insert(key, guess);
     }
 
-    /// Returns the guess for a key after one more write.
+    /// Returns the guess for a key after one more write. The default guess means "unknown".
     fn guess_after(&self, key: KeyId, key_write: &KeyWrite<'_>) -> Guess {
         let guess = self.current_guess(key);
         let newest = self.newest[key.position()];
@@ -153,6 +154,7 @@ impl Guesser<'_> {
             Action::Put(content) => *content,
             Action::Delete | Action::DeleteUntil(_) => None,
         };
+        // A write from before the key's newest record, at `revision`, cannot be its last one.
         if highest <= revision {
             return Guess::default();
         }

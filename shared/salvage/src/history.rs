@@ -59,6 +59,7 @@ impl<'a> History<'a> {
             (!db.has_checksum_mismatch(), coverage, tree.intact_until())
         });
         let primary = primary.or(best).ok_or(SalvageError::NoRecords)?;
+        // A sound file that ends before the compaction is merely old, so it counts as a backup.
         let source = |database: &Database| {
             let mut deciding = inputs.authoritative_databases().chain([primary]);
             let is_deciding = deciding.any(|db| std::ptr::eq(db, database));
@@ -152,8 +153,9 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Drops the unconfirmed records that cannot be real, and finds the values that the log contradicts
-    /// and the transactions that it shows to be whole.
+    /// Drops the records that cannot be real: unlinked ones after the end of their transaction, and
+    /// unconfirmed ones at a revision that the log covers. Marks the values that the log
+    /// contradicts as torn, and marks the records that it shows to end their transaction.
     fn compare_with_log(&mut self) {
         let (timeline, mut ended_revision) = (&self.timeline, 0);
         self.records.retain_mut(|found| {
@@ -182,8 +184,8 @@ impl<'a> History<'a> {
 
     /// Marks the records that an unlinked leaf omits, but only where no verified tree links a record.
     fn compare_with_unlinked_leaves(&mut self, databases: impl Iterator<Item = &'a Database>) {
-        // The furthest position that a leaf has directly after each position.
-        let mut neighbors = vec![0; self.records.len()];
+        // For each record's position, the highest position that directly follows it in some leaf.
+        let mut successors = vec![0; self.records.len()];
         for database in databases {
             let leaves = database.pages.records_by_node();
             for run in leaves.flat_map(|leaf| leaf.chunk_by(|_, next| !next.follows_gap)) {
@@ -196,7 +198,7 @@ impl<'a> History<'a> {
                         })
                     });
                     if is_chosen {
-                        neighbors[index] = next.max(neighbors[index]);
+                        successors[index] = next.max(successors[index]);
                         self.records[index].ends_revision |= next == index + 1
                             && self.records[next].is_confirmed()
                             && pair[1].revision.main > pair[0].revision.main;
@@ -208,8 +210,8 @@ impl<'a> History<'a> {
         // Ignore a pair of neighbors if a linked record lies between them.
         let mut next_linked = self.records.len();
         for (index, found) in self.records.iter().enumerate().rev() {
-            if neighbors[index] > next_linked {
-                neighbors[index] = 0;
+            if successors[index] > next_linked {
+                successors[index] = 0;
             }
             if found.evidence >= RecordEvidence::Linked && found.skip_evidence == SkipEvidence::No {
                 next_linked = index;
@@ -220,7 +222,7 @@ impl<'a> History<'a> {
             if index < until && found.record.revision.main <= self.compact_revision {
                 found.skip_evidence = found.skip_evidence.max(SkipEvidence::ByUnlinkedLeaf);
             }
-            until = until.max(neighbors[index]);
+            until = until.max(successors[index]);
         }
     }
 
@@ -286,6 +288,7 @@ impl<'a> History<'a> {
 
     /// The revisions of which records may be lost, sorted and without overlap.
     pub fn lost_revisions(&self) -> Vec<RangeInclusive<i64>> {
+        // Compaction leaves gaps in the revisions, so up to it only gaps in the tree show a loss.
         let mut lost = Vec::new();
         let mut until = self.primary.verified.tree.intact_until();
         for run in &self.primary.verified.tree.runs {
@@ -295,6 +298,7 @@ impl<'a> History<'a> {
             until = until.max(run.until);
         }
         lost.push((until.main, self.compact_revision));
+        // After the compact revision, every revision must have its records.
         let mut expected = Revision::first_of(self.compact_revision + 1);
         for found in self.records.iter().filter(|found| found.is_confirmed()) {
             let revision = found.record.revision;
@@ -344,8 +348,8 @@ fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = S
 /// Returns the highest compaction that may have reached the files. The page that records it can be
 /// lost, so a request in a log counts as well.
 fn last_compaction(inputs: &Inputs, timeline: &Timeline<'_>) -> i64 {
-    let logged = timeline.anchors.last().map_or(0, |anchor| anchor.revision);
-    let highest = inputs.confirmed_revision().max(logged);
+    let last_anchored_revision = timeline.anchors.last().map_or(0, |anchor| anchor.revision);
+    let highest = inputs.confirmed_revision().max(last_anchored_revision);
     let entries = inputs.logs.iter().flat_map(|log| &log.entries);
     let requested = entries.filter_map(|entry| match entry.request {
         Request::Compact { revision } if revision <= highest => Some(revision),

@@ -47,6 +47,7 @@ pub(crate) struct Inputs {
 }
 
 impl Inputs {
+    /// Reads and verifies all files. Fails if they are in use, or come from different clusters.
     pub fn read(paths: &[PathBuf], watch: ProgressCallback<'_>) -> Result<Self, SalvageError> {
         let reports = paths.iter().map(|path| inspect(path, watch));
         let reports = reports.collect::<Result<Vec<_>, _>>()?;
@@ -81,6 +82,7 @@ impl Inputs {
         Ok(inputs)
     }
 
+    /// Adds the databases, newest raft snapshot and log at `path`. `voter` identifies their member.
     fn add(
         &mut self,
         path: &Path,
@@ -211,11 +213,11 @@ impl Inputs {
     /// The cluster version according to the log or a raft snapshot.
     pub fn cluster_version(&self) -> Option<MinorVersion> {
         let mut entries = self.logs.iter().flat_map(|log| log.entries.iter().rev());
-        let logged = entries.find_map(|entry| match entry.request {
+        let logged_version = entries.find_map(|entry| match entry.request {
             Request::ClusterVersion(version) => Some(version),
             _ => None,
         });
-        logged.or_else(|| {
+        logged_version.or_else(|| {
             let (path, _) = self.raft_snapshots.iter().max_by_key(|(_, index)| index)?;
             let mut bytes = Vec::new();
             let mut head = File::open(path).ok()?.take(RAFT_SNAPSHOT_BYTES);

@@ -35,8 +35,9 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
     match database.kind {
         // The leader sent this snapshot.
         DatabaseKind::Received => true,
-        // Operators also copy an old database into a data directory. If it holds no logged put, one
-        // further sign rejects it after a restore. Without a restore, both signs are needed.
+        // Operators can copy an old database into a data directory. If it holds no logged put, two
+        // signs suggest that: its index is past the log, or its index covers a logged put. After a
+        // restore, either sign rejects the file. Otherwise, both are needed.
         DatabaseKind::Member if holds_logged_put => true,
         DatabaseKind::Member if best_log.is_restored => {
             !(is_past_known_indexes || should_hold_logged_put)
@@ -64,7 +65,7 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
     }
 }
 
-/// Puts with a lease are left out, because they can fail or expire without leaving a record.
+/// Lists the entries that put without a lease. A leased put can fail or expire and leave no record.
 fn indexes_of_unleased_puts(log: &Log) -> Vec<u64> {
     let entries = log.indexed_entries().filter(|(_, entry)| {
         let mut puts = entry.request.puts();

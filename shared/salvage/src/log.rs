@@ -87,6 +87,7 @@ impl Log {
         }
         let mut parts = reader.parts;
         parts.retain(|part| !part.entries.is_empty());
+        // An empty part still carries the log's commit index and reports its damage.
         if parts.is_empty() && !segments.is_empty() {
             parts.push(Self::default());
         }
@@ -174,6 +175,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    /// Reads one WAL file. Skips damaged records, and stops at a frame that cannot be read.
     fn read_segment(
         &mut self,
         segment: usize,
@@ -246,6 +248,7 @@ impl Reader<'_> {
         }
         let (request, auth_revision) = Request::from_entry(entry, self.keys);
         let removed = self.overwritten.remove(&entry.index);
+        // Keep the removed request unless a replayed one took its index, so its keys get reviewed.
         let overwritten = removed.filter(|_| !request.is_replayed());
         let is_overwritten = overwritten.is_some();
         // With `i64::MAX` as the compact revision, this finds every read at a given revision.

@@ -26,7 +26,8 @@ pub(crate) struct NewestRecords<'a> {
 }
 
 impl<'a> NewestRecords<'a> {
-    /// Finds the newest records up to `revision`. `is_complete` says that none should be missing.
+    /// Finds the newest records up to `revision`. `is_complete` means that no record should be
+    /// lost.
     pub fn at_revision(
         revision: i64,
         history: &History<'a>,
@@ -64,7 +65,7 @@ impl<'a> NewestRecords<'a> {
             }
             newest.add(*found);
         }
-        // Trees that are intact up to the compact revision must agree on the keys that exist.
+        // If one intact tree holds a key and another tree omits it, keep the key and dispute it.
         for found in newest.records.iter_mut().flatten() {
             if found.evidence == RecordEvidence::Complete
                 && found.is_compacted()
@@ -116,6 +117,7 @@ impl<'a> NewestRecords<'a> {
         } else {
             self.records[key.position()] = Some(found);
             self.damaged_revisions.remove(&key);
+            // This record settles the key, unless it is a put that only an unlinked leaf omits.
             if !may_be_current || !found.is_compacted() {
                 self.doubts.remove(&key);
                 self.withheld.remove(&key);

@@ -23,7 +23,7 @@ fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
     let databases = inputs
         .comparable_databases()
         .filter(|_| !inputs.logs.is_empty());
-    let stored = databases.filter_map(|db| {
+    let stored_indexes = databases.filter_map(|db| {
         let list = db
             .bucket_lists
             .first()
@@ -33,7 +33,7 @@ fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
     });
     logs.map(|log| (log.directory.as_path(), log.commit))
         .chain(snapshots)
-        .chain(stored)
+        .chain(stored_indexes)
 }
 
 pub(crate) fn highest_index(inputs: &Inputs) -> u64 {
@@ -60,11 +60,13 @@ impl Salvage {
         let mut reasons = BTreeMap::new();
         // Most entries change no key, so a higher index counts as a loss only if no log holds its entry. The
         // entries that a log holds are examined below.
-        let continuing = inputs
+        let continuing_logs = inputs
             .logs
             .iter()
             .filter(|log| log.index_before_first <= last_index);
-        let readable_until = continuing.map(Log::last_index).fold(last_index, u64::max);
+        let readable_until = continuing_logs
+            .map(Log::last_index)
+            .fold(last_index, u64::max);
         for (path, index) in reached_indexes(inputs).filter(|(_, index)| *index > readable_until) {
             reasons.insert(path, format!("shows that the cluster reached raft index {index}, which the result does not reach"));
         }
@@ -103,12 +105,12 @@ impl Salvage {
 
         // Name the databases that hold a later revision.
         let databases = &inputs.databases;
-        let verified = databases
+        let verified_revisions = databases
             .iter()
             .map(|db| (db, db.verified.highest_revision));
         let last_record = self.plan.last_plausible_record;
         let plausible = last_record.map(|r| (&databases[usize::from(r.database)], r.revision.main));
-        let highest_revisions = verified.chain(plausible);
+        let highest_revisions = verified_revisions.chain(plausible);
         for (database, highest) in highest_revisions.filter(|(_, highest)| *highest > revision) {
             let origin = match database.has_comparable_indexes {
                 true => "",

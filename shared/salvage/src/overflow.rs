@@ -45,7 +45,7 @@ pub(crate) fn ends_leaf(bytes: &[u8], end: usize, page_bytes: usize) -> bool {
     bytes.get(end..page_end).is_some_and(is_all_zeros)
 }
 
-/// Examines the pages that begin inside `record`. `bytes` begin with `first_page`.
+/// Returns the strongest sign that a page inside `record` was lost. `bytes` begin at `first_page`.
 pub(crate) fn detect_flaw(
     bytes: &[u8],
     first_page: u64,

@@ -66,6 +66,7 @@ impl Transaction {
 pub(crate) fn encode_failing_reads(request: &[u8], compact_revision: i64) -> Option<Vec<u8>> {
     let mut request = Request::decode(request).ok()?;
     let transaction = request.transaction.as_mut()?;
+    // The original request already has these comparisons, and the merge would repeat them.
     transaction.compare.clear();
     let has_reads = transaction.keep_reads_before(compact_revision);
     // Nest the reads, because etcd drops the outermost ones if no client waits for the result.

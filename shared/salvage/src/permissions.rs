@@ -113,6 +113,7 @@ impl Salvage {
         Ok(writes.map(|write| write.key).collect())
     }
 
+    /// Lists the replayed writes that releases check differently and whose sender may not be root.
     fn affected_transactions(&self) -> io::Result<Vec<&Request>> {
         let mut affected = Vec::new();
         let Some((log, entries)) = self.entries_to_replay() else {

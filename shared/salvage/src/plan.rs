@@ -127,6 +127,7 @@ impl Planner<'_> {
         revision + count_writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.confirmed_revision()
     }
 
+    /// Plans from the last commit of `database`. Returns `None` if that commit cannot be a base.
     fn plan_from_last_commit(&self, database: &Database) -> Result<Option<Plan>, SalvageError> {
         if !database.has_comparable_indexes || database.last_commit_lists().next().is_none() {
             return Ok(None);
@@ -138,8 +139,8 @@ impl Planner<'_> {
         Ok(base.map(|base| self.add_keys_and_leases(&history, base)))
     }
 
-    /// Takes the commit of `list` as the base if the log confirms its index, which has no checksum and
-    /// can be from another commit.
+    /// Takes the commit of the bucket list `list` as the base. Returns `None` if it is too old, or
+    /// if the log contradicts its consistent index, which can be damaged or from another commit.
     fn base_at_commit(&self, history: &History<'_>, list: &BucketList) -> Option<Plan> {
         let (database, index) = (history.primary, list.consistent_index);
         let revision = database.revision();
@@ -252,13 +253,15 @@ impl Planner<'_> {
         };
         if !log.is_restored {
             if let Ok(history) = History::build(self.inputs, None, Some(log)) {
-                // A member whose log was deleted begins a new one beside its old database.
+                // A member whose log was deleted begins a new one beside its old database. Reject
+                // the log if it lacks more than half of the stored puts.
                 let puts = history.records.iter().filter(|found| {
                     found.evidence >= RecordEvidence::Linked && !found.record.revision.is_tombstone
                 });
                 let last_anchor = history.timeline.anchors.last();
-                let logged = last_anchor.map_or(i64::MAX, |anchor| anchor.revision);
-                let puts = puts.take_while(|found| found.record.revision.main <= logged);
+                let last_logged_revision = last_anchor.map_or(i64::MAX, |anchor| anchor.revision);
+                let puts =
+                    puts.take_while(|found| found.record.revision.main <= last_logged_revision);
                 let unlogged = puts
                     .clone()
                     .filter(|found| !history.timeline.may_put(found.record));
@@ -301,6 +304,7 @@ impl Planner<'_> {
                 anchor.revision >= history.compact_revision
                     && history.has_whole_revision(anchor.revision)
             });
+            // Prefer anchors up to `end`, the last revision whose state is known in full.
             let end = history.complete_until().filter(|_| !is_retry);
             let exact = usable.clone().filter(|anchor| Some(anchor.revision) <= end);
             // Try one anchor for each version of the authentication data, because some may be lost.
@@ -324,9 +328,11 @@ impl Planner<'_> {
             .map_or_else(|| self.plan_without_log(), Ok)
     }
 
-    /// Takes the state after the entry of `anchor` as the base.
+    /// Takes the state after the entry of `anchor` as the base. `position` selects the log.
     fn base_at_anchor(&self, history: &History<'_>, position: usize, anchor: Anchor) -> Plan {
         let (log, first) = (&self.inputs.logs[position], anchor.entry + 1);
+        // The base may extend over entries that change no key, to reach readable authentication
+        // data.
         let keeps_revision = |entry: &&Entry| {
             !entry.request.changes_keys() && !matches!(entry.request, Request::Alarm { .. })
         };
@@ -351,7 +357,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Builds a base with no replay, for records whose end and following entry are unknown.
+    /// Builds a base with no replay. This is the last resort, when no log continues the records.
     fn plan_without_log(&self) -> Result<Plan, SalvageError> {
         let log = self.inputs.logs.first();
         let history = History::build(self.inputs, None, log)?;
@@ -398,7 +404,7 @@ impl Planner<'_> {
     /// Adds the keys and the leases to a plan that has its base.
     fn add_keys_and_leases(&self, history: &History<'_>, mut plan: Plan) -> Plan {
         let log = plan.log_position.map(|log| &self.inputs.logs[log]);
-        let mut basis = BaseKeyInputs {
+        let mut key_inputs = BaseKeyInputs {
             history,
             keys: &self.inputs.keys,
             buckets: &plan.buckets,
@@ -410,12 +416,12 @@ impl Planner<'_> {
             is_complete: plan.is_complete,
             is_replayed: self.replay == Replay::Possible,
         };
-        plan.keys = select_base_keys(&basis);
-        if basis.is_complete && !plan.keys.is_confirmed() {
+        plan.keys = select_base_keys(&key_inputs);
+        if key_inputs.is_complete && !plan.keys.is_confirmed() {
             // Now that something is known to be lost, the guesses from the log are worth their risk.
-            basis.is_complete = false;
+            key_inputs.is_complete = false;
             let mut doubts = std::mem::take(&mut plan.keys).doubts;
-            plan.keys = select_base_keys(&basis);
+            plan.keys = select_base_keys(&key_inputs);
             doubts.append(&mut plan.keys.doubts);
             plan.keys.doubts = doubts;
         }
@@ -424,9 +430,9 @@ impl Planner<'_> {
             .databases_newest_first()
             .find_map(|db| Some(db.bucket_lists.first()?.small_buckets(&db.bolt)));
         plan.is_complete =
-            basis.is_complete && !newest.is_some_and(|buckets| buckets.has_corrupt_alarm());
+            key_inputs.is_complete && !newest.is_some_and(|buckets| buckets.has_corrupt_alarm());
         plan.compact_revision = history.compact_revision;
-        plan.leases = base_leases(&basis, &plan.keys.records);
+        plan.leases = base_leases(&key_inputs, &plan.keys.records);
         self.add_evidence(history, &mut plan);
         self.flag_overwritten_writes(plan)
     }
@@ -447,7 +453,7 @@ impl Planner<'_> {
         plan
     }
 
-    /// Adds what the result will be compared with.
+    /// Adds the later records and the authentication evidence that the result is checked against.
     fn add_evidence(&self, history: &History<'_>, plan: &mut Plan) {
         let later =
             history.records[history.position(Revision::first_of(plan.revision + 1))..].iter();

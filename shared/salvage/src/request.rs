@@ -116,6 +116,8 @@ impl Request {
         (request, envelope.header.unwrap_or_default().auth_revision)
     }
 
+    /// Decodes a compaction, or a change to keys, leases, alarms or authentication. Returns `Other`
+    /// for any other request.
     fn decode_change(entry: &FullEntry, keys: &mut KeyInterner) -> Self {
         let Some(request) = decode(entry) else {
             return Self::Other;
@@ -272,6 +274,7 @@ fn collect_changes(
     }
 }
 
+/// Recognizes a comparison of the written key's own revision, or a test that the key is absent.
 fn condition_of(compare: &Compare, operation: &Operation) -> Condition {
     let delete = operation.delete.as_ref();
     let deleted = delete.filter(|delete| delete.range_end.is_empty());

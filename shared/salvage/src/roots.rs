@@ -88,14 +88,16 @@ impl RootVerifier<'_> {
         let total = roots
             .iter()
             .fold(SubtreeEvidence::default(), |total, root| total.add(root.1));
-        let stored_compaction = self.stated_compaction(&roots);
+        let stored_compaction = self.stored_compaction(&roots);
         let compact_revision = stored_compaction.max(total.compacted);
+        // `compact_revision` is proven. Trees are judged by the highest compaction that is
+        // possible.
         let compaction = self
             .possible_compactions(total.highest_put)
             .fold(compact_revision, i64::max);
 
         // Walk and repair each tree.
-        let (in_use, children) = (self.oldest_in_use(), self.named_inner_pages());
+        let (in_use, inner_pages) = (self.oldest_in_use(), self.named_inner_pages());
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
             Some(Node::Leaf { records, .. }) => {
                 let is_logged = |record: usize| self.put_indexes[record] > 0;
@@ -109,7 +111,7 @@ impl RootVerifier<'_> {
         };
         let trees = roots.iter().map(|&(page, evidence)| {
             let mut tree = Tree::walk(self.pages, page, compaction);
-            if !children.contains(&page) {
+            if !inner_pages.contains(&page) {
                 tree.first_revision = self.first_revision_if_root(&tree, evidence, &in_use);
             }
             self.extend_last_run(&mut tree, stored_compaction);
@@ -120,16 +122,16 @@ impl RootVerifier<'_> {
         // Choose the best tree, and add what the others show.
         let best = trees.clone().max_by_key(|(tree, evidence)| {
             let lists = self.lists_with_root(tree.root);
-            let named = lists.map(|list| (list.trust, list.consistent_index)).max();
+            let list_rank = lists.map(|list| (list.trust, list.consistent_index)).max();
             let is_current =
-                tree.is_whole() && named.is_some_and(|(trust, _)| trust == Trust::CurrentMeta);
+                tree.is_whole() && list_rank.is_some_and(|(trust, _)| trust == Trust::CurrentMeta);
             (
                 tree.coverage(compaction),
                 tree.first_revision.is_some(),
                 evidence.last_index,
                 is_current,
                 tree.intact_until(),
-                named,
+                list_rank,
             )
         });
         let mut verified = VerifiedTrees {
@@ -189,6 +191,7 @@ impl RootVerifier<'_> {
                 verified.highest_revision += 1;
             }
         }
+        // Compare the keys that exist at the compaction, if `tree` is intact up to there.
         let is_old = |position: &usize| records[*position].revision.main <= compaction;
         let [ours, theirs] = [best, tree].map(|tree| tree.records().take_while(is_old));
         if is_best || tree.intact_until().main <= compaction || ours.clone().eq(theirs.clone()) {
@@ -221,8 +224,11 @@ impl RootVerifier<'_> {
         evidence_by_page: &mut HashMap<u64, SubtreeEvidence>,
     ) -> Vec<(u64, SubtreeEvidence)> {
         let branches = self.pages.nodes.iter().filter(|(_, node)| node.is_branch());
-        let named = self.lists.iter().filter_map(|list| list.key_root);
-        let pages: BTreeSet<_> = branches.map(|(page, _)| *page).chain(named).collect();
+        let listed_roots = self.lists.iter().filter_map(|list| list.key_root);
+        let pages: BTreeSet<_> = branches
+            .map(|(page, _)| *page)
+            .chain(listed_roots)
+            .collect();
         let mut roots: Vec<_> = pages
             .into_iter()
             .map(|page| (page, self.subtree_evidence(page, evidence_by_page, 0)))
@@ -239,6 +245,8 @@ impl RootVerifier<'_> {
         // Where the real branches are lost, an imitated one must not win for lack of a rival.
         let min_rival_leaves = (self.pages.nodes.len() / 2).min(MIN_SIBLING_LEAVES);
         let most_leaves = most_leaves.max(min_rival_leaves as u64);
+        // A root needs half the best count of logged puts or leaves, the last put, or the meta
+        // page.
         roots.retain(|(page, evidence)| {
             let is_logged = evidence.logged > 0
                 && (2 * evidence.logged as u64 >= most_logged || evidence.last_index == last_index);
@@ -254,6 +262,8 @@ impl RootVerifier<'_> {
         roots
     }
 
+    /// Sums the evidence of the leaves below `page`, skipping children that do not fit their
+    /// parent.
     fn subtree_evidence(
         &self,
         page: u64,
@@ -302,7 +312,7 @@ impl RootVerifier<'_> {
     }
 
     /// Returns the highest stored compact revision that a meta page, its tree or the log supports.
-    fn stated_compaction(&self, roots: &[(u64, SubtreeEvidence)]) -> i64 {
+    fn stored_compaction(&self, roots: &[(u64, SubtreeEvidence)]) -> i64 {
         let lists = self.lists.iter();
         let meta_lists = lists.filter(|list| list.trust >= Trust::PreviousMeta);
         let tree_lists = roots.iter().flat_map(|(page, evidence)| {
@@ -329,6 +339,7 @@ impl RootVerifier<'_> {
         let node = self.pages.nodes.get(&tree.root)?;
         let (first, _) = self.pages.revision_range(node)?;
         let earlier_leaves = in_use.partition_point(|revision| *revision < first);
+        // The list matches the tree if the file has no logged put between their two indexes.
         let is_same_commit = |list: &BucketList| {
             let later = evidence.last_index + 1..=list.consistent_index;
             (self.is_sound && list.trust == Trust::CurrentMeta)
@@ -372,14 +383,14 @@ impl RootVerifier<'_> {
 
     /// The pages that a list names as the root, although a branch links them after another child.
     fn named_inner_pages(&self) -> HashSet<u64> {
-        let named: HashSet<_> = self.lists.iter().filter_map(|list| list.key_root).collect();
+        let listed_roots: HashSet<_> = self.lists.iter().filter_map(|list| list.key_root).collect();
         let fits = |child: &&(Revision, u64)| self.pages.fits_parent_range(child.1, child.0, None);
         let children = self.pages.nodes.values().flat_map(|node| match node {
             Node::Branch(children) => &children[1..],
             Node::Leaf { .. } => &[],
         });
         children
-            .filter(|child| named.contains(&child.1))
+            .filter(|child| listed_roots.contains(&child.1))
             .filter(fits)
             .map(|child| child.1)
             .collect()

@@ -93,8 +93,9 @@ impl Salvage {
         }
     }
 
-    /// After a replay that failed its verification, moves the base to the newest record that matches
-    /// a log entry. Returns whether that is a different base.
+    /// After a replay that failed its verification, moves the base to the newest record that
+    /// matches a log entry. Returns `false` and keeps the plan if the new one would change nothing,
+    /// fail the authentication check or need a newer etcd.
     pub fn retry(&mut self) -> bool {
         let is_retry = true;
         let plan = self.planner().plan_from_pages(is_retry).ok();
@@ -173,9 +174,9 @@ impl Salvage {
     /// The highest revision that the files show.
     pub(crate) fn highest_revision(&self) -> i64 {
         let last_record = self.plan.last_plausible_record;
-        let shown = last_record.map_or(0, |record| record.revision.main);
+        let plausible_revision = last_record.map_or(0, |record| record.revision.main);
         let confirmed = self.inputs.confirmed_revision();
-        confirmed.max(shown).max(self.plan.revision)
+        confirmed.max(plausible_revision).max(self.plan.revision)
     }
 
     pub(crate) fn replayed_requests(&self) -> impl Iterator<Item = &Request> {

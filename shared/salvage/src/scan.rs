@@ -96,8 +96,8 @@ pub(crate) fn scan_pages(
 }
 
 impl Scan<'_> {
-    /// Reads the node in the first `claimed_bytes`, and searches the pages after its intact
-    /// records.
+    /// Reads the node whose header claims `claimed_bytes`. Then searches the rest of `bytes` for
+    /// fragments, which are records that have lost their leaf.
     fn read_page_run(
         &mut self,
         page: u64,
@@ -106,6 +106,7 @@ impl Scan<'_> {
     ) -> Result<(), SalvageError> {
         let (first, file_offset) = (self.pages.records.len(), page * self.page_bytes as u64);
         let mut window = self.overlap_reader.take();
+        // If another header cut the run short, read the node's full size from the file.
         let whole = bytes.get(..claimed_bytes).or_else(|| {
             self.overlap_bytes_left = self.overlap_bytes_left.checked_sub(claimed_bytes as u64)?;
             window.as_mut()?.read(file_offset, claimed_bytes).ok()
@@ -129,6 +130,7 @@ impl Scan<'_> {
         Ok(())
     }
 
+    /// Adds the node at `page`. Here and below, `None` only ends the reading of an invalid page.
     fn read_node(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
         let header = PageHeader::parse(bytes)?;
         let first = LeafElement::parse(bytes, 0)?;

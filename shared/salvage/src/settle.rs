@@ -81,6 +81,7 @@ enum Correction {
     Put(LoggedPut),
 }
 
+/// Chooses each key's record for the base, and notes the keys that the user should review.
 pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
     let (history, keys) = (inputs.history, inputs.keys);
     let on_pages = NewestRecords::at_revision(inputs.revision, history, keys, inputs.is_complete);
@@ -135,10 +136,11 @@ pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
         // One failed comparison shifts every later revision, so the key must have the revision that
         // the replay expects. The write that expects it then replaces the value.
         if let Some(&(main, entry, write)) = expected.get(&key) {
-            let known = newest.map_or(0, |found| found.record.revision.main);
+            let newest_revision = newest.map_or(0, |found| found.record.revision.main);
             let is_from_log = base_record
                 .is_some_and(|base_record| matches!(base_record.origin, Origin::Log { .. }));
-            let is_newer = main > known && main >= guess.min_revision && !inputs.is_complete;
+            let is_newer =
+                main > newest_revision && main >= guess.min_revision && !inputs.is_complete;
             if is_newer || (is_from_log && main >= guess.min_revision) {
                 base_record = Some(record_from_log(main, entry, write, LeaseId::NONE));
             }
@@ -185,8 +187,8 @@ fn doubt_about(found: FoundRecord<'_>, inputs: &BaseKeyInputs<'_>) -> Option<Rev
     }
 }
 
-/// Finds stored keys that differ in one bit from an unknown key whose later write expects their
-/// revision. A client can only have learned that revision from the same record.
+/// Finds stored keys whose name has a flipped bit. The sign is a later write that expects the
+/// stored key's revision, but names an unknown key that differs in one bit.
 fn keys_with_flipped_bit(
     inputs: &BaseKeyInputs<'_>,
     newest: &[Option<FoundRecord<'_>>],
@@ -204,7 +206,7 @@ fn keys_with_flipped_bit(
         let byte_pairs = stored.iter().zip(requested);
         let differing_bits: u32 = byte_pairs.map(|(a, b)| (a ^ b).count_ones()).sum();
         let is_unknown = newest[write.key.position()]
-            .is_none_or(|own| own.record.revision.main < main && own.is_compacted());
+            .is_none_or(|latest| latest.record.revision.main < main && latest.is_compacted());
         let is_expected = found.record.revision.main == main && main <= inputs.revision;
         (is_unknown && is_expected && stored.len() == requested.len() && differing_bits == 1)
             .then_some(found.record.key)
@@ -249,6 +251,7 @@ impl<'a> Corrector<'a> {
                     !put?.is_compacted() && ((guess.is_certain && !self.has_auth) || is_incomplete);
                 applies.then_some(Correction::Remove)
             }
+            // With authentication, etcd may have denied the put.
             Outcome::Put(_) if self.has_auth => None,
             Outcome::Put(logged) => {
                 // An alarm, or a lease that expired before the log begins, rejects a put.
@@ -260,6 +263,7 @@ impl<'a> Corrector<'a> {
         }
     }
 
+    /// Whether `entry` can have written a revision whose records may be lost.
     fn may_be_lost(&self, entry: usize) -> bool {
         let (lowest, highest) =
             revision_bounds(&self.inputs.history.timeline.anchors, self.end, entry);

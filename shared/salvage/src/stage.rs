@@ -183,6 +183,7 @@ impl Salvage {
         leases.collect()
     }
 
+    /// Writes the base's records in revision order, reading each from its page or log entry.
     pub(crate) fn write_records(
         &self,
         bucket: &mut BucketWriter<'_, '_>,
@@ -240,7 +241,7 @@ impl Salvage {
         Ok(record.encode_to_vec())
     }
 
-    /// The encoded requests of the replay.
+    /// Encodes the requests of the replay. Those that read a compacted revision are made to fail.
     fn requests(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
         self.entries_to_replay().into_iter().flat_map(move |(log, entries)| {
             let stored_compaction = self.plan.compact_revision;
@@ -272,6 +273,7 @@ impl Salvage {
         })
     }
 
+    /// Writes a WAL that adds one member and commits the replayed requests. Returns its last index.
     fn write_log(&self, path: &Path) -> io::Result<u64> {
         let (mut out, mut crc) = (BufWriter::new(create_private_file(path)?), 0);
         let mut append = |kind, data| {

@@ -101,8 +101,8 @@ impl Tree {
         self.first_revision.is_some() && !self.has_gap
     }
 
-    /// Returns whether the tree is intact up to the compact revision, and how many revisions it
-    /// covers up to there.
+    /// Returns a rank for the tree: whether it is intact up to the compact revision, and then how
+    /// many revisions it covers up to there.
     pub fn coverage(&self, compact_revision: i64) -> (bool, i64) {
         let end = compact_revision + 1;
         let runs = self.runs.iter();

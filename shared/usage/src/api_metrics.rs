@@ -19,6 +19,8 @@ struct Scrape {
 }
 
 impl Scrape {
+    /// Parses Prometheus text. Some figures have several names, depending on the Kubernetes
+    /// release.
     fn parse(page: &str) -> Self {
         let mut scrape = Self::default();
         for (series, value) in page.lines().filter_map(|line| line.rsplit_once(' ')) {
@@ -65,6 +67,7 @@ impl Scrape {
 /// Compares two `/metrics` responses that were read `seconds` apart. `None` if they count no objects.
 pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> Option<Report> {
     let (before, now) = (Scrape::parse(before), Scrape::parse(now));
+    // Counters compare only within one process, and a load balancer can switch servers.
     let has_rates = now.process_start_time.is_some()
         && now.process_start_time == before.process_start_time
         && !now.writes.is_empty();

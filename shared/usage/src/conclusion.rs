@@ -33,7 +33,8 @@ const DEFRAG_COMMAND: &str = "kubectl etcd-replace defrag";
 type WeightedConclusion = (u64, Conclusion);
 
 impl Report {
-    /// Sets the conclusions, largest cause first. `most_history` has the objects with the most history.
+    /// Sets the conclusions, largest cause first. `most_history` has the objects with the most
+    /// history. Unless `with_kubectl` is set, they suggest no command but the defragmentation.
     pub(crate) fn conclude(&mut self, most_history: &[Object], with_kubectl: bool) {
         let rewrites = self
             .rewritten_object(most_history)
@@ -80,7 +81,7 @@ impl Report {
         (self.quota() / 10).clamp(1, 32 << 20)
     }
 
-    /// The bytes per second that stay after a compaction.
+    /// Returns the bytes per second that new objects add, or 0 if the sample has too few of them.
     fn growth_per_second(&self, usage: &KeyGroupUsage) -> f64 {
         let rates = usage.rates.unwrap_or_default();
         let objects =
@@ -237,6 +238,7 @@ impl Report {
         Some((bytes, conclusion(Cause::Rewrites, &text, command)))
     }
 
+    /// Reports history that is older than an API server keeps it, or large and never compacted.
     fn no_compaction(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
         let history = self.history_bytes?;
         let is_large = history >= self.notable_bytes().max(self.current_bytes?);
@@ -254,7 +256,7 @@ impl Report {
             _ => return None,
         };
         let command = "kubectl etcd-health";
-        // If one object has most of the history, its writer is the first thing to correct.
+        // If one object has most of the history, subtract it, so that its rewrites rank first.
         let largest = most_history.first().and_then(|it| it.history_bytes);
         let largest = largest.filter(|it| *it > history / 2);
         Some((
@@ -277,7 +279,7 @@ impl Report {
         applies.then(|| (free, conclusion(Cause::FreePages, &text, command)))
     }
 
-    /// A member does not list deleted keys, so their history shows only as space that nothing explains.
+    /// Reports unexplained space as the history of deleted keys, which a member does not list.
     fn deleted_history(&self) -> Option<WeightedConclusion> {
         let other = self
             .other_bytes

@@ -43,6 +43,7 @@ pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownE
     })
 }
 
+/// Walks every bucket of the file, and completes `report` with the usage of its keys.
 fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let file = FileSource::open(path)?;
     let metas = read_metas(&file).into_iter().flatten();
@@ -142,6 +143,7 @@ impl TreeWalker<'_> {
         }
     }
 
+    /// Visits the records below `page`, which lies `depth` levels under the bucket's root.
     fn visit_page(&mut self, page: u64, depth: usize, visit: Visit<'_>) -> io::Result<()> {
         let offset = page.saturating_mul(self.page_bytes);
         let header = PageHeader::parse(self.window.read(offset, self.page_bytes as usize)?);

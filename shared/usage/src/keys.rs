@@ -76,6 +76,8 @@ impl KeyRoots {
         Some(roots.find(|root| key.starts_with(root))?.len())
     }
 
+    /// Splits a key. A resource takes two segments if it begins with an API group, or is
+    /// `services/specs/` or `services/endpoints/`. A key without a root uses its first segment.
     pub fn split_key<'a>(&self, key: &'a [u8]) -> KeyParts<'a> {
         let key = truncate_key(key);
         let root_bytes = self

@@ -102,14 +102,17 @@ impl Pager {
                     extrapolate_end(recent_key, &start, 16).filter(|_| in_range > FEW_KEYS);
                 (start, end.into_iter().chain(nearer_end).min())
             }
+            // The range is exhausted, so continue at its end with a wider one.
             (None, Some(start)) => {
                 self.pages_back = self.pages_back.saturating_mul(2);
                 let earlier = self.page_first_keys.iter().nth_back(self.pages_back - 1);
                 let end = earlier.and_then(|key| extrapolate_end(key, &start, 1));
                 (start, end)
             }
+            // An open range is exhausted, so all keys are read.
             (None, None) => return,
         };
+        // An open range is cheap when few keys remain.
         end = end.filter(|_| self.keys_left > FEW_KEYS);
         let mut limit = self.limits.keys;
         if !self.is_small_database {

@@ -94,6 +94,7 @@ pub(crate) fn group_by_key(
         .map_err(|_| io::Error::other("the keys could not be grouped"))
 }
 
+/// Merges the revisions of each key. A digest identifies the key, because names are truncated.
 fn group(batches: impl Iterator<Item = Keys>) -> Keys {
     let (mut keys, mut by_digest) = (Keys::default(), HashMap::new());
     for batch in batches {

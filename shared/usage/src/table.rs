@@ -40,7 +40,7 @@ pub(crate) fn bar(parts: &[u64], whole: u64, width: usize) -> String {
     text + &" ".repeat(width - drawn)
 }
 
-/// Omits empty columns. In plain mode, each row becomes a list of labelled values.
+/// Renders a table without its empty columns. In plain mode, each row is a list of labelled values.
 pub(crate) fn table(
     columns: &[(&str, Column)],
     rows: &[Vec<String>],

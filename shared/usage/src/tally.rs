@@ -92,7 +92,8 @@ impl Tally {
         self.add_lazily(key, stored, &|| Metadata::from_stored_value(value));
     }
 
-    /// Calls `decode` only for a sample of the keys, and for those that may be listed.
+    /// Like [`Self::add`], for a value that is not in memory. Calls `decode` only for a sample of
+    /// the keys, and for those that may be listed.
     pub(crate) fn add_lazily(
         &mut self,
         key: &[u8],
@@ -263,8 +264,8 @@ impl ResourceSums {
 }
 
 impl Sums {
-    /// Counts a key. If its value should be decoded, returns its weight in the votes. That happens whenever a
-    /// sixteenth of the sum was added since the last decoded value, so large objects are always included.
+    /// Counts a key, and returns its weight in the votes if it is sampled. A key is sampled once
+    /// the bytes since the last sample reach a sixteenth of the total, so large objects always are.
     fn add(&mut self, stored: KeyUsage) -> Option<u64> {
         self.objects += u64::from(stored.current_bytes > 0);
         self.current_bytes += stored.current_bytes;

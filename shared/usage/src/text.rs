@@ -49,6 +49,7 @@ impl Screen<'_> {
         TextWidth::new(self.width.filter(|_| !self.plain)).wrap(text, indentation)
     }
 
+    /// Renders the headline, any alarm, and the division of the space if the source shows it.
     fn summary(&self) -> Vec<String> {
         let report = self.report;
         let counts = report.resources.iter().map(|it| it.total.objects);
@@ -91,6 +92,7 @@ impl Screen<'_> {
         lines
     }
 
+    /// Renders the largest resources and namespaces, and sums up the others in one row.
     fn resource_table(&self) -> Vec<String> {
         let mut groups = Vec::from_iter(self.report.resources.iter().flat_map(resource_rows));
         groups.sort_by_key(|(_, group)| Reverse(group.total_bytes()));
@@ -153,6 +155,7 @@ impl Screen<'_> {
         })
     }
 
+    /// Renders the sampled write rates or, without a sample, the objects with the most history.
     fn most_written(&self) -> Vec<String> {
         let objects = &self.report.most_written;
         if self.report.sample_seconds.is_none() {
@@ -195,6 +198,7 @@ impl Screen<'_> {
         table(&columns, &rows, self.width, self.plain)
     }
 
+    /// Renders a conclusion's title, text and commands.
     fn conclusion(&self, conclusion: &Conclusion) -> Vec<String> {
         let (title, style) = match conclusion.kind {
             Cause::Accumulation => ("ACCUMULATION", Style::Bad),

@@ -122,6 +122,7 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
+    /// Visits the records below `page`, which lies `depth` levels under the bucket's root.
     fn page(&mut self, page: u64, depth: usize) -> io::Result<()> {
         let offset = page.saturating_mul(self.page_bytes);
         let header = PageHeader::parse(self.window.read(offset, self.page_bytes as usize)?);

@@ -155,6 +155,7 @@ impl<'w, 'a> BucketWriter<'w, 'a> {
     fn finish_tree(mut self) -> io::Result<u64> {
         self.write_leaf()?;
         let mut level = self.children;
+        let (kind, holds_buckets) = (PageKind::Branch, false);
         loop {
             if let [(_, root)] = level[..] {
                 return Ok(root);
@@ -162,11 +163,11 @@ impl<'w, 'a> BucketWriter<'w, 'a> {
             let (mut branch, mut parents) = (Node::default(), Vec::new());
             for (position, (key, page)) in level.iter().enumerate() {
                 if branch.is_full(key.len()) && level.len() - position >= MIN_ELEMENTS {
-                    parents.push(self.file.write(&mut branch, PageKind::Branch, false)?);
+                    parents.push(self.file.write(&mut branch, kind, holds_buckets)?);
                 }
                 branch.push(key, &[], *page);
             }
-            parents.push(self.file.write(&mut branch, PageKind::Branch, false)?);
+            parents.push(self.file.write(&mut branch, kind, holds_buckets)?);
             level = parents;
         }
     }
@@ -190,6 +191,7 @@ impl Node {
         self.data.extend_from_slice(value);
     }
 
+    /// Encodes the page header, the element table and the data, without padding.
     fn encode(&self, page: u64, kind: PageKind, holds_buckets: bool) -> io::Result<Vec<u8>> {
         let to_u32 = |number: usize| u32::try_from(number).map_err(io::Error::other);
         let count = u16::try_from(self.elements.len()).map_err(io::Error::other)?;
