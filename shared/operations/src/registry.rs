@@ -62,6 +62,7 @@ impl Unfinished<'_> {
         self.reopen(environment, continuation, driver).await
     }
 
+    /// Opens the run as the operation that began it, and passes that operation to `driver`.
     pub(crate) async fn reopen<D: Driver>(
         self,
         mut environment: Environment,

@@ -86,6 +86,7 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     }))
 }
 
+/// Removes what exists now. Containers go first, because they use the networks and volumes.
 async fn removal_pass(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut removed = Removed::default();
     for container in container_ids(engine, id).await? {

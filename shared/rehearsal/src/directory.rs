@@ -112,6 +112,7 @@ pub fn status(root: &Path, id: &str) -> Status {
     }
 }
 
+/// Returns false if the file is already locked.
 fn try_lock(file: &File) -> io::Result<bool> {
     match file.try_lock() {
         Ok(()) => Ok(true),

@@ -41,12 +41,12 @@ impl CopyDirectory {
             let name = entry.file_name();
             let is_copy_directory = name.to_string_lossy().starts_with(COPIES_PREFIX);
             // If its lock can be taken, the process that created the directory has ended.
-            if is_copy_directory && matches!(lock(&entry.path(), false), Ok(Some(_))) {
+            if is_copy_directory && matches!(lock(&entry.path(), /* is_new */ false), Ok(Some(_))) {
                 let _ = fs::remove_dir_all(entry.path());
             }
         }
         let path = parent.join(format!("{COPIES_PREFIX}{token}"));
-        let lock = create_private_dir(&path).and_then(|()| lock(&path, true));
+        let lock = create_private_dir(&path).and_then(|()| lock(&path, /* is_new */ true));
         Ok(Self {
             lock: lock.map_err(local_error(&path))?,
             path,
@@ -85,13 +85,13 @@ pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, 
     let snap = format!("{}/snap", paths.member_dir());
     for (kind, directory) in [("snap", snap), ("wal", paths.wal())] {
         for (name, metadata) in workspace.list_files(&directory).await? {
-            let is_plain = name
+            let is_safe_name = name
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
             let is_snapshot = name.ends_with(".snap") || name.ends_with(".snap.db");
             // An interrupted defragmentation leaves a copy, which a salvage can use.
             let is_database = name == "db" || name.starts_with("db.tmp");
-            if is_plain && (is_database || is_snapshot || parse_segment_name(&name).is_some()) {
+            if is_safe_name && (is_database || is_snapshot || parse_segment_name(&name).is_some()) {
                 let path = format!("{directory}/{name}");
                 listing.insert(format!("{kind}/{name}"), (path, metadata));
             }
@@ -101,8 +101,8 @@ pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, 
 }
 
 impl MemberFiles {
-    /// Checks the files on their node, if they have changed since the last call. If that is not
-    /// possible, it returns the reason, and the files must be copied from then on.
+    /// Checks the files on their node, if they have changed since the last call. Returns `None` on
+    /// success. Otherwise it returns the reason, and the caller must use `check_copy` from then on.
     pub async fn check_on_node(
         &mut self,
         workspace: &Workspace,
@@ -166,9 +166,9 @@ impl MemberFiles {
     }
 
     async fn detect_database_writes(&mut self, workspace: &Workspace) -> Result<(), ShownError> {
-        let now = workspace.metadata(&workspace.paths.database()).await?;
+        let current_metadata = workspace.metadata(&workspace.paths.database()).await?;
         let listed = self.listing.get("snap/db");
-        self.is_changing = listed.is_some_and(|(_, metadata)| Some(*metadata) != now);
+        self.is_changing = listed.is_some_and(|(_, metadata)| Some(*metadata) != current_metadata);
         Ok(())
     }
 

@@ -36,6 +36,7 @@ pub struct DivergedFileSummary {
     pub writes: Option<usize>,
 }
 
+/// Checks the member's files on its node. Returns `None` if they cannot be checked there.
 pub async fn read_file_summary(
     context: &Context,
     observation: &Observation,
@@ -49,13 +50,17 @@ pub async fn read_file_summary(
     files.check_on_node(&workspace).await.ok()?;
     let (database, log) = (files.database(), files.log());
     let identity = database.and_then(|database| database.identity.as_ref());
-    let stored = identity.iter().flat_map(|identity| &identity.members);
-    let stored = Vec::from_iter(stored.map(to_listed_member));
-    let logged = log.map_or_else(Vec::new, |log| logged_members(&log.history, log.ending));
+    let database_members = identity.iter().flat_map(|identity| &identity.members);
+    let database_members = Vec::from_iter(database_members.map(to_listed_member));
+    let log_members = log.map_or_else(Vec::new, |log| logged_members(&log.history, log.ending));
     let replay = log.and_then(|log| log.replay.as_ref());
     Some(DivergedFileSummary {
-        is_alone_in_log: logged.len() == 1,
-        members: if stored.is_empty() { logged } else { stored },
+        is_alone_in_log: log_members.len() == 1,
+        members: if database_members.is_empty() {
+            log_members
+        } else {
+            database_members
+        },
         revision: database.and_then(|database| database.revision),
         is_database_sound: database.is_some_and(|database| database.is_sound),
         is_restored: replay.is_some_and(|replay| !replay.has_full_history),
@@ -87,7 +92,7 @@ pub async fn unreplicated_writes(
     let mut lost_writes = None;
     let may_use_pod = false;
     let view = ClusterView::new(observation);
-    // Every voter is read, because only the one that was started with that flag must have logged the removal.
+    // Read every healthy voter: the removal may only be in the log of the one that was forced.
     for member in view.voters().filter(|member| member.health.is_healthy()) {
         let resolved = nodes::resolve_member(member);
         let request = nodes::open_request(context, observation, &resolved);

@@ -117,11 +117,12 @@ impl Recovery {
         refusals
     }
 
+    /// Checks the newest backups, lists them in `refusal`, and advises the highest revision.
     async fn offer_backups(&self, refusal: &mut Refusal) {
         let found = self.find_backups().await;
         let copy = self.copy_directory.path.join("backup.db");
         let best_copy = self.copy_directory.path.join("best.db");
-        let (mut lines, mut usable) = (Vec::new(), 0);
+        let (mut lines, mut usable_count) = (Vec::new(), 0);
         let mut best: Option<(&Backup, i64)> = None;
         for backup in found.iter().take(MAX_CHECKS) {
             let _ = fs::remove_file(&copy);
@@ -143,8 +144,8 @@ impl Recovery {
             {
                 best = Some((backup, revision));
             }
-            usable += 1;
-            if usable == MAX_USABLE_BACKUPS {
+            usable_count += 1;
+            if usable_count == MAX_USABLE_BACKUPS {
                 break;
             }
         }
@@ -154,7 +155,8 @@ impl Recovery {
             lines.push(format!("not checked: {rest}"));
         }
         let text = &mut refusal.remedy;
-        *text += match (lines.is_empty(), self.nodes_to_search().is_empty()) {
+        let searched_only_locally = self.nodes_to_search().is_empty();
+        *text += match (lines.is_empty(), searched_only_locally) {
             (true, true) => {
                 "\nThe snapshot directory has no backup. To search the nodes too, use `--ssh`."
             }
@@ -340,6 +342,7 @@ impl Recovery {
     }
 }
 
+/// Lists the files in the usual backup directories of a node, and in the `configured` ones.
 async fn backup_files_on(node: &Workspace, configured: &[&str]) -> Vec<(String, Metadata)> {
     let mut directories = BTreeSet::from(SNAPSHOT_DIRECTORIES.map(str::to_owned));
     for path in configured {

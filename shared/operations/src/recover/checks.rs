@@ -21,6 +21,7 @@ use crate::nodes::obstacle_refusal;
 const NEW_LOG_BYTES: u64 = 128_000_000;
 
 impl Recovery {
+    /// Refuses a damaged `--snapshot` file, and stores the summary of a sound one.
     pub(crate) async fn check_snapshot(&mut self) -> Result<(), Failure> {
         let Some(path) = &self.record.choices.snapshot else {
             return Ok(());
@@ -45,6 +46,7 @@ impl Recovery {
         refuse(refusal.with_commands([format!("kubectl etcd-health db {}", quote(&path))]))
     }
 
+    /// Refuses a snapshot from a newer minor release than the first member's etcd.
     pub(crate) fn check_snapshot_version(&self) -> Result<(), Failure> {
         let written_by = self.snapshot_summary.as_ref().and_then(|snapshot| {
             let identity = snapshot.identity.as_ref()?;
@@ -69,6 +71,7 @@ impl Recovery {
         }
     }
 
+    /// Refuses if another run has locked a node.
     pub(crate) fn check_locks(&self) -> Result<(), Failure> {
         let others = self.reached_nodes().filter(|(_, n)| !self.has_locked(n));
         let mut locks = others.filter_map(|(_, node)| Some((node, node.view.lock.as_ref()?)));
@@ -85,7 +88,7 @@ impl Recovery {
                 "resume that run or roll it back. If neither is possible, remove the file {LOCK_FILE} from the data directory of each node"
             ),
         );
-        // Every other operation needs a quorum to resume.
+        // Only a recovery can resume without a quorum, so advise a rollback for any other run.
         let command = match base::stamp::of_recovery(&lock.run) {
             Some(_) => self.context.options.resume_command(&lock.run),
             None => self.context.options.rollback_command(&lock.run),
@@ -98,15 +101,16 @@ impl Recovery {
         let view = ClusterView::new(&self.observation);
         let cause = |member: &Member| {
             let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
-            let on_node = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
-            let on_node = on_node.map(obstacle_refusal);
+            let node_refusal = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
+            let node_refusal = node_refusal.map(obstacle_refusal);
             let observed = view.member_of(&member.record.target);
-            let on_node = on_node.map(|refusal| match observed {
+            let node_refusal = node_refusal.map(|refusal| match observed {
                 Some(observed) => view.with_repair_precaution(observed, refusal),
                 None => refusal,
             });
             // Once this run has stopped a member, its log no longer shows why it is down.
-            on_node.or_else(|| would_fail(&view, observed.filter(|_| !self.context.has_begun())?))
+            node_refusal
+                .or_else(|| would_fail(&view, observed.filter(|_| !self.context.has_begun())?))
         };
         let members = self.members.iter().filter(|member| rejoins(member));
         let refusals: Vec<_> = members.filter_map(cause).collect();
@@ -116,6 +120,7 @@ impl Recovery {
         }
     }
 
+    /// Refuses nodes that cannot be changed safely. `check_members_can_start` handles `WouldFail`.
     pub(crate) fn check_nodes(&self) -> Result<(), Failure> {
         let mut refusals = Vec::from_iter(self.members.iter().filter_map(|m| m.refusal.clone()));
         for (_, node) in self.reached_nodes() {
@@ -165,12 +170,13 @@ impl Recovery {
         Failure::check_refusals(refusals)
     }
 
+    /// Refuses if a rejoining member's node has no room for the new data beside the old.
     pub(crate) fn check_space(&self, source: Source) -> Result<(), Failure> {
         let databases = self.databases().chain(&self.snapshot_summary);
         let database_bytes = databases.map(|report| report.file_bytes).max().unwrap_or(0);
-        // A salvage replays at most one log, and the members' logs are of a similar size.
-        let salvaged = self.salvage.as_ref().map(|_| self.record.first);
-        let files = (source.log.or(salvaged).into_iter())
+        // A salvage replays at most one log. The first member's log serves as its size estimate.
+        let salvage_log_owner = self.salvage.as_ref().map(|_| self.record.first);
+        let files = (source.log.or(salvage_log_owner).into_iter())
             .flat_map(|member| &self.members[member].files.listing);
         let log_bytes: u64 = files
             .filter(|(name, _)| name.starts_with("wal/"))

@@ -33,7 +33,7 @@ pub(crate) async fn read_server(
     let loaded_unit = Unit::list(machine, &[&unit]).await.ok()?.pop()?;
     let settings = RancherServer::load(machine, distribution, Some(&loaded_unit));
     let settings = settings.await.ok()?;
-    let mut endpoint = Endpoint::parse(target.peer_urls.first()?, true).ok()?;
+    let mut endpoint = Endpoint::parse(target.peer_urls.first()?, /* default_tls */ true).ok()?;
     (endpoint.tls, endpoint.port) = (true, settings.join_port());
     // The printed procedure writes this file to tell the server which other server to join.
     let join_file = SettingSource::File(format!("{}/{JOIN_CONFIG}", settings.drop_in_directory));
@@ -66,6 +66,7 @@ pub(crate) async fn read_server(
 }
 
 /// Builds the refusal with the distribution's procedure, and names the best intact member for it.
+/// Returns `None` if the distribution has no recovery procedure of its own.
 pub(crate) fn refusal<'a>(
     observation: &Observation,
     evidence: &Evidence,

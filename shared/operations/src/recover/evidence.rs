@@ -102,10 +102,12 @@ impl Recovery {
         try_join_all(checks).await.map(drop)
     }
 
+    /// Returns the observed members. Members that were restored separately each list only
+    /// themselves, so the list then comes from their settings.
     fn observed_list(&self) -> Vec<ListedMember> {
-        let separate = ClusterView::new(&self.observation).members_to_reunite();
-        if !separate.is_empty() {
-            return separate;
+        let configured_members = ClusterView::new(&self.observation).members_to_reunite();
+        if !configured_members.is_empty() {
+            return configured_members;
         }
         let listed = self.observation.listed();
         listed
@@ -113,8 +115,9 @@ impl Recovery {
             .collect()
     }
 
+    /// Refuses if this machine has no room for the pending file copies and the snapshots.
     async fn check_local_space(&self) -> Result<(), Failure> {
-        let (mut copies, mut largest) = (0, 0);
+        let (mut copy_bytes, mut largest_file_bytes) = (0, 0);
         for member in &self.members {
             let files = &member.files;
             let awaits_copy = files.is_copied && files.summary.is_none();
@@ -123,15 +126,15 @@ impl Recovery {
                 _ => &files.listing,
             };
             for (_, metadata) in listing.values() {
-                copies += if awaits_copy { metadata.size_bytes } else { 0 };
-                largest = largest.max(metadata.size_bytes);
+                copy_bytes += if awaits_copy { metadata.size_bytes } else { 0 };
+                largest_file_bytes = largest_file_bytes.max(metadata.size_bytes);
             }
         }
         // This machine stores the recovered snapshot and a copy with a raised revision. A salvage also stores
         // the snapshot that its replay produces.
         let snapshots = if self.record.choices.salvage { 3 } else { 2 };
         let directory = &self.context.options.snapshot_dir();
-        let needed = copies + snapshots * largest;
+        let needed = copy_bytes + snapshots * largest_file_bytes;
         match free_bytes(directory).map_err(local_error(directory))? {
             Some(free) if free < needed => refuse(Refusal::new(
                 RefusalId::SnapshotNoRoom,
@@ -186,6 +189,7 @@ impl Recovery {
         }
     }
 
+    /// Describes one member for the survey. `source` is the position of the requested source.
     fn member_facts<'a>(&self, member: &'a Member, source: Option<usize>) -> MemberFacts<'a> {
         let (files, view) = (&member.files, member.node.as_ref().map(|node| &node.view));
         let observed = member.find_in(&self.observation);
@@ -274,6 +278,7 @@ fn file_problems(files: &MemberFiles) -> Vec<String> {
     problems
 }
 
+/// Describes the member's log. Returns `None` without a log that names its member and cluster.
 fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
     let (files, log) = (&member.files, member.files.log()?);
     let replay = log.replay.as_ref();
@@ -299,6 +304,7 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
     })
 }
 
+/// Describes a database, even a damaged one. Returns `None` if its identity was not read.
 fn database_facts(summary: &DatabaseSummary) -> Option<DatabaseFacts> {
     let identity = summary.identity.as_ref()?;
     let members = identity.members.iter().map(|member| ListedMember {

@@ -46,6 +46,7 @@ impl Recovery {
         refuse(self.has_quorum_refusal(&view, evidence.is_some()))
     }
 
+    /// Builds the refusal for a cluster that has a quorum, with the command to run instead.
     fn has_quorum_refusal(&self, view: &ClusterView<'_>, were_files_read: bool) -> Refusal {
         let options = &self.context.options;
         let sentence = if were_files_read {

@@ -64,7 +64,7 @@ impl Recovery {
         }
     }
 
-    /// Adds a command for each history, if the refusal asks the operator to choose one.
+    /// Returns a refusal with a command for each history, or `None` if there is no choice to make.
     pub(super) fn choice_refusal(&self, evidence: &Evidence) -> Option<Refusal> {
         let refusal = evidence.blocker(self.record.choices.accept_data_loss)?;
         if !evidence.needs_choice()

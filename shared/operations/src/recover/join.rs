@@ -24,8 +24,8 @@ use super::Recovery;
 use super::member::{Member, Node};
 use crate::replace::{Joiner, Replacement};
 
-/// `wait_ready` may restart the kubelet to end the API server's restart back-off. It is only called during
-/// the snapshot's download if that takes longer than this, because the next step calls it too.
+/// If the snapshot's download takes longer than this, `wait_ready` runs during it instead of only
+/// in the next step. That call may restart the kubelet, to end the API server's restart back-off.
 const SHORT_DOWNLOAD: Duration = Duration::from_secs(2);
 
 impl Recovery {
@@ -58,7 +58,7 @@ impl Recovery {
             saved = self.save_and_remove_scratch() => saved?,
             never = end_api_server_backoff => match never {},
         }
-        // This also updates the cached member list. With the old one, the new cluster would look unintended.
+        // Observing updates the cached member list, or the new cluster would look like an accident.
         self.observe_new_cluster().await?;
         self.members[self.record.first].record.has_joined = true;
         Ok(())
@@ -130,7 +130,7 @@ impl Recovery {
 
     /// Stops the old members after an interruption. If they have run, the data loss becomes unknown.
     pub(crate) async fn stop_old_members_again(&mut self) -> Result<(), Failure> {
-        let mut changed = Vec::new();
+        let mut changed_members = Vec::new();
         for (position, node) in self.reached_nodes() {
             if self.has_locked(node)
                 && node.view.data.identity.is_some()
@@ -138,16 +138,16 @@ impl Recovery {
             {
                 node.manager.stop().await?;
                 if self.has_log_changed(position).await? {
-                    changed.push(self.members[position].name().to_owned());
+                    changed_members.push(self.members[position].name().to_owned());
                 }
             }
         }
         if let Some(data) = &mut self.record.data
             && data.loss == Loss::None
-            && !changed.is_empty()
+            && !changed_members.is_empty()
         {
             data.loss = Loss::Unknown {
-                reason: Uncertainty::LogsChanged(changed),
+                reason: Uncertainty::LogsChanged(changed_members),
             };
         }
         Ok(())
@@ -201,7 +201,7 @@ impl Recovery {
         Ok(self.save_record()?)
     }
 
-    /// The readiness of the new members' nodes, for the kinds of node that can report it.
+    /// Waits for Kubernetes on the joined nodes. Each result is a sentence, `Err` if not ready.
     pub(super) async fn wait_for_joined_nodes(&self) -> Vec<Result<String, String>> {
         let joined = self.members.iter().filter(|m| m.record.has_joined);
         let nodes = joined.filter_map(|member| member.node.as_ref());
@@ -243,7 +243,8 @@ impl Recovery {
             })
             .and_then(|observed| observed.endpoint.as_ref());
         let url = observed_url.or(member.record.target.client_urls.first());
-        Ok(Endpoint::parse(url.map_or("", String::as_str), true)?)
+        let url = url.map_or("", String::as_str);
+        Ok(Endpoint::parse(url, /* default_tls */ true)?)
     }
 
     pub(crate) fn definition(&self, position: usize) -> Result<MemberDefinition, ShownError> {

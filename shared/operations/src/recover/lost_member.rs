@@ -24,13 +24,13 @@ impl Recovery {
     /// Removes the destroyed members that had begun to join. If they took the new cluster's quorum
     /// with them, the run is closed so that another recovery can start.
     pub(crate) async fn remove_destroyed(&mut self) -> Result<(), Failure> {
-        let mut is_needed = false;
+        let mut has_lost_new_member = false;
         for (position, member) in self.members.iter().enumerate() {
-            let has_begun = position == self.record.first
+            let has_begun_join = position == self.record.first
                 || !load_runs(&self.member_runs_dir(position))?.is_empty();
-            is_needed |= has_begun && self.was_destroyed_during_run(member);
+            has_lost_new_member |= has_begun_join && self.was_destroyed_during_run(member);
         }
-        if !is_needed {
+        if !has_lost_new_member {
             return Ok(());
         }
         self.check_unreached_are_silent().await?;
@@ -59,6 +59,7 @@ impl Recovery {
         Ok(self.save_record()?)
     }
 
+    /// Whether the node was reached earlier in this run, and is now gone and in `--destroyed`.
     fn was_destroyed_during_run(&self, member: &Member) -> bool {
         member.record.address.is_some() && member.node.is_none() && self.is_destroyed(member)
     }

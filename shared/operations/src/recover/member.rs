@@ -76,6 +76,7 @@ impl Node {
 }
 
 impl Member {
+    /// Connects to the member's node. If that is unreachable, the result has no `node`.
     pub async fn open(recovery: &Recovery, mut record: MemberRecord) -> Result<Self, ShownError> {
         let observation = &recovery.observation;
         let Some(url) = record.target.peer_urls.first() else {
@@ -84,8 +85,8 @@ impl Member {
                 ..Self::default()
             });
         };
-        // With `true`, a member that was not observed has no process instead of causing an error.
-        let process = target::find(observation, url, true)?.process;
+        // With `is_node`, a member that was not observed has no process instead of causing an error.
+        let process = target::find(observation, url, /* is_node */ true)?.process;
         let request = NodeRequest {
             settings: recovery.context.cluster.settings(),
             observation,
@@ -195,6 +196,7 @@ impl Member {
             wal_dir: view.data.wal_dir.clone(),
             ..DataPaths::from_config(&view.settings, "/")
         };
+        // RKE2 and k3s add their own member entry when they start.
         if view.joins_itself {
             self.refusal = Some(Refusal::new(
                 RefusalId::NotOursToChange,
@@ -241,7 +243,7 @@ impl Member {
         let node = self.node.iter();
         let urls = node.flat_map(|node| node.view.settings.urls("initial-advertise-peer-urls"));
         let mut addresses: Vec<_> = urls
-            .filter_map(|url| Some(Endpoint::parse(&url, true).ok()?.host))
+            .filter_map(|url| Some(Endpoint::parse(&url, /* default_tls */ true).ok()?.host))
             .collect();
         if !addresses.is_empty() {
             let host = self.process.iter().flat_map(|process| &process.host);
@@ -260,7 +262,7 @@ impl Member {
         list.iter().any(|m| self.has_any_peer_url(&m.peer_urls))
     }
 
-    /// Finds this member in an observation by its peer URLs.
+    /// Finds this member by its peer URLs, in the member list or else among all that responded.
     pub fn find_in<'a>(&self, observation: &'a Observation) -> Option<&'a MemberObservation> {
         let mut listed = observation.listed();
         let entry = listed.find(|(entry, seen)| {

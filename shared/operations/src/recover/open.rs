@@ -40,6 +40,7 @@ impl Recovery {
     ) -> Result<Self, ShownError> {
         let mut record = Record::load(&run.folder)?;
         record.choices.destroyed.extend_from_slice(destroyed);
+        // New access flags from the user take precedence over the recorded addresses.
         if environment.options.access_flags == run.access_flags {
             pin_addresses(&mut environment.settings, &record.members);
         }

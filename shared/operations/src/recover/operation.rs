@@ -89,7 +89,7 @@ impl Operation for Recovery {
     }
 
     fn rollback_refusal(&self) -> Option<Refusal> {
-        // After an attempt to start the new cluster, only its log shows whether it is too late.
+        // During an unfinished start, `roll_back` reads the new log to see whether it is too late.
         self.too_late_refusal().filter(|_| !self.is_start_pending())
     }
 
@@ -101,11 +101,11 @@ impl Operation for Recovery {
 
     /// Undoes a new run after a refusal. A resumed run is kept, because the user may only have to add a flag.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
-        let undoes = !self.is_resumed && !self.has_new_cluster_started();
-        if undoes {
+        let should_undo = !self.is_resumed && !self.has_new_cluster_started();
+        if should_undo {
             self.undo().await?;
         }
-        Ok(undoes.then_some(Outcome::Refused))
+        Ok(should_undo.then_some(Outcome::Refused))
     }
 
     fn report(&self) -> Result<Report, ShownError> {

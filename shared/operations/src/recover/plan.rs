@@ -53,7 +53,7 @@ impl Recovery {
         self.record.promised_no_loss = plan.loss == Some(Loss::None);
         self.context.run_mut().cluster = plan.cluster_id.unwrap_or_default().to_string();
         plan.has_cluster_api = self.observation.has_cluster_api();
-        // Without a quorum, the API server cannot show the Nodes' annotations.
+        // Node annotations cannot be read without a quorum, so also look for Cluster API's files.
         for workspace in self.members.iter().flat_map(|member| &member.workspace) {
             plan.has_cluster_api |= workspace.machine.exists(CLUSTER_API_DIRECTORY).await;
         }
@@ -64,8 +64,10 @@ impl Recovery {
     /// Runs the checks in order, and fills in `plan` until one of them refuses.
     pub(crate) async fn prepare(&mut self, plan: &mut Plan) -> Result<(), Failure> {
         self.check_snapshot().await?;
+        // Refuse a working cluster early. The check is repeated once the files can show a split.
         self.check_quorum_is_lost(None)?;
         self.read_members().await?;
+        // Reject unknown or reachable members in `--destroyed`. `reopen` does so for a resumed run.
         if !self.context.has_begun() {
             self.check_destroyed(&self.record.choices.destroyed)?;
         }
@@ -75,8 +77,8 @@ impl Recovery {
         self.check_locks()?;
         self.check_quorum_is_lost(Some(&evidence))?;
         self.check_members_can_start()?;
-        // Starting intact members needs none of the things that a recovery needs from the nodes.
-        self.check_is_needed(&evidence)?;
+        // If starting the intact members is enough, the obstacles below do not matter.
+        self.check_recovery_is_needed(&evidence)?;
         self.check_nodes()?;
         self.check_certificates(&evidence)?;
         plan.salvage = self.expected_salvage()?;
@@ -111,7 +113,7 @@ impl Recovery {
     }
 
     /// Refuses with the commands that start the intact members, if those are enough for a quorum.
-    fn check_is_needed(&self, evidence: &Evidence) -> Result<(), Failure> {
+    fn check_recovery_is_needed(&self, evidence: &Evidence) -> Result<(), Failure> {
         let blocker = evidence.blocker(self.record.choices.accept_data_loss);
         let Some(refusal) = blocker.filter(|refusal| refusal.id == RefusalId::MembersIntact) else {
             return Ok(());
@@ -124,7 +126,7 @@ impl Recovery {
 
     /// The source, unless the members' files give a reason to refuse.
     pub(crate) fn choose_source(&mut self, evidence: &Evidence) -> Result<Source, Failure> {
-        self.check_is_needed(evidence)?;
+        self.check_recovery_is_needed(evidence)?;
         let blocker = evidence.blocker(self.record.choices.accept_data_loss);
         if let Some(refusal) = self.choice_refusal(evidence) {
             return refuse(refusal);
@@ -152,6 +154,7 @@ impl Recovery {
             .ok_or_else(|| Failure::failed("there is no data to restore"))
     }
 
+    /// Returns a refusal if the snapshot or a member's database belongs to another cluster.
     fn foreign_database_refusal(&self) -> Option<Refusal> {
         let is_foreign = |database: &DatabaseSummary| {
             let identity = database.identity.as_ref();
@@ -163,10 +166,10 @@ impl Recovery {
             // Each restore changes the ids, so an older backup only has the addresses in common.
             let entries = &snapshot.identity.as_ref()?.members;
             // Skip members that are only known from the snapshot, because they would always match it.
-            let mut known = self.members.iter().filter(|member| {
+            let mut known_members = self.members.iter().filter(|member| {
                 member.node.is_some() || member.find_in(&self.observation).is_some()
             });
-            let shares_address = known.any(|member| member.is_listed_in(entries));
+            let shares_address = known_members.any(|member| member.is_listed_in(entries));
             if !shares_address || self.record.choices.source.is_some() {
                 let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
                 return Some(Refusal::new(

@@ -135,6 +135,7 @@ impl Program {
 }
 
 impl Programs {
+    /// Finds the restore tool for the member's node, and also etcd if a replay may be needed.
     pub async fn find(
         member: &Member,
         choices: &Choices,
@@ -168,7 +169,7 @@ impl Programs {
     }
 }
 
-/// etcd 3.6 does not start with more learners, or more v2 data, than these flags allow.
+/// Returns the flags that let etcd 3.6 accept the log's learners and v2 data, if `help` lists them.
 fn replay_flags(help: &str, settings: &EtcdConfig) -> Vec<String> {
     let flags = [
         ("max-learners", Some("255")),
@@ -236,6 +237,7 @@ async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Progra
     refuse(download_refusal(sentence, version, "etcdutl", "--etcdutl"))
 }
 
+/// Finds an etcd of the member's minor release that can replay the log, and isolates it.
 async fn find_replay_etcd(
     member: &Member,
     choices: &Choices,
@@ -291,8 +293,8 @@ fn too_old_refusal(
     ))
 }
 
-/// The replay must not reach an old member. Where root cannot create a network namespace, as in a
-/// system container, TLS ensures that: the replay has neither the peers' CA nor a certificate.
+/// Keeps the replay from reaching an old member, with a network namespace. If none can be created,
+/// as in a system container, peer TLS is enough: the replay has neither the CA nor a certificate.
 async fn isolate(
     program: Program,
     workspace: &Workspace,

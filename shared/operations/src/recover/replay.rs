@@ -26,7 +26,7 @@ use crate::member_files::workspace::{Workspace, with_io_timeout};
 const CHECKSUM_BYTES: u64 = 32;
 
 impl Recovery {
-    /// Whether etcd meets the addition of a learner when it replays `source`.
+    /// Whether the part of the log that is replayed on `base` adds a learner.
     pub(crate) fn replays_a_learner(&self, source: Source, base: Database) -> bool {
         let adds_learner = |member: usize| {
             let log = self.members[member].files.log()?;
@@ -63,29 +63,29 @@ impl Recovery {
             client.snapshot().await?.next().await?;
             Ok(revision)
         };
-        let end = self.stage_for_replay(source).await?;
-        let applied = self.replay(end, commit).await?;
+        let last_index = self.stage_for_replay(source).await?;
+        let live_revision = self.replay(last_index, commit).await?;
         self.wait_for_exit(workspace).await?;
         let _progress = self.context.progress("checking the database", None);
         let path = workspace.scratch_path(STAGED_DATABASE);
         let summary = workspace.verify_database(&path).await?;
         match summary.revision.unwrap_or(0) {
-            stored if stored >= applied => Ok((summary, applied)),
+            stored if stored >= live_revision => Ok((summary, live_revision)),
             stored => Err(workspace.error(
                 "replay the log",
-                format!("etcd reached revision {applied}, but its database ends at {stored}"),
+                format!("etcd reached revision {live_revision}, but its database ends at {stored}"),
             )),
         }
     }
 
-    /// Replays the staged log up to entry `end`, and saves etcd's snapshot. Returns the revision.
+    /// Replays the staged log up to entry `last_index`, and saves etcd's snapshot. Returns the revision.
     pub(super) async fn replay_to_snapshot(
         &self,
-        end: u64,
+        last_index: u64,
         path: &Path,
     ) -> Result<i64, ShownError> {
         let save = async |client| Ok(self.save_snapshot(&client, path).await?.revision);
-        self.replay(end, save).await
+        self.replay(last_index, save).await
     }
 
     /// Assembles a data directory in which the whole log is committed. Returns its last index.
@@ -162,7 +162,7 @@ impl Recovery {
     /// Runs etcd alone on the staged copy, and kills it after `use_client` has used it.
     async fn replay(
         &self,
-        end: u64,
+        last_index: u64,
         use_client: impl AsyncFnOnce(EtcdClient) -> Result<i64, ShownError>,
     ) -> Result<i64, ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
@@ -170,7 +170,7 @@ impl Recovery {
         let flags = self.programs.etcd_flags.iter().map(String::as_str);
         let arguments: Vec<_> =
             (REPLAY_FLAGS.into_iter().chain([&*data_dir]).chain(flags)).collect();
-        let work = async { use_client(self.replayed_client(workspace, end).await?).await };
+        let work = async { use_client(self.replayed_client(workspace, last_index).await?).await };
         tokio::select! {
             output = self.programs.etcd.run(workspace, &workspace.scratch_dir, &arguments) => {
                 Err(workspace.error("replay the log", exit_reason(output)))
@@ -179,11 +179,11 @@ impl Recovery {
         }
     }
 
-    /// Waits until the replaying etcd has applied entry `end`.
+    /// Waits until the replaying etcd has applied entry `last_index`.
     async fn replayed_client(
         &self,
         workspace: &Workspace,
-        end: u64,
+        last_index: u64,
     ) -> Result<EtcdClient, ShownError> {
         let socket = UnixSocket::of_replay(workspace);
         let timeout = Duration::from_secs(30);
@@ -209,11 +209,11 @@ impl Recovery {
             client.authenticate(&login.name, &login.password).await?;
         }
         match client.status().await?.raft_applied_index {
-            // etcd appends entries of its own when it starts, so a complete replay passes `end`.
-            applied if applied > end => Ok(client),
+            // etcd appends entries of its own when it starts, so a complete replay passes `last_index`.
+            applied if applied > last_index => Ok(client),
             applied => Err(workspace.error(
                 "replay the log",
-                format!("etcd applied {applied} of {end} entries"),
+                format!("etcd applied {applied} of {last_index} entries"),
             )),
         }
     }

@@ -16,6 +16,7 @@ use super::member::Member;
 use super::record::Salvaged;
 
 impl Recovery {
+    /// Builds the summary to confirm. A resumed run has no plan, so the journal names its cluster.
     pub(super) fn describe_plan(&self) -> Summary {
         let plan = &self.plan;
         let cluster = match plan.cluster_id {
@@ -62,6 +63,7 @@ impl Recovery {
         }
     }
 
+    /// Reports what was restored, which members joined, and what the user should do next.
     pub(super) fn describe_result(&self) -> Result<Report, ShownError> {
         let data = self.recovered_data()?;
         let cluster_id = self.record.new_cluster.unwrap_or_default();
@@ -143,6 +145,7 @@ fn salvage_facts(salvaged: &Salvaged) -> [(&'static str, String); 2] {
     [("salvage", claims.join(" ")), ("keys", keys.join(", "))]
 }
 
+/// Formats a member's row in the table of the plan.
 fn row(member: &Candidate) -> Vec<String> {
     let cell = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
     let files = match (member.log, member.database) {

@@ -174,8 +174,8 @@ impl Recovery {
         restored
     }
 
-    /// Removes the scratch directory. A replayed database in it is first saved as the snapshot, so its
-    /// presence tells a resumed run that the snapshot is still to be saved.
+    /// Saves the replayed database, if any, as the snapshot, and removes the scratch directory. A
+    /// resumed run that still finds that database therefore saves it again.
     pub(super) async fn save_and_remove_scratch(&self) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let staged = workspace.scratch_path(STAGED_DATABASE);
@@ -231,6 +231,7 @@ impl Recovery {
         self.run_restore_tool(&snapshot, &[]).await
     }
 
+    /// Runs `snapshot restore` on the first member's node, into the scratch directory.
     async fn run_restore_tool(&self, snapshot: &str, flags: &[&str]) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let target = &self.first_member().record.target;

@@ -20,6 +20,7 @@ impl Recovery {
         self.record.step >= StepId::Start
     }
 
+    /// Refuses a rollback once the new cluster has started, unless its only member was destroyed.
     pub(super) fn too_late_refusal(&self) -> Option<Refusal> {
         (self.has_new_cluster_started() && !self.is_new_cluster_destroyed()).then(|| {
             Refusal::new(
@@ -45,6 +46,7 @@ impl Recovery {
         let (node, workspace) = self.first_member().node_and_workspace()?;
         let is_unused = async || {
             let history = read_history(&self.context, workspace, &self.copy_directory).await?;
+            // Only a log that still begins at its first entry can prove that nothing was written.
             let complete_history = history.filter(|history| history.offset() == 0);
             Ok::<_, ShownError>(complete_history.is_some_and(|history| !history.has_writes()))
         };
@@ -107,13 +109,14 @@ impl Recovery {
         )))
     }
 
-    /// Puts every member back as it was found.
+    /// Runs `undo` for the user's `rollback`, unless the new cluster may have writes to keep.
     pub(super) async fn undo_as_requested(&mut self) -> Result<(), Failure> {
         if self.is_start_pending() {
             self.undo_start().await?;
         }
         self.too_late_refusal().map_or(Ok(()), refuse)?;
         self.undo().await?;
+        // A started cluster only gets here if its only member was destroyed.
         if self.has_new_cluster_started() {
             let name = self.first_member().name();
             let snapshot = &self.recovered_data()?.snapshot;
@@ -157,7 +160,7 @@ impl Recovery {
 
     /// Lists this run's snapshots. They are kept, because one may be the only sound copy of the data.
     fn report_kept_snapshots(&self) {
-        // These are the name suffixes of snapshots of running members. The recovered data has no suffix.
+        // Snapshots of running members end in `-live-N`. The recovered snapshot has no suffix.
         let live = (0..self.members.len()).map(|position| format!("-live-{position}"));
         let paths = live.chain([String::new()]).map(|s| self.snapshot_path(&s));
         for path in paths.filter(|path| path.exists()) {

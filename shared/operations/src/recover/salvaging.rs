@@ -22,7 +22,7 @@ impl Recovery {
         self.salvage.as_ref()?.as_ref().ok()
     }
 
-    /// Searches the copies, if that was asked for and the sound files are not enough.
+    /// With `--salvage`, searches the copied files for data, unless the sound files are enough.
     pub(super) async fn read_salvage(&mut self) -> Result<(), ShownError> {
         self.salvage = None;
         if !self.record.choices.salvage {
@@ -47,7 +47,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// The copies of the source's history, and the backup. Empty if a salvage has nothing to gain.
+    /// Returns the copied files that share the source's history, and the `--snapshot` file. The
+    /// result is empty if a salvage has nothing to gain.
     fn salvage_inputs(&self, evidence: &Evidence) -> Vec<PathBuf> {
         let members = self.members.iter().zip(&evidence.candidates).enumerate();
         let requested = evidence.requested_source;
@@ -114,8 +115,8 @@ impl Recovery {
         summary
     }
 
-    /// If the salvage failed, returns the reason. If none was tried and one could help, adds the command to
-    /// `blocker`. A blocker that is not about missing data is returned unchanged.
+    /// Returns the refusal to show: that of a failed salvage, or else `blocker`. If `--salvage`
+    /// could help, it is suggested. A blocker that is not about missing data always wins.
     pub(super) fn with_salvage_advice(
         &self,
         blocker: Option<Refusal>,
@@ -135,6 +136,7 @@ impl Recovery {
                     "{}. To see what can be rebuilt from the damaged files, add `--salvage`",
                     refusal.remedy
                 );
+                // The verb already has `--salvage`, so the flag must not be added again.
                 let command = self
                     .rerun_command("recover --dry-run --salvage", |flags| flags.salvage = false);
                 Some(Refusal { remedy, ..refusal }.with_commands([command]))

@@ -25,13 +25,14 @@ use crate::replace::api_server;
 use crate::steps::save_snapshot;
 
 impl Recovery {
-    /// The first step of a resumed run.
+    /// Begins a resumed run. If the new cluster has not started, the recovery starts over.
     pub(super) async fn reobserve(&mut self) -> Result<(), Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
             return self.prepare(&mut Plan::default()).await;
         }
         self.stop_old_members_again().await?;
+        // A removal needs a member of the new cluster that can be reached.
         if !self.is_only_member_unreachable() {
             self.remove_destroyed().await?;
         }
@@ -57,12 +58,14 @@ impl Recovery {
         Ok(())
     }
 
+    /// Stops every reached member, after saving any database that exists only in a running etcd.
     pub(super) async fn stop(&mut self) -> Result<(), Failure> {
+        let with_hashes = false;
         // The quorum may have returned while the user was reading the plan.
         self.observation = match self.evidence()?.is_split() {
             // The members are then not one cluster, and only their hashes may show that.
             true => self.context.cluster.observe_fully().await?,
-            false => self.context.cluster.observe_members(false).await?,
+            false => self.context.cluster.observe_members(with_hashes).await?,
         };
         let evidence = self.evidence()?;
         self.check_quorum_is_lost(Some(&evidence))?;
@@ -192,6 +195,7 @@ impl Recovery {
             .context
             .progress("waiting for the nodes and their API servers", None);
         let mut results = self.wait_for_joined_nodes().await;
+        // If no node reports on its API server, ask the kubeconfig's server instead.
         if results.is_empty() {
             results.extend(api_server::readiness(&self.context.cluster, &self.context.stop).await);
         }
@@ -230,6 +234,7 @@ impl Recovery {
         data.ok_or_else(|| ShownError::failed("the journal does not name the recovered data"))
     }
 
+    /// Whether the log on the node has the id of the new cluster.
     pub(crate) fn has_new_data(&self, node: &Node) -> bool {
         let identity = node.view.data.identity;
         identity.is_some_and(|identity| Some(identity.cluster) == self.record.new_cluster)
@@ -279,6 +284,7 @@ impl Recovery {
     }
 
     pub(crate) fn save_record(&mut self) -> Result<(), ShownError> {
+        // A recorded address marks a node that this run locks, so none is added in later steps.
         if self.record.step == StepId::Lock {
             for member in &mut self.members {
                 if let Some(node) = &member.node {

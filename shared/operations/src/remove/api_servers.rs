@@ -35,6 +35,8 @@ impl Removal {
         self.api_clients = self.find_api_clients().await.unwrap_or_default();
     }
 
+    /// Finds who uses the API server that stops with the member. Returns `None` if there is no such
+    /// server, or if the control-plane endpoint is unknown.
     async fn find_api_clients(&self) -> Option<ApiClients> {
         let server = self.state.node.dependent_api_server?;
         let candidate = self.candidate();
@@ -96,6 +98,7 @@ impl Removal {
     /// Says what stops working together with the member.
     pub(super) fn dependents_warning(&self) -> Option<String> {
         let (node, view) = (&self.record.node, &self.state.node);
+        // RKE2 and k3s run etcd and the kubelet in one service.
         if view.joins_itself {
             return Some(format!(
                 "The whole server on {node} stops with its member, including the node's kubelet."
@@ -135,7 +138,7 @@ impl Removal {
         let server_host = server.node.rsplit('@').next().unwrap_or_default();
         let is_on_same_node =
             server_host == self.record.node || hosts.iter().any(|host| host == server_host);
-        Endpoint::parse(url, true).is_ok_and(|endpoint| {
+        Endpoint::parse(url, /* default_tls */ true).is_ok_and(|endpoint| {
             hosts.contains(&endpoint.host) || (is_on_same_node && is_loopback(&endpoint.host))
         })
     }
@@ -144,7 +147,8 @@ impl Removal {
     pub(super) fn member_hosts(&self) -> Vec<String> {
         let target = &self.record.target;
         let urls = target.peer_urls.iter().chain(&target.client_urls);
-        let hosts = urls.filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host));
+        let hosts =
+            urls.filter_map(|url| Some(Endpoint::parse(url, /* default_tls */ true).ok()?.host));
         let hosts = hosts.filter(|host| !is_loopback(host));
         Vec::from_iter(std::collections::BTreeSet::from_iter(hosts))
     }
@@ -153,7 +157,8 @@ impl Removal {
     pub(super) fn stale_api_servers(&self) -> Option<Vec<&str>> {
         let hosts = self.member_hosts();
         let is_old = |url: &String| {
-            Endpoint::parse(url, true).is_ok_and(|endpoint| hosts.contains(&endpoint.host))
+            Endpoint::parse(url, /* default_tls */ true)
+                .is_ok_and(|endpoint| hosts.contains(&endpoint.host))
         };
         let servers = self.api_servers.as_ref()?.iter();
         let stale = servers.filter(|server| server.etcd_servers.iter().any(is_old));

@@ -48,6 +48,7 @@ impl Record {
 }
 
 impl Removal {
+    /// Opens a new removal, or reopens the unfinished removal of the same member.
     pub async fn open(environment: Environment, request: Request<'_>) -> Result<Self, ShownError> {
         let Request {
             name,
@@ -86,7 +87,7 @@ impl Removal {
             old_id: candidate.entry().map(|entry| entry.id),
             ..Run::new(Kind::Remove, name)
         };
-        let (node, is_optional) = (candidate.node_name(), candidate.is_joining());
+        let (node, is_node_optional) = (candidate.node_name(), candidate.is_joining());
         let context = environment.context(cluster, run);
         let record = Record {
             target: resolved.target.clone(),
@@ -97,8 +98,9 @@ impl Removal {
                 .is_some_and(|m| m.is_voter() && m.health.is_healthy()),
         };
         let mut removal = Self::new(context, observation, record).await;
+        let may_use_pod = destroyed.is_empty();
         removal
-            .open_node(&resolved, destroyed.is_empty(), is_optional)
+            .open_node(&resolved, may_use_pod, is_node_optional)
             .await?;
         if let Some(node) = &removal.context.node {
             removal.state.compare_files(&removal.context, node).await;
@@ -111,6 +113,7 @@ impl Removal {
         Ok(removal)
     }
 
+    /// Opens an interrupted removal, whose member may already be gone from the list.
     pub(crate) async fn reopen(
         mut environment: Environment,
         run: &Run,
@@ -144,11 +147,12 @@ impl Removal {
         // The journal has a restart policy only once the step `Save` has finished.
         removal.definition = load_definition(&run.folder)?.filter(|_| run.restart_policy.is_some());
         if removal.record.stops_member {
-            let (may_use_pod, is_optional) = (destroyed.is_empty(), false);
+            let (may_use_pod, is_node_optional) = (destroyed.is_empty(), false);
             removal
-                .open_node(&resolved, may_use_pod, is_optional)
+                .open_node(&resolved, may_use_pod, is_node_optional)
                 .await?;
         }
+        // If the run never reached the node, the user confirmed its loss when the run began.
         if removal.machine == MachineAccess::Unreachable
             && (!removal.record.stops_member || !destroyed.is_empty())
         {
@@ -158,6 +162,7 @@ impl Removal {
         Ok(removal)
     }
 
+    /// Builds a removal whose node counts as unreachable until `open_node` has opened it.
     async fn new(mut context: Context, observation: Observation, record: Record) -> Self {
         context.set_peers(&observation, &record.target);
         let stops_first =
@@ -183,12 +188,12 @@ impl Removal {
         }
     }
 
-    /// Opens the member's node. With `is_optional`, one that cannot be changed counts as unreachable.
+    /// Opens the member's node. With `is_node_optional`, one with obstacles counts as unreachable.
     async fn open_node(
         &mut self,
         resolved: &ResolvedTarget,
         may_use_pod: bool,
-        is_optional: bool,
+        is_node_optional: bool,
     ) -> Result<(), ShownError> {
         let (observation, run) = (&self.state.observation, self.context.run());
         let mut nodes = observation.kubernetes.iter().flat_map(|k| &k.nodes);
@@ -206,7 +211,7 @@ impl Removal {
         let is_absent = view.runtime == RuntimeState::Absent
             && view.set_aside_definition.is_none()
             && view.obstacles.is_empty();
-        if is_absent || (is_optional && !view.obstacles.is_empty()) {
+        if is_absent || (is_node_optional && !view.obstacles.is_empty()) {
             return Ok(());
         }
         let mut options = self.context.options.clone();

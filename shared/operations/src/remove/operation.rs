@@ -54,6 +54,7 @@ impl Operation for Removal {
         self.describe_plan()
     }
 
+    /// Returns no steps for a new run that finds neither a member entry nor a node.
     fn steps(&self) -> Steps<Self> {
         let (run, node) = (self.context.run(), self.context.node.clone());
         if run.old_id.is_none() && node.is_none() && run.begun_at.is_none() {
@@ -165,6 +166,7 @@ impl ClusterOperation for Removal {
 
     fn refusals(&self) -> Vec<Refusal> {
         let (candidate, options) = (self.candidate(), &self.context.options);
+        // If a new member has taken the old one's place, nothing is left to remove or to block.
         let mut blockers = match self.runs_successor() {
             true => Vec::new(),
             false => candidate.removal_blockers(self.machine),
@@ -172,12 +174,13 @@ impl ClusterOperation for Removal {
         if self.record.stops_member && self.machine == MachineAccess::Unreachable {
             blockers = vec![self.unreachable_node_refusal()];
         }
-        let names_an_owner = blockers
+        let has_ownership_refusal = blockers
             .iter()
             .any(|blocker| blocker.id == RefusalId::NotOursToChange);
-        if self.has_cluster_api && !self.removals().is_empty() && !names_an_owner {
+        if self.has_cluster_api && !self.removals().is_empty() && !has_ownership_refusal {
             blockers.insert(0, cluster_api_refusal(None));
         }
+        // An RKE2 or k3s server that still runs after its removal joins again.
         if self.state.node.joins_itself && !self.stops_first {
             let sentence = "this server would add itself again, and the cluster needs its vote until it is removed";
             let remedy =

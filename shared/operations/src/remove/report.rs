@@ -13,6 +13,7 @@ use super::Removal;
 use crate::steps::ClusterOperation as _;
 
 impl Removal {
+    /// Builds the summary to confirm, with the failures tolerated before and after the removal.
     pub(super) fn describe_plan(&self) -> Summary {
         let (run, candidate, view) = (self.context.run(), self.candidate(), &self.state.node);
         let (name, member) = (&run.member, candidate.member());
@@ -71,6 +72,7 @@ impl Removal {
         }
     }
 
+    /// Reports the remaining members, and what the user must still change outside etcd.
     pub(super) fn describe_result(&self) -> Report {
         let (run, candidate, options) =
             (self.context.run(), self.candidate(), &self.context.options);
@@ -102,8 +104,8 @@ impl Removal {
         }
         report.warnings.extend(self.dependents_warning());
         report.warnings.extend(self.rejoin_warning());
-        let stale = self.stale_api_servers();
-        match &stale {
+        let stale_api_servers = self.stale_api_servers();
+        match &stale_api_servers {
             _ if self.member_hosts().is_empty() => {}
             None => report.next.push(format!(
                 "No API server's flags could be read. Check that `--etcd-servers` no longer has {}.",
@@ -127,7 +129,7 @@ impl Removal {
             "old_id": run.old_id,
             "voters": quorum.voters,
             "tolerance": quorum.tolerance,
-            "api_servers_with_old_address": stale,
+            "api_servers_with_old_address": stale_api_servers,
         });
         report
     }

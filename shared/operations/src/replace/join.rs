@@ -32,6 +32,7 @@ impl Step<Replacement> for Add {
     }
 
     fn is_done(&self, Replacement { state, .. }: &Replacement) -> bool {
+        // An RKE2 or k3s server adds itself when it starts.
         state.node.joins_itself || (state.entry().is_some() && state.id_to_remove().is_none())
     }
 
@@ -185,6 +186,7 @@ impl Step<Replacement> for Wait {
     }
 }
 
+/// Polls and promotes the new member. Fails on a timeout, a lost quorum or a removed entry.
 async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> {
     let activity = "waiting for the new member";
     let progress = replacement.context.progress(activity, None);
@@ -198,7 +200,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
             return Ok(());
         }
         let awaited = waiting_message(&replacement.state);
-        let is_current = replacement.state.observation.has_current_list();
+        let is_list_confirmed = replacement.state.observation.has_current_list();
         match replacement.state.entry().cloned() {
             // Waiting does not fix wrong data. The next step reports it.
             Some(entry)
@@ -216,7 +218,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
             }
             // An RKE2 or k3s server has yet to add itself, or tries again after the leader dropped it.
             None if replacement.state.node.joins_itself => stop_if_separate(replacement).await?,
-            None if is_current => {
+            None if is_list_confirmed => {
                 return Err(Failure::failed(
                     "the new member is no longer in the member list",
                 ));
@@ -224,6 +226,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
             // The member has not started yet, or the list is unconfirmed during an election.
             _ => {}
         }
+        // Give up only after `ELECTION_SECONDS` in a row without a quorum.
         if may_have_quorum(&replacement.state) {
             election = Retry::for_seconds(ELECTION_SECONDS);
         } else if !election.next_attempt() {
@@ -312,6 +315,7 @@ pub(crate) fn waiting_message(state: &ReplacementState) -> String {
     )
 }
 
+/// Builds the timeout error, with every known reason why the member is not in sync.
 fn timeout_failure(
     Replacement { state, context, .. }: &Replacement,
     awaited: &str,

@@ -26,7 +26,7 @@ use crate::replace::promote::Promotion;
 /// A compaction or a lagging member can prevent the comparison of the members' data for a moment.
 const HASH_ATTEMPTS: u32 = 3;
 
-/// A run that another machine has finished is only closed here after this time.
+/// How long a local journal must be idle before its run can count as finished by another machine.
 const IDLE_SECONDS: i64 = 3600;
 
 /// A stopped member without data, which is to join a recovered cluster.
@@ -74,13 +74,14 @@ struct LocatedMember {
     cluster: Cluster,
     observation: Observation,
     /// The name under which the member was found.
-    named: String,
+    member_name: String,
     located: ResolvedTarget,
     unfinished: Option<Run>,
 }
 
 impl LocatedMember {
-    /// With `takes_over`, an unfinished run called `name` decides which member is meant.
+    /// Finds the member. `takes_over` is set by `resume` and `rollback`: an unfinished run called
+    /// `name` then decides which member is meant.
     async fn locate(
         mut environment: Environment,
         name: &str,
@@ -101,7 +102,7 @@ impl LocatedMember {
                 .and_then(|run| rescue_hint(run, /* is_listed */ false));
             rescue.or_else(|| missing_member_hint(observation, name))
         };
-        let (observation, named, located) =
+        let (observation, member_name, located) =
             target::locate(&cluster, name, resumed_run, hint).await?;
         let cluster_id = ClusterView::new(&observation).answering_cluster();
         if let Some(resumed_run) = resumed_run {
@@ -116,7 +117,7 @@ impl LocatedMember {
             environment,
             cluster,
             observation,
-            named,
+            member_name,
             located,
         })
     }
@@ -162,8 +163,8 @@ impl Replacement {
             );
         }
         let record = state.node.record.as_ref();
-        let recorded = record.and_then(|record| record.aside_dir.clone());
-        match recorded.or(context.run().aside_dir) {
+        let recorded_aside_dir = record.and_then(|record| record.aside_dir.clone());
+        match recorded_aside_dir.or(context.run().aside_dir) {
             Some(path)
                 if continuation == Continuation::Resume && context.options.aside_dir.is_none() =>
             {
@@ -201,6 +202,7 @@ impl Replacement {
         })
     }
 
+    /// Builds the replacement. A run that has not begun gets its member and cluster from `state`.
     pub(super) fn new(
         mut context: Context,
         node: Rc<dyn MemberManager>,
@@ -242,6 +244,8 @@ impl Replacement {
         Self::from_located(found, name, takes_over).await
     }
 
+    /// Opens the member's node, and continues the run in the local journal, if any. Otherwise,
+    /// `takes_over` continues the run that is recorded on the node.
     async fn from_located(
         found: LocatedMember,
         name: &str,
@@ -251,7 +255,7 @@ impl Replacement {
             environment,
             cluster,
             observation,
-            named,
+            member_name,
             mut located,
             unfinished,
         } = found;
@@ -261,7 +265,7 @@ impl Replacement {
             if located.target.name.is_empty() {
                 located.target.name.clone_from(&run.member);
             }
-            // The old data may be partly moved already.
+            // Reuse the run's `--aside-dir`, because part of the old data may be there already.
             if !takes_over && options.aside_dir.is_none() {
                 options.aside_dir.clone_from(&run.aside_dir);
             }
@@ -269,8 +273,15 @@ impl Replacement {
         let mut run = unfinished
             .cloned()
             .unwrap_or_else(|| Run::new(Kind::Node, name));
-        let mut node =
-            open_node(&cluster, &observation, &located, &named, &run, &mut options).await?;
+        let mut node = open_node(
+            &cluster,
+            &observation,
+            &located,
+            &member_name,
+            &run,
+            &mut options,
+        )
+        .await?;
         let mut state =
             ReplacementState::read(&cluster, &*node, observation, located.target).await?;
         if unfinished.is_some() {
@@ -291,17 +302,18 @@ impl Replacement {
     }
 }
 
+/// Opens the member's node for `run`, and stores in `options` how it was reached.
 async fn open_node(
     cluster: &Cluster,
     observation: &Observation,
     located: &ResolvedTarget,
-    named: &str,
+    member_name: &str,
     run: &Run,
     options: &mut Options,
 ) -> Result<Box<dyn MemberManager>, ShownError> {
     // A command that only reads must not take over the helpers of a process that is still running.
     let helper_run = match is_in_use(&options.runs_dir, &run.run)? {
-        true => Run::new(Kind::Node, named).run,
+        true => Run::new(Kind::Node, member_name).run,
         false => run.run.clone(),
     };
     let aside_dir = options.aside_dir.clone();
@@ -309,7 +321,7 @@ async fn open_node(
         settings: cluster.settings(),
         observation,
         target: &located.target,
-        target_name: named,
+        target_name: member_name,
         process: located.process.as_ref(),
         aside_dir: aside_dir.as_deref(),
         run_id: &helper_run,
@@ -442,13 +454,13 @@ fn is_finished_elsewhere(run: &Run, state: &ReplacementState) -> bool {
         .is_some_and(|entry| entry.is_started() && !entry.is_learner);
     let (node, unreadable) = (&state.node, [RefusalId::HelperFailed, RefusalId::NoHelper]);
     let mut obstacles = node.obstacles.iter();
-    let is_read = obstacles.all(|o| !unreadable.contains(&o.refusal));
+    let was_node_read = obstacles.all(|o| !unreadable.contains(&o.refusal));
     let is_clean = node.lock.is_none() && node.record.is_none() && !node.data.in_container_layer;
-    idle > Some(IDLE_SECONDS) && is_voter && state.entry_is_successor() && is_read && is_clean
+    idle > Some(IDLE_SECONDS) && is_voter && state.entry_is_successor() && was_node_read && is_clean
 }
 
-/// The definition in the node's record. After a run has started again with its own new member, the
-/// record describes the previous member until the new one is saved.
+/// Returns the definition in the node's record, if it is for this run and `old_id`. A run that goes
+/// on to replace its own new member changes `old_id`, which makes the record outdated.
 fn saved_on_node(
     record: Option<&RunRecord>,
     run: &str,
@@ -464,11 +476,11 @@ fn was_continued_elsewhere(run: &Run, lock: Option<&LockHolder>) -> bool {
 }
 
 /// A run that was started on another machine, where it may have reached any step.
-fn from_record(record: &RunRecord, named: &str) -> Run {
+fn from_record(record: &RunRecord, member_name: &str) -> Run {
     Run {
         run: record.run.clone(),
         member: record.member.clone(),
-        named: named.to_owned(),
+        named: member_name.to_owned(),
         cluster: record.cluster.clone(),
         old_id: record.old_id,
         stamp: record.stamp.clone(),

@@ -92,7 +92,7 @@ impl Operation for Replacement {
         let is_stored = run.restart_policy.is_some() || self.is_rejoin;
         if let Some(definition) = self.definition.as_ref().filter(|_| !is_stored) {
             self.context.journal()?.save_definition(definition)?;
-            // A run that was taken over from another machine has no journal entries to follow yet.
+            // A run taken over from another machine has no local events yet to append this one to.
             if run.last_at.is_some() {
                 self.context.write_event(Event::saved(definition))?;
             }
@@ -127,9 +127,9 @@ impl ClusterOperation for Replacement {
         refusals::check(&self.state, &self.context.options)
     }
 
-    async fn observe(&mut self, hashes: bool) -> Result<(), Failure> {
+    async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
         let (observation, view) =
-            futures_util::join!(self.context.observe(hashes), self.node.observe());
+            futures_util::join!(self.context.observe(with_hashes), self.node.observe());
         (self.state.observation, self.state.node) = (observation?, view?);
         self.state.unfinished_run = Some(UnfinishedRun::from_run(&self.context.run()));
         Ok(())

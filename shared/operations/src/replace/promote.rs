@@ -33,6 +33,7 @@ pub struct Promotion {
 
 impl Promotion {
     /// Returns a healthy member's unfinished promotion, or a new run if it awaits promotion.
+    /// Returns `None` if there is nothing to promote.
     pub(crate) fn find_or_create_run(
         candidate: &Candidate<'_>,
         given_name: &str,
@@ -147,6 +148,7 @@ impl Operation for Promotion {
         !self.is_voter()
     }
 
+    /// Only closes the run, because a promotion has either not happened or cannot be undone.
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
         let (outcome, reason) = match self.is_voter() {
             true => (

@@ -14,8 +14,9 @@ use super::start::start;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
 
 impl Replacement {
+    /// Builds the summary to confirm, with the failures tolerated before, during and after the run.
     pub(super) fn describe_plan(&self) -> Summary {
-        let (state, candidate, new) = (&self.state, self.candidate(), self.new_start());
+        let (state, candidate, join_settings) = (&self.state, self.candidate(), self.new_start());
         let (view, name) = (&state.node, &state.target.name);
         let healthy = candidate.survivors().count();
         let others = candidate.other_voters().count();
@@ -70,8 +71,8 @@ impl Replacement {
                 "process_text": view.runtime_text,
                 "last_words": view.exit_log_line,
                 "start": start(entry, process),
-                "initial_cluster": new.initial_cluster,
-                "removed_settings": new.removed,
+                "initial_cluster": join_settings.initial_cluster,
+                "removed_settings": join_settings.removed,
                 "tolerance": { "now": now, "meanwhile": during, "after": after },
             }),
             notes: view
@@ -85,7 +86,7 @@ impl Replacement {
         }
     }
 
-    /// The effect of the first step. A member whose settings are not visible may have a dangerous flag.
+    /// Describes the first step, and warns that unread settings may hide `--force-new-cluster`.
     pub(super) fn describe_checks(&self) -> String {
         let place = &self.state.node.place;
         let effect = format!("Check every member and {place}. This changes nothing.");
@@ -105,6 +106,7 @@ impl Replacement {
         }
     }
 
+    /// Reports the new member, the place of the old data, and the members that still need repair.
     pub(super) fn describe_result(&self) -> Report {
         let (state, options, run) = (&self.state, &self.context.options, self.context.run());
         let mut report = Report::new(
@@ -112,7 +114,7 @@ impl Replacement {
             "kubectl-etcd/replace-report/v1",
             Outcome::Replaced,
         );
-        // The broken members are unhealthy or without their files, or `--also-remove` has removed them.
+        // A member is broken if it is unhealthy, lost its files, or was removed by `--also-remove`.
         let mut healthy = state.survivors();
         healthy.retain(|member| member.displaced_database().is_none());
         let others = self.others.iter();

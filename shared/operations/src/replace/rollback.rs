@@ -44,13 +44,13 @@ impl Replacement {
         }
     }
 
-    /// Restores the old member if that is still possible, and returns whether it was.
+    /// Restores the old member after a refusal. Returns false if that is impossible or unsafe.
     pub(super) async fn restore_if_listed(&mut self) -> Result<bool, Failure> {
         if self.is_rejoin || self.restart_hazard().is_some() {
             return Ok(false);
         }
-        // Once the removal has begun, a new observation is required, because the last may still list the
-        // member.
+        // A failed observation only matters once the removal has begun, because the previous
+        // observation may then list a member that is gone.
         if let Err(failure) = self.observe(/* with_hashes */ false).await
             && self.has_begun(StepId::Remove)
         {
@@ -60,6 +60,7 @@ impl Replacement {
             return Ok(false);
         }
         let lock = self.state.node.lock.as_ref();
+        // Without a saved definition or a lock file, this run has not changed the node.
         if self.definition.is_some()
             || lock.is_some_and(|lock| lock.run == self.context.lock_holder.run)
         {
@@ -69,7 +70,7 @@ impl Replacement {
         Ok(true)
     }
 
-    /// Restores the old member if that is still possible, or else withdraws the new one.
+    /// Restores the old member for `rollback` if still possible, or else withdraws the new one.
     pub(super) async fn undo(&mut self) -> Result<(Outcome, String), Failure> {
         self.context.lock_for_rollback().await?;
         self.observe_uncached(/* with_hashes */ true).await?;

@@ -107,7 +107,8 @@ pub(crate) trait MemberOperation: ClusterOperation {
     }
 }
 
-/// Explains why the member `name` cannot be restored once the run has begun to stop it.
+/// Returns a warning if the member lost its files while running and may since have been stopped. A
+/// rollback must not start such a member.
 pub(crate) fn restart_hazard(
     context: &Context,
     name: &str,

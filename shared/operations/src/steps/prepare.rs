@@ -44,6 +44,7 @@ impl<O: ClusterOperation> Step<O> for Observe {
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
         let age = Timestamp::now().duration_since(operation.candidate().view.now());
         let is_refused = Failure::check_refusals(operation.refusals()).is_err();
+        // A refusal may be temporary, and a negative age means that the clock was set back.
         if is_refused || age.is_negative() || age > MAX_OBSERVATION_AGE {
             operation.recheck().await?;
         }

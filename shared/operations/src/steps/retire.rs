@@ -156,7 +156,8 @@ async fn is_listed(operation: &mut impl ClusterOperation, id: MemberId) -> Resul
     Ok(list.iter().any(|member| member.id == id))
 }
 
-/// The alarms of removed members. An alarm without a member (id 0) may concern any member.
+/// Returns the alarms of removed members. An alarm with id 0 may concern any member, so it is
+/// omitted. The result is empty unless a quorum has confirmed the member list.
 pub fn stale_alarms(view: &ClusterView<'_>) -> Vec<Alarm> {
     let mut alarms = view.alarms();
     alarms.retain(|alarm| {

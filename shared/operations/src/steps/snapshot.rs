@@ -138,6 +138,7 @@ pub async fn save_snapshot(
     })
 }
 
+/// Streams a snapshot to the file `to`. The caller must check that the returned checksums match.
 async fn download(
     context: &Context,
     client: &EtcdClient,
