@@ -85,7 +85,7 @@ impl Member {
                 ..Self::default()
             });
         };
-        // With `is_node`, a member that was not observed has no process instead of causing an error.
+        // With `is_node`, an unobserved member has no process instead of causing an error.
         let process = target::find(observation, url, /* is_node */ true)?.process;
         let request = NodeRequest {
             settings: recovery.context.cluster.settings(),

@@ -78,7 +78,7 @@ impl Recovery {
         }
     }
 
-    /// Replays the staged log up to entry `last_index`, and saves etcd's snapshot. Returns the revision.
+    /// Replays the staged log up to `last_index`, and saves etcd's snapshot. Returns the revision.
     pub(super) async fn replay_to_snapshot(
         &self,
         last_index: u64,
@@ -209,7 +209,7 @@ impl Recovery {
             client.authenticate(&login.name, &login.password).await?;
         }
         match client.status().await?.raft_applied_index {
-            // etcd appends entries of its own when it starts, so a complete replay passes `last_index`.
+            // etcd appends its own entries at startup, so a complete replay passes `last_index`.
             applied if applied > last_index => Ok(client),
             applied => Err(workspace.error(
                 "replay the log",
