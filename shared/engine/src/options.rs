@@ -100,6 +100,16 @@ impl Options {
         }
     }
 
+    /// The command that joins a node which is not a member. The member list cannot lead ssh to such a
+    /// node, so the user must fill in its address as well as its name.
+    pub fn join_command_template(&self) -> String {
+        let names_host = |flag: &String| flag.starts_with("--ssh ") && !flag.contains('{');
+        match self.access_flags.iter().any(names_host) {
+            true => format!("{} --ssh USER@ITS-ADDRESS", self.command("node NAME")),
+            false => self.command("node NAME"),
+        }
+    }
+
     pub fn health_command(&self) -> String {
         self.append_flags("kubectl etcd-health".to_owned(), [])
     }

@@ -275,5 +275,5 @@ fn unknown_name_error(observation: &Observation, name: &str) -> ShownError {
     if known.is_empty() {
         return error.with_hint("list the members with `kubectl etcd-health`");
     }
-    error.with_hint(format!("known are: {}", known.join(", ")))
+    error.with_hint(format!("known are: {}. If its node is not a member, also name that with `--ssh` or `--docker-host`.", known.join(", ")))
 }

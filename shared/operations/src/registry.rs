@@ -123,7 +123,7 @@ fn missing_recovery_error(run: &str, stamp: &str, options: &Options) -> ShownErr
          choice A: If the recovered cluster runs, join each other node in turn:\n  {}\n\
          or choice B: If it was never started, recover again. On a node that has \
          member.before-{stamp}, first move `member` aside and give that directory its name:\n  {}",
-        options.command("node NAME"),
+        options.join_command_template(),
         options.command("recover --dry-run"),
     ))
 }

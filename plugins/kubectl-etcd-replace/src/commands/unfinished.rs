@@ -25,7 +25,10 @@ pub async fn continue_run(
         options.choices = options.choices.merge_with_earlier(run.choices.clone());
         options.aside_dir = options.aside_dir.or(run.aside_dir.clone());
         if !access.any_given() {
+            // The journal stores no password.
+            let password = access.etcd.password.take();
             access = stored_access_flags(run)?;
+            access.etcd.password = password;
             options.access_flags = access.to_flags();
         }
     }

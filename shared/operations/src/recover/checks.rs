@@ -9,7 +9,6 @@ use diagnosis::model::{Refusal, RefusalId, Version};
 use diagnosis::recovery::{Evidence, Source};
 use diagnosis::view::ClusterView;
 use engine::{Failure, refuse};
-use node::LOCK_FILE;
 
 use super::Recovery;
 use super::member::Member;
@@ -69,31 +68,6 @@ impl Recovery {
             )),
             _ => Ok(()),
         }
-    }
-
-    /// Refuses if another run has locked a node.
-    pub(crate) fn check_locks(&self) -> Result<(), Failure> {
-        let others = self.reached_nodes().filter(|(_, n)| !self.has_locked(n));
-        let mut locks = others.filter_map(|(_, node)| Some((node, node.view.lock.as_ref()?)));
-        let Some((node, lock)) = locks.next() else {
-            return Ok(());
-        };
-        let refusal = Refusal::new(
-            RefusalId::AnotherReplace,
-            format!(
-                "{} is locked by run {}, which {} started at {}",
-                node.view.place, lock.run, lock.who, lock.since
-            ),
-            format!(
-                "resume that run or roll it back. If neither is possible, remove the file {LOCK_FILE} from the data directory of each node"
-            ),
-        );
-        // Only a recovery can resume without a quorum, so advise a rollback for any other run.
-        let command = match base::stamp::of_recovery(&lock.run) {
-            Some(_) => self.context.options.resume_command(&lock.run),
-            None => self.context.options.rollback_command(&lock.run),
-        };
-        refuse(refusal.with_commands([command]))
     }
 
     /// Refuses if a member fails because of its node or settings, which a recovery does not change.

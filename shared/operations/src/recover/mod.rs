@@ -17,6 +17,7 @@ mod lost_member;
 mod member;
 mod open;
 mod operation;
+mod other_run;
 mod plan;
 mod programs;
 mod record;

@@ -114,7 +114,7 @@ impl Recovery {
                 "These are no longer members and must not start with their old data: {}. To join one \
                  of them again, or a new machine that has its etcd definition and certificates:\n  {}",
                 left_out.join(", "),
-                self.context.options.command("node NAME")
+                self.context.options.join_command_template()
             ));
         }
         if members.len() < 3 {
