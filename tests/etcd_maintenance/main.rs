@@ -11,6 +11,7 @@ mod data;
 mod docker;
 mod filling;
 mod full_quota;
+mod interrupted;
 mod kubeadm;
 mod leader;
 mod passwords;

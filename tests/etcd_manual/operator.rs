@@ -214,6 +214,7 @@ impl<'a> Operator<'a> {
         }
         let is_dry_run = command.contains(" --dry-run");
         let needs_yes = command.starts_with("kubectl etcd-replace")
+            && !command.starts_with("kubectl etcd-replace snapshot")
             && !is_dry_run
             && !command.contains(" --yes");
         self.has_accepted_loss |= LOSS_FLAGS.iter().any(|flag| command.contains(flag));
