@@ -27,7 +27,7 @@ fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
     user.expect(&user.replace("rollback --yes"), 0, &["not started again"]);
     shell(0, "! pgrep -x etcd");
 
-    kill_replacement_at("add");
+    kill_replacement_at("recreate");
     shell(1, "systemctl stop etcd && rm -r /var/lib/etcd/member");
     let recover = format!("recover --dry-run --ssh ubuntu@{}", lab.node(0).address);
     let refusal = user.expect(&user.replace(&recover), 3, &["(another-replace)"]);
