@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the snapshot in an archive, and copies it within the limits.
+//! Extracts the etcd snapshot from a zip or gzip file, within [`MAX_BYTES`] and the free space.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Write as _};

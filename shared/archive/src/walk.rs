@@ -17,7 +17,7 @@ use crate::unpack::{Format, open_zip_entry};
 const PEEK_BYTES: usize = 32 << 10;
 /// Enough for the 64 MiB dictionary of `xz -9`.
 const XZ_MEMORY_KIB: u32 = 72 << 10;
-/// The tar crate keeps long names and extended headers in memory.
+/// Limits long names and extended headers, which the tar crate keeps in memory.
 const TAR_HEADER_BYTES: u64 = 1 << 20;
 const ARCHIVE_SUFFIXES: [&str; 6] = [".tar", ".tar.gz", ".tgz", ".tar.xz", ".txz", ".zip"];
 

@@ -75,7 +75,7 @@ impl Http {
         let what = format!("{method} {path}");
         let is_head = method == Method::HEAD;
         let work = async {
-            let request = self.request(method, path, None)?;
+            let request = self.request(method, path, /* body */ None)?;
             let (parts, body) = self.send(request).await?.into_parts();
             let bytes = self.collect(body, &what).await?;
             match parts.status.as_u16() {

@@ -41,9 +41,9 @@ pub struct CommandLine {
 impl CommandLine {
     /// Fails if etcd's flags are inside one word, or if `sh -c` would not pass new flags on.
     fn check_editable(&self) -> Result<(), ShellCommandError> {
-        let all: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
-        let inline_script = shell_script(&all);
-        let mut scripts = all
+        let all_words: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
+        let inline_script = shell_script(&all_words);
+        let mut scripts = all_words
             .iter()
             .filter(|word| word.contains(" --") || word.contains("etcd -"))
             .chain(&inline_script);
@@ -196,13 +196,13 @@ fn update_flag(words: &mut [String], flag: &str, value: &str) -> bool {
 
 fn remove_flag(words: &mut Vec<String>, flag: &str) {
     let mut kept = Vec::new();
-    let mut all = std::mem::take(words).into_iter().peekable();
-    while let Some(word) = all.next() {
+    let mut all_words = std::mem::take(words).into_iter().peekable();
+    while let Some(word) = all_words.next() {
         match parse_flag(&word) {
             Some((name, inline)) if name == flag => {
                 // `--discovery URL`: the value is the next word; booleans take none.
                 if inline.is_none() && flag != "force-new-cluster" {
-                    all.next_if(|next| !is_flag(next));
+                    all_words.next_if(|next| !is_flag(next));
                 }
             }
             _ => kept.push(word),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Compares the result of a salvage with every input, and names the files with writes that it lacks.
+//! Compares the result of a salvage with every input file, and names the files that show writes
+//! which the result lacks. A log is a write-ahead log, and `inputs.logs[0]` is the most advanced.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
@@ -23,6 +24,8 @@ fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
     let databases = inputs
         .comparable_databases()
         .filter(|_| !inputs.logs.is_empty());
+    // Each bucket list is a version of bbolt's root bucket. Take the index from one that a meta
+    // page points to, or else from one that can belong to the file's last commit.
     let stored_indexes = databases.filter_map(|db| {
         let list = db
             .bucket_lists
@@ -54,7 +57,8 @@ fn writes_after(log: &Log, applied: u64, best_log: &Log) -> impl Iterator<Item =
 }
 
 impl Salvage {
-    /// The number of logged writes that a result at `revision` lacks, and the files that show any loss.
+    /// Returns how many logged writes a result at `revision` may lack, and the files that show a
+    /// loss. Each file gets one reason, so a later check overwrites an earlier one.
     pub(crate) fn omissions(&self, revision: i64) -> (u64, Vec<Omission>) {
         let (inputs, last_index) = (&self.inputs, self.last_index());
         let mut reasons = BTreeMap::new();
@@ -72,10 +76,10 @@ impl Salvage {
         }
         let logs = inputs.logs.iter().chain(&inputs.empty_logs);
         for log in logs.filter(|log| log.has_unreadable_end) {
-            let is_replaced = |other: &Log| {
+            let is_intact_and_newer = |other: &Log| {
                 !other.has_unreadable_end && other.last_term_and_index() > log.last_term_and_index()
             };
-            if !inputs.logs.iter().any(is_replaced) {
+            if !inputs.logs.iter().any(is_intact_and_newer) {
                 let reason = "ends with damaged records, which may hold later writes";
                 reasons.insert(&log.directory, reason.to_owned());
             }
@@ -91,6 +95,7 @@ impl Salvage {
                 0
             };
             let best_log = &inputs.logs[0];
+            // A restore starts the indexes again, so low indexes do not prove that this log is old.
             if applied == 0 && log.is_restored && log.last_index() < best_log.index_before_first {
                 let reason = "begins with a restore, which may be newer than the result";
                 reasons.insert(&log.directory, reason.to_owned());
@@ -109,8 +114,9 @@ impl Salvage {
             .iter()
             .map(|db| (db, db.verified.highest_revision));
         let last_record = self.plan.last_plausible_record;
-        let plausible = last_record.map(|r| (&databases[usize::from(r.database)], r.revision.main));
-        let highest_revisions = verified_revisions.chain(plausible);
+        let plausible_revision =
+            last_record.map(|r| (&databases[usize::from(r.database)], r.revision.main));
+        let highest_revisions = verified_revisions.chain(plausible_revision);
         for (database, highest) in highest_revisions.filter(|(_, highest)| *highest > revision) {
             let origin = match database.has_comparable_indexes {
                 true => "",
@@ -129,8 +135,9 @@ impl Salvage {
         (writes.len() as u64, omissions.collect())
     }
 
-    /// Whether the indexes of `log` can be compared with those of the result. A member that fell far
-    /// behind has no entry in common with the others, but their trees hold some of its puts.
+    /// Whether the indexes of `log` can be compared with those of the result. They can if `log`
+    /// shares a directory or a request with the log chosen for replay (`planned_log`). A lagging
+    /// member's log ends before that one begins, and counts if a newer database holds a put of it.
     fn is_in_history(&self, log: &Log) -> bool {
         let planned_log = &self.inputs.logs[self.plan.log_position.unwrap_or(0)];
         let logs = self.inputs.logs.iter();
@@ -139,11 +146,11 @@ impl Salvage {
             return true;
         }
         let puts: HashSet<_> = log.entries.iter().flat_map(|e| e.request.puts()).collect();
-        let newer = self.inputs.authoritative_databases().filter(|db| {
+        let newer_databases = self.inputs.authoritative_databases().filter(|db| {
             let list = db.bucket_lists.first();
             list.is_some_and(|list| list.consistent_index >= planned_log.index_before_first)
         });
-        let mut records = newer.flat_map(|db| {
+        let mut records = newer_databases.flat_map(|db| {
             let positions = db.verified.tree.records();
             positions.map(|position| &db.pages.records[position])
         });

@@ -2,8 +2,8 @@
 
 //! Decides why a database is large: accumulated objects, rewrites, missing compaction or free pages.
 //!
-//! The thresholds are our own, and `docs/reference/top.md` lists them. History means the old revisions
-//! that a compaction discards.
+//! The thresholds are our own, and `docs/reference/top.md` lists them. History means the old
+//! revisions that a compaction discards. Rates come from a sample: a short watch of all writes.
 
 use std::cmp::Reverse;
 
@@ -33,8 +33,8 @@ const DEFRAG_COMMAND: &str = "kubectl etcd-replace defrag";
 type WeightedConclusion = (u64, Conclusion);
 
 impl Report {
-    /// Sets the conclusions, largest cause first. `most_history` has the objects with the most
-    /// history. Unless `with_kubectl` is set, they suggest no command but the defragmentation.
+    /// Sets the conclusions, largest cause first. `most_history` lists the objects with the most
+    /// history. Without `with_kubectl`, the only suggested command is [`DEFRAG_COMMAND`].
     pub(crate) fn conclude(&mut self, most_history: &[Object], with_kubectl: bool) {
         let rewrites = self
             .rewritten_object(most_history)
@@ -76,7 +76,7 @@ impl Report {
         self.quota_bytes.is_some() && self.file_bytes >= Some(self.quota() / 5 * 4)
     }
 
-    /// Returns the smallest size that is worth a conclusion, whatever its share.
+    /// Returns the size below which even a large share of the database is not worth reporting.
     fn notable_bytes(&self) -> u64 {
         (self.quota() / 10).clamp(1, 32 << 20)
     }
@@ -95,7 +95,7 @@ impl Report {
             .unwrap_or(0.0)
     }
 
-    /// The history that these writes would keep in the database.
+    /// Estimates the history that updates at these rates build up within [`HISTORY_SECONDS`].
     fn expected_history_bytes(&self, rates: Option<Rates>) -> u64 {
         let rates = rates
             .filter(|it| it.writes_per_second * self.sample_seconds.unwrap_or(0.0) >= MIN_WRITES);
@@ -107,6 +107,7 @@ impl Report {
     fn is_accumulating(&self, group: &KeyGroupUsage) -> bool {
         let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
         let Some(bytes) = group.current_bytes else {
+            // The size is unknown, so only the number of objects can decide.
             return group.objects >= 10 * MANY_OBJECTS;
         };
         let is_large =
@@ -279,7 +280,7 @@ impl Report {
         applies.then(|| (free, conclusion(Cause::FreePages, &text, command)))
     }
 
-    /// Reports unexplained space as the history of deleted keys, which a member does not list.
+    /// Attributes unexplained space to the history of deleted keys, which etcd's API does not list.
     fn deleted_history(&self) -> Option<WeightedConclusion> {
         let other = self
             .other_bytes
@@ -323,8 +324,11 @@ fn dominant_namespace<'a>(
     resource: &'a Resource,
     weight: &dyn Fn(&KeyGroupUsage) -> u64,
 ) -> (&'a KeyGroupUsage, Option<&'a str>) {
-    let most = weight(&resource.total) / 4 * 3;
-    let namespace = resource.namespaces.iter().find(|it| weight(it) > most);
+    let three_quarters = weight(&resource.total) / 4 * 3;
+    let namespace = resource
+        .namespaces
+        .iter()
+        .find(|it| weight(it) > three_quarters);
     namespace.map_or((&resource.total, None), |it| (it, Some(it.name.as_str())))
 }
 

@@ -2,7 +2,8 @@
 
 //! Splits keys into resource, namespace and name.
 //!
-//! A root is an API server's `--etcd-prefix`, such as `/registry/`.
+//! A root is an API server's `--etcd-prefix`, such as `/registry/`. A segment is one component of a
+//! key with its final slash, such as `pods/`.
 
 use etcd_files::format::resource_of;
 
@@ -109,7 +110,7 @@ impl KeyRoots {
 }
 
 impl KeyParts<'_> {
-    /// The name that kubectl accepts.
+    /// Returns the resource's name as kubectl accepts it, or `None` for a key outside Kubernetes.
     pub fn resource(&self) -> Option<String> {
         // `resource_of` takes a whole key, so add the default root and a placeholder for the object's name.
         let key = [b"/registry/", &self.prefix[self.root_bytes?..], b"name"].concat();

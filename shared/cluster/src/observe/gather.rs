@@ -43,7 +43,7 @@ pub struct ObserveOptions {
     pub investigate: Option<Arc<tokio::sync::Notify>>,
     /// Forces a measurement of this length, even without signs of slowness.
     pub sample: Option<Duration>,
-    /// The cache of the previous run's metrics.
+    /// The metrics that the previous health check saved.
     pub samples: Option<SampleCache>,
     /// Whether to probe only the known members and those they list, ignoring the processes' flags.
     pub only_known: bool,
@@ -106,7 +106,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     );
     let notes = named::unresponsive_url_notes(&unresponsive, &members);
     collector.notes.extend(notes);
-    // Without an answer there is no list to compare a node with, and the notes report its failure.
+    // Add the nodes that the user named and that match no member. This needs a member's answer.
+    // Without one, only the notes report those nodes' failures.
     if members.iter().any(MemberObservation::answered) {
         members.extend(named::unmatched_nodes(
             &expected.named.nodes,
@@ -135,7 +136,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         if let Some((_, hash)) = hashes.find(|(url, _)| Some(url.to_string()) == member.endpoint) {
             member.hash_kv = hash.clone();
         }
-        // If this run took only one sample, compare it with the previous run's.
+        // If only one metrics sample was taken, compare it with the one from the previous check.
         if let (Some(cache), Some(id)) = (&options.samples, member.id())
             && let Probe::Answered { value, .. } = &mut member.metrics
             && value.before.is_none()
@@ -159,6 +160,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         kubernetes: collector.kubernetes,
         manifest_folders,
     };
+    // Measure the members if `options` calls for it. If their data differs, request more hashes.
     super::window::add(&mut observation, &listeners, &collector.responses, options).await;
     if !options.without_hash {
         super::history_hashes::add(&mut observation, &collector.prober, &collector.responses).await;
@@ -181,7 +183,7 @@ struct Collector {
     response_receiver: mpsc::UnboundedReceiver<FirstResponse>,
     probes: Vec<EndpointProbes>,
     hashes: Vec<(Endpoint, Probe<HashKv>)>,
-    /// When the revisions are fixed at the latest. The first answer sets it.
+    /// The latest time at which `hash_revisions` is chosen. The first answer sets it.
     hash_deadline: Option<Instant>,
     /// The revision for HashKV of each cluster that answers, once they are fixed.
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
@@ -221,14 +223,15 @@ impl Collector {
         })
     }
 
-    /// Probes the initial endpoints and the members that they list, until all probes and sources have finished.
+    /// Probes the initial endpoints and the members that they list. Returns once all probes, the
+    /// search for etcd processes and the Kubernetes query have finished.
     async fn run(&mut self, mut access: Access) {
         for seed in access.seeds {
             self.probe(seed);
         }
         self.probe_members(&access.expected.members);
         let mut kubernetes = access.kubernetes.take();
-        let mut processes_open = true;
+        let mut awaits_processes = true;
         loop {
             // A queued response can start more probes, so record it before testing for the end.
             while let Ok(response) = self.response_receiver.try_recv() {
@@ -238,11 +241,11 @@ impl Collector {
             let needs_hash_revision =
                 self.wants_hashes && self.hash_revisions.is_none() && hash_deadline.is_some();
             let is_idle = self.tasks.is_empty() && !needs_hash_revision;
-            if is_idle && !processes_open && kubernetes.is_none() {
+            if is_idle && !awaits_processes && kubernetes.is_none() {
                 break;
             }
             // The probes are done, so stop waiting for the Docker engines of unreachable hosts.
-            if is_idle && processes_open {
+            if is_idle && awaits_processes {
                 access.silent_hosts.mark_silent(self.silent_hosts());
             }
             if needs_hash_revision && self.pending == 0 {
@@ -271,9 +274,9 @@ impl Collector {
                     }
                 }
                 Some(response) = self.response_receiver.recv() => self.record_response(response),
-                result = access.processes.recv(), if processes_open => match result {
+                result = access.processes.recv(), if awaits_processes => match result {
                     Some(result) => self.record_process(result),
-                    None => processes_open = false,
+                    None => awaits_processes = false,
                 },
                 result = kube => {
                     self.record_kubernetes(result);
@@ -377,7 +380,7 @@ impl Collector {
         for answer in result.answers {
             let mut probes = self.probes.iter_mut();
             if let Some(old) = probes.find(|old| old.endpoint == answer.endpoint) {
-                // Keep the first metrics, from which the traffic of a silent member is measured.
+                // Keep the earlier metrics, which `peer_traffic::measure` uses as its baseline.
                 let metrics = std::mem::take(&mut old.metrics);
                 *old = EndpointProbes { metrics, ..answer };
             }
@@ -404,8 +407,8 @@ impl Collector {
     fn record_process(&mut self, result: SourceResult<ProcessObservation>) {
         match result {
             SourceResult::Found(process) => {
-                // The first engine to respond may have a member that formed its own cluster and lists
-                // no others.
+                // Probe every process's endpoints. The member that was found first may have formed
+                // its own cluster, and then lists no others.
                 if self.probes_process_endpoints {
                     for endpoint in endpoints_from_config(&process.config) {
                         self.probe(endpoint);

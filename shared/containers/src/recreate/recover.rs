@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Completes or rolls back a re-creation that was interrupted. The [parent module](super) describes
-//! the steps, and the temporary container names that record them.
+//! Completes or rolls back an interrupted run, which is one attempt to re-create a container. The
+//! [parent module](super) describes the steps, and the temporary names that record them. A
+//! container with `--rm` vanishes when it stops, so a run first creates a stopped *copy* of it.
 
 use std::time::Duration;
 
@@ -88,7 +89,7 @@ pub(super) async fn remove_orphans(engine: &Engine, finished_run: &OldContainerN
     }
 }
 
-/// Names the unstarted replacements and `--rm` copies with `finished_run`'s container and machine.
+/// Names the unstarted replacements and copies whose name and machine match `finished_run`.
 fn orphans(list: &[Value], finished_run: &OldContainerName) -> Vec<String> {
     let is_same_origin =
         |name: &str, machine: &str| name == finished_run.name && machine == finished_run.machine_id;
@@ -259,7 +260,7 @@ async fn complete(engine: &Engine, old: &OldContainerName) -> Result<(), EngineE
 /// crashing container that restarted just before it was stopped.
 const START_MARGIN: Duration = Duration::from_secs(60);
 
-/// Returns whether someone started a kept container after it was replaced at `time`.
+/// Returns whether someone started an old container after it was replaced at `time`.
 pub fn ran_since(container: &Value, time: &str) -> bool {
     let started = container.pointer("/State/StartedAt");
     let started = started.and_then(Value::as_str).map(str::parse::<Timestamp>);

@@ -62,14 +62,14 @@ impl Procedures for Rancher {
         self.token_backup_note
     }
 
-    /// RKE2 has etcdctl in its etcd pod.
+    /// Tells k3s users to install etcdctl. RKE2 has it in its etcd pod.
     fn etcdctl_note(&self) -> Option<&'static str> {
         (self.program == K3S.program)
             .then_some(" k3s does not include etcdctl, so first install it where the command runs.")
     }
 
-    /// The renewal follows docs/cli/certificate.md in k3s-io/docs, and docs/security/certificates.md in
-    /// rancher/rke2-docs.
+    /// Warns that the steps are untested. The certificate renewal follows docs/cli/certificate.md
+    /// in k3s-io/docs, and docs/security/certificates.md in rancher/rke2-docs.
     fn caveat(&self) -> Option<String> {
         Some(format!("\nWe have not run these steps on {}.", self.name))
     }

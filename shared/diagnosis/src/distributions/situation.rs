@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The facts from which a procedure builds its commands.
+//! The facts from which a distribution's printed repair and removal commands are built.
 
 use base::shell::quote;
 
@@ -76,7 +76,7 @@ pub struct RemovalContext<'a> {
     target: &'a Target,
     peer: Option<&'a MemberView<'a>>,
     pub(super) join_command: String,
-    /// `None` if the member never started, or if a successor already uses its name.
+    /// The member's Node name. `None` if it never started, or a successor has the member's name.
     pub(super) old_node: Option<&'a str>,
 }
 
@@ -116,8 +116,9 @@ impl<'a> RemovalContext<'a> {
         host(self.target.peer_urls.first()?)
     }
 
-    /// Returns the old node's name if it is certain. `old_node` can be a guess from the member's name, such
-    /// as kubespray's `etcd1`, and another host may have that name.
+    /// Returns `old_node`, unless it is only a guess from the member's name, such as kubespray's
+    /// `etcd1`, which another host may have. It is certain if the distribution names members after
+    /// nodes, if it differs from the member's name, or if that Node has the member's address.
     pub(super) fn known_old_node(&self) -> Option<&'a str> {
         let observation = self.view.observation;
         let mut nodes = observation.kubernetes.iter().flat_map(|it| &it.nodes);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Turns the blockers of a replacement or a removal into advice.
+//! Advises replacing or removing a member, or explains a blocker: a reason for which that command
+//! would refuse. A member is `listed` if it is in the cluster's member list.
 
 use base::shell::quote;
 
@@ -61,6 +62,7 @@ impl<'a> ClusterView<'a> {
                 }
             },
         };
+        // If the distribution has its own way to replace a member, advise that instead.
         if let Some(procedure) = candidate.distribution_procedure() {
             return finding
                 .with_remedy(procedure.text)
@@ -88,7 +90,7 @@ impl<'a> ClusterView<'a> {
         self.offer_retirement(finding, member)
     }
 
-    /// Adds the alternative to a replacement, if the member has already been removed.
+    /// Offers to retire the machine instead, if its member has already been removed.
     fn offer_retirement(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
         if member.listed().is_some() || !member.was_removed() {
             return finding;
@@ -183,8 +185,8 @@ impl<'a> ClusterView<'a> {
         let (first, rest) = broken.split_first()?;
         let mut candidate = self.candidate(first);
         candidate.also_remove = rest.iter().map(|m| m.cli_name()).collect();
-        let own_blocker = |m: &&MemberView<'_>| self.candidate(m).has_target_blocker();
-        if first_blocker(&candidate).is_some() || rest.iter().any(own_blocker) {
+        let has_own_blocker = |m: &&MemberView<'_>| self.candidate(m).has_target_blocker();
+        if first_blocker(&candidate).is_some() || rest.iter().any(has_own_blocker) {
             return None;
         }
         let mut commands = vec![self.replace_command(first, &candidate.also_remove)];
@@ -213,7 +215,7 @@ impl<'a> ClusterView<'a> {
         self.commands().with_access_flags(command)
     }
 
-    /// Whether the access in use cannot reach the member's node.
+    /// Whether a repair needs `--ssh`, because the current access method cannot act on the node.
     pub(super) fn needs_ssh(&self, member: &MemberView<'_>) -> bool {
         let distribution = self.observation.distribution();
         match self.observation.access.via {

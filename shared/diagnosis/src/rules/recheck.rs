@@ -17,14 +17,15 @@ const MAX_ELECTION_MS: u64 = 50_000;
 /// Allows for etcd's startup, and for the timeouts that pass between a probe and the end of a check.
 const START_MARGIN: Duration = Duration::from_secs(15);
 
-/// How long to wait before observing again, if a majority runs but may not have had the time to elect
-/// a leader. A restarted member serves nothing until then, so only its process shows this.
+/// Returns how long to wait before observing again, if a majority runs but may not have had time to
+/// elect a leader. A restarted member answers nothing until then, so its start time is used.
 pub fn election_wait(observation: &Observation) -> Option<Duration> {
     let view = ClusterView::new(observation);
     let running = view.voters().filter(|it| {
         it.answers_as_listed
             || (it.process_state() == ProcessState::Running && !it.has_lost_its_data())
     });
+    // Waiting is pointless if there is a quorum (`may_start_members`), or too few voters run.
     if view.may_start_members() || running.clone().count() < view.quorum.quorum {
         return None;
     }
@@ -52,7 +53,7 @@ pub fn is_needed(observation: &Observation) -> bool {
         .any(|it| has_stalled || it.metrics.is_none_or(|metrics| has_changed(&view, metrics)))
 }
 
-/// Whether the two samples show an election, a lost or regained leader, or a peer that returned.
+/// Whether the metrics changed by an election, a lost or regained leader, or a returning peer.
 fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
     let differs = |name: &str| {
         metrics.before.as_ref().and_then(|it| it.values.get(name)) != metrics.now.values.get(name)
@@ -85,6 +86,7 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
                 true => (old_metrics.before.clone(), old_metrics.earlier.clone()),
                 false => (Some(old_metrics.now.clone()), old_metrics.before.clone()),
             };
+            // `Lifetime` means that the two samples cannot be compared, as after a restart.
             let is_same_process = window(value) != Window::Lifetime;
             is_valid &= is_same_process;
             if let Some(measurement) = &mut member.measurement {

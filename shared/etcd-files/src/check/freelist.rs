@@ -57,6 +57,7 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         let why = format!("it claims {count} pages, more than it can hold");
         return report_broken(why, Vec::new());
     }
+    // Mark the list's own pages as in use. `set` returns false if a page already is.
     for list_page in page..page + pages {
         if !context.visited.set(list_page) {
             let kind = FaultKind::MultipleReferences { cycle: false };
@@ -105,7 +106,7 @@ fn check_entries(
     }
 }
 
-/// Logs a fault of `page`, or only counts it once the log is full, since every page could have one.
+/// Records a fault of `page`. Every page could have one, so a full `faults` only counts it.
 fn report_page(context: &WalkContext<'_>, faults: &mut FaultLog, page: u64, kind: FaultKind) {
     match faults.is_full() {
         true => faults.count(&kind),

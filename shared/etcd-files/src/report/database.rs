@@ -40,7 +40,7 @@ pub struct DbReport {
 }
 
 impl DbReport {
-    /// Adds a fault that was found after the walk.
+    /// Adds a fault that was found after the pages were checked, and updates the verdict.
     pub(crate) fn add_fault(&mut self, fault: Fault) {
         let name = fault.kind.name().to_owned();
         *self.fault_counts.entry(name).or_default() += 1;
@@ -124,7 +124,6 @@ impl Sizes {
     }
 }
 
-/// The space used by a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct BucketUse {
     pub name: String,
@@ -152,9 +151,9 @@ pub struct LostData {
     /// The number of those keys that lost only history, because a newer revision is readable or the
     /// newest lost one is a deletion.
     pub history_only_keys: u64,
-    /// The remaining Kubernetes keys by resource, largest count first.
+    /// The Kubernetes keys that lost their current value, by resource, largest count first.
     pub resources: Vec<LostResource>,
-    /// A sample of the remaining keys that do not belong to Kubernetes.
+    /// A sample of the keys outside Kubernetes that lost their current value.
     pub other_keys: Vec<String>,
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decodes the requests in a log's entries. The log does not record whether they took effect.
+//! Decodes the requests in a write-ahead log, which does not record whether they took effect.
 
 use prost::Message;
 
@@ -13,7 +13,6 @@ use super::record::{FullEntry, RecordKind};
 use crate::source::Source;
 use crate::window::ReadAheadBuffer;
 
-/// The request in one entry.
 #[derive(Default)]
 pub(crate) struct Request {
     /// Includes both branches of a transaction.
@@ -42,7 +41,7 @@ pub(crate) enum Write {
 /// writes every object without a lease in this way.
 pub(crate) struct SimpleWrite {
     pub(crate) key: Vec<u8>,
-    /// The revision that the key must have, which is 0 if it must not exist.
+    /// The mod revision that the key must have (0: it must not exist). `None` for a plain put.
     pub(crate) if_revision: Option<i64>,
 }
 
@@ -64,8 +63,8 @@ impl Write {
     }
 }
 
-/// Visits the entries after index `after` in the first `used_bytes` of a segment. Returns `None` if
-/// they cannot be read.
+/// Visits the entries after raft index `after` in the first `used_bytes` of `segment`, which is one
+/// WAL file. Returns `None` if they cannot be read.
 pub(crate) fn read_requests(
     segment: &dyn Source,
     used_bytes: u64,

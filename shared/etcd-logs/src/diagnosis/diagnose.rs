@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Sorts the problems that a scan found into a root cause, its symptoms, and independent, minor and
-//! resolved findings. A signature describes a known problem, and a hit summarizes its lines in the log.
-//! A signature that is marked `echo` is usually a symptom, and a lower rank is closer to the cause.
+//! resolved findings. A signature describes a known problem, and a hit summarizes its lines in the
+//! log. A signature marked `echo` is usually a symptom, and a lower rank is closer to the cause. A
+//! run lasts from one start of etcd to the next. Its exit lines report its abnormal end.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -26,7 +27,7 @@ const FLAPPING_WINDOW: SignedDuration = SignedDuration::from_mins(15);
 /// A problem explains an exit that gives no reason only if it was logged at most this long before.
 const EXIT_CAUSE_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 
-/// A log without a start and with fewer lines than this was cut out of a longer one.
+/// A log that shows no start of etcd and has fewer lines than this counts as an excerpt.
 const EXCERPT_LINES: u64 = 100;
 
 /// A rejected peer retries many times a second, so it soon reaches this count.
@@ -50,8 +51,8 @@ impl Catalogue {
         self.diagnose_hits(scan, &self.triage(scan, |hit| is_rejected_probe(hit, scan)))
     }
 
-    /// Like [`Self::diagnose`], but for a log that the user saved. A short excerpt may show only
-    /// one of many rejected connections, so they are not dismissed as health checks there.
+    /// Like [`Self::diagnose`], but for a log that the user saved. In a short excerpt, a few
+    /// rejected connections may stand for many, so they are not dismissed as health checks.
     pub(super) fn diagnose_selection(&self, scan: &Scan) -> LogDiagnosis {
         let is_discounted = |hit: &Hit| !is_excerpt(scan) && is_rejected_probe(hit, scan);
         self.diagnose_hits(scan, &self.triage(scan, is_discounted))

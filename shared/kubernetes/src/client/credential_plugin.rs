@@ -29,7 +29,7 @@ struct Status {
     client_key_data: Option<String>,
 }
 
-/// Runs the plugin once and stores its credentials in `user`. An error never contains its stdout.
+/// Runs the plugin once and stores its credentials in `user`. Errors omit its secret stdout.
 pub async fn fetch(program: &str, exec: ExecConfig, user: &mut AuthInfo) -> Result<(), String> {
     if exec.interactive_mode == Some(ExecInteractiveMode::Always) {
         return Err(format!("{PLUGIN} requires an interactive login"));

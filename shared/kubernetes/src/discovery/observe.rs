@@ -35,7 +35,6 @@ const APPLICATION_SELECTORS: &[&str] = &[
     "etcd_cluster",
 ];
 
-/// Everything that was found through the API.
 #[derive(Clone, Debug)]
 pub struct ApiDiscovery {
     pub observation: KubernetesObservation,
@@ -53,7 +52,8 @@ pub async fn observe(
     let mut notes = Vec::new();
     let mut objects = list_objects(target, namespace, &mut notes).await?;
     let mut discovery = discover(&objects);
-    // The source "none" is the fallback. It has endpoints if it assumes etcd on the control-plane nodes.
+    // `discover` reports the source "none" if it recognises no etcd. That result still has
+    // endpoints if it assumes that etcd runs on the control-plane nodes.
     let has_own_etcd = discovery
         .as_ref()
         .is_some_and(|found| found.source != "none" || !found.deployment.endpoints.is_empty());

@@ -53,7 +53,7 @@ impl fmt::Display for SettingSource {
 #[derive(Clone)]
 pub struct RancherServer {
     pub distribution: Distribution,
-    /// `config.yaml.d`.
+    /// The directory of further configuration files, normally `config.yaml.d`.
     pub drop_in_directory: String,
     /// Whether Rancher provisioned the node, and therefore owns its configuration.
     pub is_provisioned_by_rancher: bool,
@@ -149,7 +149,6 @@ impl RancherServer {
         Ok(())
     }
 
-    /// A server without any settings.
     pub fn with_defaults(distribution: Distribution) -> Self {
         Self {
             distribution,
@@ -226,8 +225,8 @@ impl RancherServer {
             .unwrap_or(K3S_DEFAULT_JOIN_PORT)
     }
 
-    /// The etcd configuration that the server generated last. While `server/db/etcd` is moved aside,
-    /// the newest moved copy still identifies the member.
+    /// Reads the etcd configuration that the server writes to `server/db/etcd/config`. If that
+    /// directory was moved aside, reads a moved copy. Returns `None` if no copy is readable.
     pub async fn etcd_config(&self, machine: &dyn Machine) -> Option<EtcdConfig> {
         let directory = self.data_path("server/db");
         let mut names = machine.list(&directory).await.ok()?;
@@ -256,8 +255,8 @@ impl RancherServer {
         None
     }
 
-    /// Derives the member's identity if no generated configuration is left: the node's name and its
-    /// address, which by default is that of the default route.
+    /// Derives the member's name and URLs, for when [`Self::etcd_config`] finds nothing. It uses
+    /// the node's name and its address, which by default is that of the default route.
     pub async fn etcd_config_without_data(&self, machine: &dyn Machine) -> EtcdConfig {
         let host = machine.read_text("/proc/sys/kernel/hostname").await;
         let host = host.as_deref().unwrap_or_default().trim();

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Inspects a member's data with the node helper, and reports the obstacles that would prevent
-//! setting it aside (renaming it), such as mount points, symbolic links and a read-only disk.
+//! setting it aside (renaming it), such as mount points, symbolic links and a read-only disk. A
+//! parameter named `place` describes the member in messages.
 
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
@@ -16,7 +17,8 @@ use crate::{NodeError, RunRecord};
 /// Linux's error number for a full disk.
 const ENOSPC: i32 = 28;
 
-/// The state of a member's data, with the lock and the run record beside it.
+/// The state of a member's data, and the two files that an operation keeps in the data directory:
+/// its lock, and the record from which it can be resumed.
 #[derive(Clone, Debug, Default)]
 pub struct DataInspection {
     pub view: DataView,
@@ -27,7 +29,6 @@ pub struct DataInspection {
 }
 
 impl DataInspection {
-    /// An inspection that has found nothing yet.
     pub fn new(paths: &DataPaths) -> Self {
         let mut inspection = Self::default();
         inspection.view.data_dir = paths.data_dir.clone();
@@ -67,9 +68,9 @@ pub async fn inspect(
         }
     }
     if let Some(aside) = &paths.aside_dir {
-        let (usage, found) = aside_dir::check(aside, paths, &lines, &aside_lines, place);
+        let (usage, aside_obstacles) = aside_dir::check(aside, paths, &lines, &aside_lines, place);
         view.aside = Some(usage);
-        obstacles.extend(found);
+        obstacles.extend(aside_obstacles);
     }
     obstacles.extend(tls_files::check_missing(runner, &paths.tls_files).await?);
 

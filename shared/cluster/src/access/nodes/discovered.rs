@@ -22,7 +22,7 @@ pub struct DiscoveredNode {
     pub installation: Option<Installation>,
     /// The node name, member name and addresses, as far as they are known.
     pub(crate) names: Vec<String>,
-    /// Whether only the member list led to this node. It is not found once its member is removed.
+    /// Whether only etcd's member list named this node, so that removing its member hides it.
     pub is_from_member_list: bool,
 }
 
@@ -80,7 +80,7 @@ impl DiscoveredNodes {
         lock(&self.dial_failures).push((endpoint, error));
     }
 
-    /// Clears the dial failures and the early samples before a new discovery.
+    /// Forgets the previous discovery's dial failures and metric samples.
     pub(crate) fn clear_dial_results(&self) {
         lock(&self.dial_failures).clear();
         self.early_samples().clear();

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the members and their nodes through the Kubernetes API, or in the cache if it is down.
+//! Finds the members and their nodes through the Kubernetes API. If the API is down, uses the
+//! `Topology` (members and addresses) that an earlier command cached.
 
 use std::time::Duration;
 
@@ -97,7 +98,8 @@ impl Opener {
         })
     }
 
-    /// Lists the nodes if there is a pattern to expand. Otherwise Kubernetes only adds to the report.
+    /// Lists the nodes if a pattern such as `{address}` needs them. Otherwise returns no nodes, and
+    /// leaves the Kubernetes query running for the report.
     pub(super) async fn known_nodes(
         &mut self,
         has_pattern: bool,

@@ -19,7 +19,6 @@ const MAX_ATTEMPTS: u32 = 4;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(350);
 
-/// Delivers the result of the Kubernetes query.
 pub(super) type KubeReceiver = mpsc::UnboundedReceiver<SourceResult<KubernetesObservation>>;
 
 /// The API client, and what was discovered with it.
@@ -27,12 +26,12 @@ pub(super) type ApiResponse = (Arc<KubeTarget>, ApiDiscovery);
 
 /// A query of the Kubernetes API that runs in the background.
 pub(super) struct KubeTask {
-    /// The server's address.
+    /// The API server's address.
     pub server: String,
     result: JoinHandle<Result<ApiResponse, KubeError>>,
     /// Caps the wait for the result. The caller lowers it after finding that etcd has no quorum.
     pub max_wait: Duration,
-    /// The time from which timeouts are measured.
+    /// The time from which timeouts are measured. `None` until a required query has logged in.
     started_at: watch::Receiver<Option<Instant>>,
 }
 
@@ -87,7 +86,7 @@ impl KubeTask {
         }
     }
 
-    /// Whether the query is still running `limit` after the login.
+    /// Whether the query is still running `limit` after `started_at`.
     pub async fn takes_longer_than(&mut self, limit: Duration) -> bool {
         let Some(began) = self.wait_for_start_time().await else {
             return false;

@@ -139,7 +139,7 @@ fn latency_finding(
         .finding(member.subject(), cause)
         .with_severity(*severity)
         .with_member_evidence("metrics", member, evidence);
-    // A disk this slow explains why the member is unhealthy or slow.
+    // A disk this slow explains why the member is unhealthy or slow, so rank it as a cause.
     let is_affected = !member.health.is_healthy() || member.responds_slowly();
     if is_affected && *severity >= Severity::Warning {
         finding.rank = rank::CAUSE + 5;

@@ -50,7 +50,7 @@ fn remove(path: &CStr) -> Result<()> {
         FileType::RegularFile => return rustix::fs::unlinkat(cwd, path, AtFlags::empty()),
         _ => return Err(Errno::NOTDIR),
     }
-    remove_children(cwd, path, stat.st_dev, 0)?;
+    remove_children(cwd, path, stat.st_dev, /* depth */ 0)?;
     rustix::fs::unlinkat(cwd, path, AtFlags::REMOVEDIR)
 }
 

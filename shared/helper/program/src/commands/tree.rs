@@ -39,7 +39,7 @@ pub fn run(args: Command) -> i32 {
             stat => stat?,
         };
         let directory = files::open_directory(rustix::fs::CWD, root)?;
-        walk.visit_directory(directory, &mut path, stat.st_dev, 0)
+        walk.visit_directory(directory, &mut path, stat.st_dev, /* depth */ 0)
     })();
     let line = Line::new("tree").text("path", root.to_bytes());
     match walked {

@@ -110,7 +110,7 @@ pub(super) async fn recovery_run(
         ProcessKind::DockerContainer => container_context(machine, process)
             .await?
             .host_path(configured)?,
-        // Every check pays for this read, so the mounts of a pod or a unit are not looked up.
+        // Every health check runs this, so skip the cost of looking up a pod's or unit's mounts.
         ProcessKind::Pod | ProcessKind::LocalProcess => configured.to_owned(),
     };
     let path = format!("{data_dir}/{}", StorageFacts::LOCK_FILE);
@@ -193,7 +193,8 @@ async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Opti
     })
 }
 
-/// Checks that `user` can use etcd's files. Others, such as `lost+found`, do not matter.
+/// Finds a file of etcd or a parent directory that `user` cannot use. Other files, such as
+/// `lost+found`, do not matter. Returns `None` if `find` fails.
 async fn ownership(
     machine: &dyn Machine,
     data_dir: &str,
