@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Restores the old container after a failed or interrupted re-creation.
+//! A *run* is one re-creation. It keeps the old container under a temporary name. A container with
+//! `--rm` disappears when it stops, so a stopped *copy* under that name keeps its settings.
 
 use std::time::Duration;
 
@@ -172,7 +174,7 @@ async fn restore_auto_removed(
 ) -> Result<(), EngineError> {
     let copy = temporary_old_name(old);
     let existing = if_exists(engine.inspect_named(&old.name).await)?;
-    // If it has run, it needs no request. Otherwise an earlier rollback may have left it half done.
+    // A container that has run is complete. One that never ran may lack networks from its request.
     let has_run = existing
         .as_ref()
         .is_some_and(|container| run_state(container) != RunState::Unused);

@@ -4,6 +4,8 @@
 //!
 //! The *source* is a database, called the *base*, and optionally a member's write-ahead log that is
 //! replayed on top of it. A *salvage* rebuilds a database from damaged files.
+//! A member's `history` says whether its files and the source's come from one uninterrupted
+//! cluster. The members are *split* if their histories or databases differ.
 
 use super::candidate::{Candidate, Database, Lineage, Log, Role};
 use super::loss::{Loss, Uncertainty};
@@ -32,7 +34,7 @@ pub struct Evidence {
     pub earlier_revision: i64,
     /// The file given with `--snapshot`.
     pub snapshot: Option<Database>,
-    /// If there is one, it is the source.
+    /// The facts about a salvage. If set, the salvaged database is always the source.
     pub salvage: Option<SalvageFacts>,
     /// The position in `candidates` of the member given with `--source`.
     pub requested_source: Option<usize>,
@@ -58,7 +60,7 @@ pub enum BaseData {
 
 impl Evidence {
     /// The data to restore: the log with the highest term and then index that can be replayed,
-    /// unless a database is further ahead.
+    /// unless a database is further ahead. A salvage or `--snapshot` wins. `None` if nothing fits.
     pub fn source(&self) -> Option<Source> {
         let without_log = |base| Source { base, log: None };
         if self.salvage.is_some() {
@@ -120,9 +122,10 @@ impl Evidence {
                 .then(|| source(BaseData::Snapshot));
         }
         let owners = self.candidates.iter().enumerate();
-        let fitting = owners.filter_map(|(other, owner)| {
+        let database_ranks = owners.filter_map(|(other, owner)| {
             let applied = owner.database?.applied_index;
-            // Above its commit index, a stale log can hold other entries than the database applied.
+            // Above its commit index, `log` may differ from what the database applied. That is
+            // ruled out if the owner's log ends in the same term, or if `log` has every write.
             let is_same_history = applied <= log.commit
                 || owner
                     .log
@@ -134,8 +137,8 @@ impl Evidence {
             let rank = (owner.is_database_verified, other == member, applied, other);
             (fits && is_related).then_some(rank)
         });
-        // Prefer a verified database, then a replay of the whole log, and only then an unverified database.
-        match fitting.max() {
+        // Prefer a database that its owner's log confirms, then a full replay, then any other.
+        match database_ranks.max() {
             Some((true, .., other)) => Some(source(BaseData::Member(other))),
             _ if log.has_full_history => Some(source(BaseData::Empty)),
             unverified => unverified.map(|(.., other)| source(BaseData::Member(other))),
@@ -246,10 +249,10 @@ impl Evidence {
 
     /// Whether every possible quorum includes a member that satisfies `is_covered`.
     pub(super) fn covers_every_quorum(&self, is_covered: impl Fn(&Candidate) -> bool) -> bool {
-        let others = self.names_where(|member| self.may_vote(member) && !is_covered(member));
+        let uncovered = self.names_where(|member| self.may_vote(member) && !is_covered(member));
         match self.is_membership_settled {
-            true => others.len() < self.quorum(),
-            false => others.is_empty(),
+            true => uncovered.len() < self.quorum(),
+            false => uncovered.is_empty(),
         }
     }
 
@@ -266,13 +269,13 @@ impl Evidence {
             (None, _) => false,
         };
         // Once there are several histories, only a shared log entry makes two indexes comparable.
-        let chosen = self.requested_source.map(|at| &self.candidates[at]);
-        let chosen = chosen.filter(|_| self.salvage.is_none());
+        let requested = self.requested_source.map(|at| &self.candidates[at]);
+        let requested = requested.filter(|_| self.salvage.is_none());
         let is_incomparable = |member: &Candidate| {
             let has_unverified_log = member.log.is_some() && member.history == Lineage::Unverified;
             // The remains of a damaged log can be too short to reveal that the histories differ.
             let may_be_split = self.is_split() || (end.is_none() && has_unverified_log);
-            chosen.filter(|_| may_be_split).is_some_and(|chosen| {
+            requested.filter(|_| may_be_split).is_some_and(|chosen| {
                 let both_same = chosen.history == Lineage::Same && member.history == Lineage::Same;
                 chosen.name != member.name && !both_same
             })
@@ -283,10 +286,11 @@ impl Evidence {
                 || databases_of(member).any(|database| database.revision > base.revision)
         };
         let has_newer_database = |it: &Candidate| it.has_other_database && it.has_own_writes;
-        // `end` is the end of the log that is replayed, or `None` if the base is restored alone.
+        // `end` is the end of the replayed log, or `None` if the base is restored alone.
+        // `has_own_writes` means that the member may hold writes that the other history lacks.
         self.names_where(|member| match end {
             _ if member.has_own_writes && is_incomparable(member) => true,
-            // Writes that it shares with the source's log are kept only if that log is replayed.
+            // Even writes that the member shares with the source's log are lost without a replay.
             None if is_incomparable(member) && is_past_base(member) => true,
             _ if is_different(member) != is_source_different => member.has_own_writes,
             _ if has_newer_database(member) && self.requested_source.is_some() => true,

@@ -60,7 +60,8 @@ fn past_tense_text(id: &str) -> Option<&'static str> {
         .map(|(_, text)| *text)
 }
 
-/// Reports slowness in a healthy member's log as past. `None` if the line should count as current instead.
+/// Reports slowness in a healthy member's log as past. Returns `None` if the line is not about
+/// slowness, or still counts as current.
 pub(super) fn from_log(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -69,7 +70,7 @@ pub(super) fn from_log(
     let what = past_tense_text(&found.id)?;
     let is_old = age_seconds(view, member, found) > Some(CURRENT_LINE_SECONDS);
     let is_current = match found.id.as_str() {
-        // A measurement without writes says nothing about the disk.
+        // Measured syncs supersede the line. Without any, a recent line or a slow member counts.
         "slow-fsync" => {
             Latency::from_member(member).is_none_or(|latency| latency.fsync.is_none())
                 && (!is_old || member.responds_slowly())

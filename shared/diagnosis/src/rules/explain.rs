@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Groups the findings, so that each cause is listed once with its consequences.
+//! A finding's `rank` says how much it explains. Below `rank::SYMPTOM`, it is *independent*.
 
 use std::cmp::Reverse;
 
@@ -175,7 +176,7 @@ fn fold_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Merges `consequence` into `cause`, which lists it in `echoes`.
+/// Moves the evidence of `consequence` to `cause`, and adds its id to the cause's `echoes`.
 fn absorb(cause: &mut Finding, consequence: Finding) {
     cause.severity = cause.severity.max(consequence.severity);
     cause.evidence.extend(consequence.evidence);

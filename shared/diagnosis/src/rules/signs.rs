@@ -75,16 +75,17 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
 
 /// Whether the cluster has a fault that no measurement would explain better, such as a stopped member.
 pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
-    let reads_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Local);
-    // A member that hangs or has no leader can be measured only on its node.
+    let has_node_access = matches!(view.observation.access.via, Via::Ssh | Via::Local);
+    // A member that hangs or has no leader can be measured only on its node. `answers_as_listed`
+    // means that it responds with the ids in the member list.
     let can_measure = |member: &MemberView<'_>| {
-        let hangs =
+        let timeout_error =
             member.no_response_error(&[ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout]);
         match member.answers_as_listed {
-            true => reads_nodes || member.health.is_healthy() || member.leader().is_some(),
+            true => has_node_access || member.health.is_healthy() || member.leader().is_some(),
             false => {
-                reads_nodes
-                    && hangs.is_some()
+                has_node_access
+                    && timeout_error.is_some()
                     && process_state(member.observed) == Some(ProcessState::Running)
             }
         }
@@ -106,7 +107,7 @@ pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
         .iter()
         .any(|finding| {
             let id = finding.id.as_str();
-            // Any client can cause a line about a rejected connection.
+            // Ignore log lines about rejected connections, because any client can cause them.
             let signature = etcd_logs::catalogue().ok().and_then(|all| all.get(id));
             let is_about_connection =
                 signature.is_some_and(|it| it.origin == etcd_logs::Origin::Connection);

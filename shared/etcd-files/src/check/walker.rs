@@ -4,6 +4,7 @@
 //!
 //! Damage does not end a walk. The walker records the fault and the key range that became
 //! unreachable, and continues with the next page.
+//! A *unit* is a subtree that one thread walks. `messages` predict what etcd logs for a fault.
 
 use std::io;
 
@@ -521,6 +522,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.mark_lost(site);
     }
 
+    /// Records the page's key range as unreachable.
     fn mark_lost(&mut self, site: &PageSite<'_>) {
         let (page, range) = (site.id, site.range);
         // Record a page only once, even if many of its elements are damaged.

@@ -73,8 +73,8 @@ impl WalReplay {
                 })
             })
             .collect();
-        // A restored member's log also starts at entry 1, but on top of existing data. It is recognised by a
-        // snapshot from before the first election, which only `snapshot restore` records.
+        // A restored member's log also starts at entry 1, but on top of existing data. Only such a
+        // log records a snapshot from before the first election.
         let mut snapshots = report.snapshots.iter();
         let is_restored = snapshots.any(|snapshot| snapshot.term == BOOTSTRAP_TERM);
         let committed = State {

@@ -4,6 +4,7 @@
 //!
 //! The first lines are buffered until their direction is clear. A newest-first log is then reversed
 //! batch by batch. Where time jumps back or another member appears, a new segment begins.
+//! A *segment* is the result of scanning one member's lines over one stretch of time.
 
 use std::cmp::Ordering;
 
@@ -31,10 +32,10 @@ pub(super) struct Timeline<'c> {
     batch_bytes: usize,
     /// Steps forward in time minus steps back, among the lines that were buffered.
     trend: i64,
-    /// The last value of each clock. Slots 0 to 3 are those of `clock_index`, 4 is a wrapper's time
-    /// without a date, and 5 is a wrapper's full timestamp.
+    /// The last time from each kind of clock. Slots 0 to 3 are those of `clock_index`. Slots 4 (no
+    /// date) and 5 (full timestamp) are for a prefix that a wrapper, such as syslog, has added.
     last_buffered_times: [Option<i128>; 6],
-    /// The last second of each format. Formats can differ in zone and precision.
+    /// The time of the last scanned line, by `clock_index`. Formats differ in zone and precision.
     seconds: [i64; 4],
     current: Scanner<'c>,
     /// In a newest-first log, the segment that follows the batch in time.
@@ -173,6 +174,7 @@ impl<'c> Timeline<'c> {
             }
             self.seconds[clock] = second;
         }
+        // Unlabelled lines may mix members, so ask the scanner to report another member's line.
         let reject_other_members = self.label.is_empty();
         if let Some(other) = self.current.scan_line(line, reject_other_members) {
             self.change_member(other, line);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The messages of the interface that this project uses, with the field numbers of Kubernetes'
+//! The Container Runtime Interface messages that this project uses, with the field numbers of
 //! cri-api pkg/apis/runtime/v1/api.proto; those of v1alpha2 are the same.
 
 use std::collections::BTreeMap;

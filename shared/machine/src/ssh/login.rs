@@ -80,7 +80,7 @@ pub async fn log_in(
     connect_timeout: Duration,
     give_up: impl Future<Output = String>,
 ) -> Result<Arc<dyn Machine>, ShownError> {
-    // Nodes are tried in parallel without prompts. Those that need an answer then take turns.
+    // The first attempt allows no ssh prompts, so nodes log in in parallel. Prompts take turns.
     let mut options = SshOptions::new(connect_timeout);
     let mut give_up = Some(give_up);
     loop {

@@ -21,6 +21,7 @@ use crate::view::Obstacle;
 const DROP_IN: &str = "kubectl-etcd-quota.conf";
 
 impl ServiceManager {
+    /// Plans the edit that sets the quota to `bytes`. Refuses if a repair has left its drop-ins.
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         let (service, place) = (self.load().await?, &self.control.runner.description);
         if service.has_guard_drop_in() || service.has_join_drop_in() {
@@ -40,7 +41,7 @@ impl ServiceManager {
         })
     }
 
-    /// Refuses settings that the unit's loaded files do not show.
+    /// Refuses if a restart would pick up settings from outside the unit's loaded files.
     async fn check_hidden_settings(&self, service: &Service) -> Result<(), NodeError> {
         let variables = self.control.run(&["systemctl", "show-environment"]).await?;
         let mut names = variables.lines().filter_map(|line| line.split('=').next());

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! The steps of a defragmentation, and its state between them.
+//! A *run* is one defragmentation. If its process is interrupted, a later process resumes it.
 
 use async_trait::async_trait;
 use base::error::ShownError;
@@ -41,7 +42,7 @@ pub struct Defrag {
     pub(super) checked_changes: Vec<CheckedChange>,
     pub(super) quota_refusals: Vec<Refusal>,
     /// Whether an earlier process of this run has begun to restart members with the new quota.
-    is_raising: bool,
+    resumes_quota_change: bool,
     /// The member whose restart an earlier process did not finish.
     interrupted: Option<Voter>,
     /// The other run that holds the lock in etcd, if any.
@@ -89,8 +90,8 @@ impl Defrag {
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
-        let (is_named, raises_quota) = (run.old_id.is_some(), false);
-        let (cluster, observation) = connect(&environment, is_named, raises_quota).await?;
+        let (is_member_named, raises_quota) = (run.old_id.is_some(), false);
+        let (cluster, observation) = connect(&environment, is_member_named, raises_quota).await?;
         run.check_cluster(&observation)?;
         let context = environment.context(cluster, run.clone());
         Self::new(context, observation, Some(QuotaRecord::load(run)?.bytes)).await
@@ -106,20 +107,20 @@ impl Defrag {
         context.set_peers(&observation, &Target::default());
         let (view, run) = (ClusterView::new(&observation), context.run());
         let quota = QuotaRecord::open(&context, &view, quota_bytes)?;
-        let is_raising = !quota.changes.is_empty();
-        if !is_raising {
+        let resumes_quota_change = !quota.changes.is_empty();
+        if !resumes_quota_change {
             // Take a new snapshot before rewriting the databases. That of an unfinished run may be days old.
             context.run_mut().snapshot = None;
         }
         let had_alarm = view.has_nospace_alarm();
-        // `old_id` is the member that the user named, which is defragmented for a smaller gain.
+        // `old_id` is the member that the user named. A smaller gain is enough to select it.
         let mut selected: Vec<_> = view
             .voters()
             .filter(|member| match run.old_id {
                 Some(id) => {
                     member.id() == id && (had_alarm || member.may_shrink() || member.is_at_quota())
                 }
-                None => !is_raising && (had_alarm || member.needs_defrag()),
+                None => !resumes_quota_change && (had_alarm || member.needs_defrag()),
             })
             .collect();
         selected.sort_by_key(|member| member.leader() == Some(member.id()));
@@ -144,7 +145,7 @@ impl Defrag {
             checked_changes: Vec::new(),
             quota_refusals: Vec::new(),
             interrupted: quota.restarting_member().cloned(),
-            is_raising,
+            resumes_quota_change,
             quota,
             foreign_lock: lock_holder.filter(|holder| holder.run != run.run),
             snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
@@ -154,7 +155,7 @@ impl Defrag {
             observation,
             context,
         };
-        if !is_raising {
+        if !resumes_quota_change {
             defrag.check_nodes().await.map_err(Failure::into_error)?;
         }
         Ok(defrag)
@@ -218,10 +219,10 @@ impl Defrag {
 
 /// Observes the cluster. If only the pods' etcdctl reaches the members, a helper pod can read a
 /// client certificate. Creating that pod is a write, so it is done only if there is work and no
-/// NOSPACE alarm. `is_named` says that the user selected one member.
+/// NOSPACE alarm. `is_member_named` says that the user selected one member.
 async fn connect(
     environment: &Environment,
-    is_named: bool,
+    is_member_named: bool,
     raises_quota: bool,
 ) -> Result<(Cluster, Observation), ShownError> {
     let cluster = environment.cluster().without_helper_pod();
@@ -232,7 +233,7 @@ async fn connect(
         true => cluster.etcdctl().is_none(),
         false => view
             .voters()
-            .any(|member| member.needs_defrag() || (is_named && member.may_shrink())),
+            .any(|member| member.needs_defrag() || (is_member_named && member.may_shrink())),
     };
     if view.has_nospace_alarm() || !has_work {
         return Ok((cluster, observation));
@@ -281,7 +282,7 @@ impl Operation for Defrag {
             }));
         }
         steps.push(Box::new(Analyze));
-        if !self.is_raising {
+        if !self.resumes_quota_change {
             steps.push(Box::new(Compact));
         }
         for (position, member) in self.members.iter().enumerate() {
@@ -384,7 +385,7 @@ impl ClusterOperation for Defrag {
         self.context.options.mark_overridden(blockers)
     }
 
-    /// Takes the local lock, because a run that began during an alarm holds no key in etcd.
+    /// Takes the lock on this machine, because during an alarm none can be written to etcd.
     fn after_first_check(&mut self) -> Result<(), Failure> {
         self.context.lock_locally()
     }

@@ -21,8 +21,8 @@ use crate::steps::{ClusterOperation as _, MoveLeader};
 const COMPARE_SECONDS: u32 = 10;
 const TEST_WRITE_COUNT: u32 = 4;
 
-/// Discards old revisions during an alarm. Otherwise that is left to the API server, because watchers
-/// that lag behind a compaction must list everything again.
+/// Discards old revisions, but only during a NOSPACE alarm. Normally the API server compacts,
+/// because watchers that lag behind a compaction must list everything again.
 pub struct Compact;
 
 #[async_trait(?Send)]
@@ -235,7 +235,7 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
         if defrag.had_alarm || is_full {
             check_quota(defrag)?;
         }
-        // This comes last, because a full database explains a failed write better.
+        // Report a failed write only now, because the quota refusal above explains it better.
         written?;
     }
     Ok(())
@@ -262,6 +262,7 @@ impl Step<Defrag> for Verify {
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         test_writes(defrag).await?;
+        // Retry while a healthy voter's hash is missing.
         let mut retry = Retry::for_seconds(COMPARE_SECONDS);
         loop {
             defrag.observation = defrag.context.observe(/* with_hashes */ true).await?;

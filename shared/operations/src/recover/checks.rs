@@ -45,7 +45,7 @@ impl Recovery {
         refuse(refusal.with_commands([format!("kubectl etcd-health db {}", quote(&path))]))
     }
 
-    /// Refuses a snapshot from a newer minor release than the first member's etcd.
+    /// Refuses a snapshot from a newer minor release than that of the member that restores it.
     pub(crate) fn check_snapshot_version(&self) -> Result<(), Failure> {
         let written_by = self.snapshot_summary.as_ref().and_then(|snapshot| {
             let identity = snapshot.identity.as_ref()?;
@@ -73,7 +73,7 @@ impl Recovery {
     /// Refuses if a member fails because of its node or settings, which a recovery does not change.
     pub(crate) fn check_members_can_start(&self) -> Result<(), Failure> {
         let view = ClusterView::new(&self.observation);
-        let cause = |member: &Member| {
+        let start_refusal = |member: &Member| {
             let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
             let node_refusal = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
             let node_refusal = node_refusal.map(obstacle_refusal);
@@ -87,7 +87,7 @@ impl Recovery {
                 .or_else(|| would_fail(&view, observed.filter(|_| !self.context.has_begun())?))
         };
         let members = self.members.iter().filter(|member| rejoins(member));
-        let refusals: Vec<_> = members.filter_map(cause).collect();
+        let refusals: Vec<_> = members.filter_map(start_refusal).collect();
         match refusals.is_empty() || self.context.options.overrides(RefusalId::WouldFail) {
             true => Ok(()),
             false => Err(Failure::Refused(refusals)),
@@ -114,6 +114,7 @@ impl Recovery {
                 "follow the manual procedure in `kubectl etcd-health explain quorum-lost`, or change the members to the latest patch release of 3.4 or 3.5 first",
             )));
         }
+        // If systemd may manage a container, a new run also prints the command that overrides this.
         let is_held = |refusal: &&mut Refusal| refusal.id == RefusalId::HeldByAService;
         if let Some(held) = refusals.iter_mut().find(is_held) {
             let consent = self.rerun_command("recover --even-if-held", |_| {});

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! The steps of a recovery, except for the restore and the joins.
+//! A recovery restores the best surviving data (the *source*) on one member (the *first member*),
+//! which starts a new cluster. A `position` is an index into `Recovery::members`.
 
 use std::path::{Path, PathBuf};
 
@@ -61,9 +63,9 @@ impl Recovery {
     /// Stops every reached member, after saving any database that exists only in a running etcd.
     pub(super) async fn stop(&mut self) -> Result<(), Failure> {
         let with_hashes = false;
-        // The quorum may have returned while the user was reading the plan.
+        // Observe again, because the quorum may have returned while the user was reading the plan.
         self.observation = match self.evidence()?.is_split() {
-            // The members are then not one cluster, and only their hashes may show that.
+            // The members' files hold different data. In running members, only hashes may show it.
             true => self.context.cluster.observe_fully().await?,
             false => self.context.cluster.observe_members(with_hashes).await?,
         };
@@ -90,6 +92,7 @@ impl Recovery {
             if let Some(node) = &member.node
                 && node.view.runtime != RuntimeState::Stopped
             {
+                // etcd can write until it stops, so its newest WAL file must be read again.
                 member.files.forget_last_segment();
             }
         }
@@ -175,6 +178,7 @@ impl Recovery {
         Ok(workspace.run_helper(&["rename", &from, &to]).await?)
     }
 
+    /// Whether the member's WAL was modified since `choose_again` recorded its time.
     pub(crate) async fn has_log_changed(&self, position: usize) -> Result<bool, ShownError> {
         let member = &self.members[position];
         let (_, workspace) = member.node_and_workspace()?;
@@ -189,6 +193,7 @@ impl Recovery {
         Ok(())
     }
 
+    /// Waits for the nodes and API servers, warns of any that are not ready, and unlocks the nodes.
     pub(super) async fn unlock(&mut self) -> Result<(), Failure> {
         self.check_stopped_nodes_reachable()?;
         let progress = self
@@ -209,7 +214,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// Fails if a node that this run has stopped is now unreachable.
+    /// Fails if a node that this run has stopped (it has a recorded address) is now unreachable.
     pub(crate) fn check_stopped_nodes_reachable(&self) -> Result<(), ShownError> {
         let lost = self.members.iter().find(|member| {
             member.record.address.is_some()

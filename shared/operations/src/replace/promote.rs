@@ -19,7 +19,7 @@ use serde_json::json;
 use super::verify::new_voter_error;
 use crate::steps::{ClusterOperation, Lock, Observe};
 
-/// How long each step is repeated. The members may be electing a leader.
+/// How long a failing step is retried, because the members may be electing a leader.
 const STEP_TIMEOUT_SECONDS: u32 = 30;
 
 pub struct Promotion {
@@ -47,13 +47,13 @@ impl Promotion {
         let Some((entry, cluster)) = entry.zip(view.observation.cluster_id) else {
             return Ok(None);
         };
-        let new = Run {
+        let new_run = Run {
             cluster: cluster.to_string(),
             member: entry.name.clone(),
             old_id: Some(entry.id),
             ..Run::new(Kind::Promote, given_name)
         };
-        let run = environment.resume_or_begin(new)?;
+        let run = environment.resume_or_begin(new_run)?;
         Ok((run.begun_at.is_some() || candidate.awaits_promotion()).then_some(run))
     }
 
@@ -86,6 +86,7 @@ impl Promotion {
         self.candidate().member().is_some_and(MemberView::is_voter)
     }
 
+    /// Warns of an etcd release that may lose a promotion, and of an even number of voters.
     fn notes(&self) -> Vec<String> {
         let candidate = self.candidate();
         let fixed_version = candidate

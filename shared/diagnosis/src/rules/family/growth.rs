@@ -165,8 +165,9 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     Some((seconds_left, finding))
 }
 
-/// The growth per second since `before`. The bytes written in the last `HISTORY_SECONDS` are subtracted,
-/// because a compaction may still remove them.
+/// The growth per second since `before`. The bytes written in the last `HISTORY_SECONDS` are
+/// subtracted, because a compaction may still remove them. `None` if the period is shorter or
+/// nothing is left.
 fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let rate = |name| Some((value(now, name)? - value(before, name)?) / seconds);
@@ -231,9 +232,9 @@ pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
         let has_few_free_pages =
             value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
         let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);
-        let is_busy = mean_rate * HISTORY_SECONDS > quota - used;
+        let may_fill_soon = mean_rate * HISTORY_SECONDS > quota - used;
         let is_large_enough = used >= (quota / 8.0).min(16.0 * MIB);
-        Some(is_large_enough && (has_few_free_pages || is_busy || used > quota / 2.0))
+        Some(is_large_enough && (has_few_free_pages || may_fill_soon || used > quota / 2.0))
     };
     view.alarms().is_empty()
         && view

@@ -258,7 +258,7 @@ fn lifetime_seconds(metrics: &Metrics) -> Option<f64> {
     (metrics.now.process_start_seconds > 0.0 && seconds > 0.0).then_some(seconds)
 }
 
-/// Checks the rates, which need two samples.
+/// Checks proposals, heartbeats and slow requests between two samples that are `seconds` apart.
 fn sampled_rates(
     member: &MemberView<'_>,
     metrics: &Metrics,

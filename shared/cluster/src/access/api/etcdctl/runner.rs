@@ -235,9 +235,10 @@ impl PodEtcdctl {
         json::parse_status(statuses, name).ok().filter(|_| usable)
     }
 
-    /// Returns the hash from the batch, which covers the members that passed `endpoint health`.
+    /// Returns the batched hash of endpoint `name`. `None` if the batch has none at `revision`.
     async fn batched_hash(&self, name: &str, revision: i64) -> Option<HashKv> {
         let (_, health) = self.batch.status_and_health.get()?;
+        // The batch covers only the members that passed `endpoint health`.
         let mut endpoints = self.batch_endpoints();
         endpoints.retain(|endpoint| json::is_healthy(health, endpoint));
         if !endpoints.iter().any(|endpoint| endpoint == name) {
