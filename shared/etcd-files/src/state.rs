@@ -141,6 +141,7 @@ fn walk_once<'a>(
         hash_kv = HashOutcome::NotComputed;
     }
     let tallied = buckets.iter().zip(&tallies);
+    // This is the hash of `etcdutl snapshot status`: each bucket's name, then its records.
     let status_hash = is_sound.then(|| {
         tallied.clone().fold(0, |hash, (bucket, tally)| {
             let hash = crc32c::crc32c_append(hash, &bucket.raw_name);

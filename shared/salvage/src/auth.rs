@@ -5,6 +5,9 @@
 //! salvage does not silently turn authentication off.
 //!
 //! A file holds one copy of that data for each bucket list, which is a version of bbolt's root bucket.
+//! A list's `trust` is the evidence that etcd wrote it: `Unlinked` (least), `HasVerifiedTree`,
+//! `PreviousMeta` or `CurrentMeta`. An *anchor* is a log entry whose write was found in a database.
+//! The *small buckets* are all except `key`.
 
 use std::cmp::Reverse;
 use std::ops::{Range, RangeInclusive};
@@ -117,9 +120,9 @@ fn check_against_log<'a>(
     applied: &RangeInclusive<usize>,
 ) -> Option<Candidate<'a>> {
     let (consistent_index, trust) = (copy.list.consistent_index, copy.list.trust);
-    let stored_count = log.count_until(consistent_index.min(log.last_index()))?;
-    let unchanged = unchanged_auth_range(&log.entries, stored_count);
-    let applied = stored_count.clamp(*applied.start(), *applied.end());
+    let entries_in_copy = log.count_until(consistent_index.min(log.last_index()))?;
+    let unchanged = unchanged_auth_range(&log.entries, entries_in_copy);
+    let applied = entries_in_copy.clamp(*applied.start(), *applied.end());
     // An anchored write took effect, so its header shows the authentication revision of that time.
     let write = anchors
         .iter()
@@ -128,12 +131,14 @@ fn check_against_log<'a>(
     // only if no change follows, or if a write comes before the next change.
     let is_exact = consistent_index <= log.last_index()
         && (unchanged.end == log.entries.len()
-            || write.is_some_and(|write| write.entry >= stored_count));
+            || write.is_some_and(|write| write.entry >= entries_in_copy));
     let (is_enabled, revision) = (copy.buckets.is_auth_enabled(), copy.buckets.auth_revision());
+    // Whether that write's header matches the copy. `None` if there is no such write.
     let is_confirmed = write.map(|write| match log.entries[write.entry].auth_revision {
         ..=REVISION_WITHOUT_USERS => !is_enabled,
         sent => sent == revision && (is_enabled || trust > Trust::Unlinked),
     });
+    // The weaker the trust in a copy, the more support it needs from the log.
     let is_credible = match trust {
         Trust::Unlinked => is_confirmed == Some(true),
         Trust::HasVerifiedTree => is_confirmed != Some(false) || !is_exact,
@@ -156,10 +161,10 @@ pub(crate) fn buckets_at(
     applied: RangeInclusive<usize>,
 ) -> Option<(usize, SmallBuckets)> {
     let all = inputs.comparable_databases().flat_map(auth_copies);
-    let (earlier, all): (Vec<_>, Vec<_>) =
+    let (copies_before_log, later_copies): (Vec<_>, Vec<_>) =
         all.partition(|candidate| candidate.list.consistent_index < log.index_before_first);
     let check = |copy| check_against_log(copy, log, anchors, &applied);
-    let mut ranked: Vec<Candidate<'_>> = all.into_iter().filter_map(check).collect();
+    let mut ranked: Vec<Candidate<'_>> = later_copies.into_iter().filter_map(check).collect();
     ranked.sort_by_cached_key(|Candidate { copy, .. }| {
         let index = copy.list.consistent_index;
         let version = (copy.buckets.auth_revision(), copy.buckets.is_auth_enabled());
@@ -171,7 +176,7 @@ pub(crate) fn buckets_at(
         None => is_same_version(&best.copy, &other.copy),
     });
     // The last part of a damaged log can begin after every other copy, which must still agree.
-    let earlier = earlier
+    let earlier = copies_before_log
         .iter()
         .filter(|other| other.list.trust > Trust::Unlinked && is_same_version(&best.copy, other));
     let copies: Vec<_> = must_agree.map(|other| &other.copy).chain(earlier).collect();
@@ -205,6 +210,7 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
         .filter(|other| is_same_version(best, other))
         .collect();
     let mut all_copies = inputs.databases.iter().flat_map(auth_copies);
+    // `best` needs a meta page, or must be its file's newest version and match a current copy.
     let is_confirmed = best.list.trust >= Trust::PreviousMeta
         || (own_copies
             .iter()
@@ -254,7 +260,7 @@ impl AuthRequirements {
             AuthState::Outdated | AuthState::Lost => 0,
         };
         let readable_until = last_readable_index(&inputs.logs, known_index);
-        // A later leader has discarded the entries of an earlier term that its own log lacks.
+        // The first log is the most advanced. Other logs' entries beyond its end were discarded.
         let end = inputs.logs.first().map_or(0, Log::last_index);
         let logs = inputs.logs.iter();
         let mut unapplied = logs.flat_map(|log| log.entries_after(known_index));
@@ -262,9 +268,9 @@ impl AuthRequirements {
             || (known_index < end && unapplied.any(|entry| entry.request.changes_auth()));
         let is_uncertain = state == AuthState::Outdated || readable_until < highest_index(inputs);
         let best_log = inputs.logs.iter().take(1);
-        let mut entries = best_log.flat_map(|log| log.entries_after(off_at).iter().rev());
-        let mut sent_revisions = entries.clone().map(|entry| entry.auth_revision);
-        let logged_setting = entries.find_map(|entry| match entry.request {
+        let mut newest_first = best_log.flat_map(|log| log.entries_after(off_at).iter().rev());
+        let mut sent_revisions = newest_first.clone().map(|entry| entry.auth_revision);
+        let logged_setting = newest_first.find_map(|entry| match entry.request {
             Request::Login if known_index <= end => Some(true),
             // A request to enable it can fail, so readable data overrules the request.
             Request::Auth { enables, .. } => enables.filter(|enables| !enables || is_lost),
@@ -306,6 +312,8 @@ impl AuthRequirements {
         // Disabling raises the revision, so data that is on at the same revision is newer.
         let was_on = self.is_enabled_in_log || self.enabled_revision >= Some(revision);
         let is_outdated = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
+        // "On" needs current data. "Off" needs no sign of "on", and current data or the user's
+        // word.
         let is_known = match is_enabled {
             _ if result.is_none() && !self.is_lost => true,
             true => !self.is_lost && !is_outdated,

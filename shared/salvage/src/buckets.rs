@@ -104,6 +104,7 @@ impl BucketList {
     }
 }
 
+/// Whether a record has the form that etcd writes in `bucket`.
 fn is_valid_record(bucket: &str, key: &[u8], value: &[u8]) -> bool {
     match bucket {
         "auth" => {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Summarizes the result of a salvage, and words its guarantees for the user.
+//! A salvage collects records from the *pages* of damaged databases, and replays the log on them. A
+//! *verified tree* is a version of the bucket `key` with enough evidence that etcd wrote it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

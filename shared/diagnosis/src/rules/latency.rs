@@ -67,8 +67,8 @@ impl<'v, 'a> Latency<'v, 'a> {
         Some(self.counter_increase("etcd_network_client_grpc_sent_bytes_total")? / self.seconds)
     }
 
-    /// The syncs, if they were slow throughout or stalled for a third of the time. A few seconds have
-    /// too few for a percentile, and one short stall is normal on a busy machine.
+    /// Returns the WAL syncs if their mean was slow, or they stalled for a third of the time. A
+    /// measurement has too few syncs for a percentile, and one short stall is normal.
     pub fn slow_fsync(&self) -> Option<Timing> {
         self.fsync.filter(|syncs| {
             (syncs.mean() >= SLOW_FSYNC_SECONDS && syncs.seconds >= 0.5)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Whether a member is still at the address at which it is listed and configured.
+//! *Listed* means in etcd's member list. `peer_tls` has a value if the peer port answered.
 
 use std::net::IpAddr;
 
@@ -44,8 +45,8 @@ impl<'a> ClusterView<'a> {
         if let Some(old) = advertised.iter().find(is_lost) {
             // The operator may already have changed the member list or a listen URL.
             let listening = member.configured_hosts("listen-peer-urls");
-            let mut changed = listed.iter().chain(&listening);
-            let chosen = changed.find(|host| member.has_address(host) == Some(true));
+            let mut new_hosts = listed.iter().chain(&listening);
+            let chosen = new_hosts.find(|host| member.has_address(host) == Some(true));
             return Some(AddressChange {
                 new: chosen.cloned().or_else(|| member.replacement_address(old)),
                 has_old_settings: true,
@@ -117,9 +118,9 @@ impl<'a> ClusterView<'a> {
         if member.observed.answered() || member.observed.peer_tls.value().is_some() {
             return false;
         }
-        // If a responding member has its listed address on its own node, the cluster uses no NAT, so the
-        // address is lost. Without such a comparison, etcd must be running on another address of the node
-        // while it is unreachable.
+        // The first responding member with known addresses decides: if its node has its listed
+        // address, there is no NAT, so `address` is lost. Without such a member, it is lost only if
+        // etcd is unreachable although it listens on another address of the node.
         let mut peers_have_their_address = self
             .responding_members()
             .filter_map(|other| other.has_address(hosts(&other.listed()?.peer_urls).first()?));

@@ -64,6 +64,7 @@ fn find_lost_write<S: Source>(
     let bucket = buckets.iter().find(|bucket| bucket.name == "key")?;
     let last_write = last_write(&context, bucket, content)?;
     let tail = read_tail(wal, open, last_write, consistent_index)?;
+    // `applied` holds the entries after the tree's last write, up to the consistent index.
     if tail.applied().is_empty() {
         return None;
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! What a log records about its cluster's past, in a form that can be compared with other logs.
+//! An entry is *held* if it is in `WalHistory::entries`, the log's last stretch without a gap.
 
 use std::collections::{BTreeMap, BTreeSet};
 

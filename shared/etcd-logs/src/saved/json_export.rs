@@ -14,7 +14,7 @@ use crate::matching::MAX_SEARCHED_BYTES;
 /// Arrays whose strings are log lines: a bare array, Ansible's results and Loki's API.
 const LINE_ARRAYS: &[&str] = &["", "msg", "values", "log", "logs"];
 
-/// An entry keeps the offered value with the lowest rank.
+/// An [`Entry`] is one log line. Of the messages or labels offered to it, the lowest rank wins.
 const BEST_RANK: usize = 0;
 const WORST_RANK: usize = usize::MAX;
 
@@ -204,6 +204,7 @@ impl JsonExport {
         }
     }
 
+    /// Passes `entry` to `sink`, with the best pod or host label from it or its surroundings.
     fn emit(&mut self, mut entry: Entry, sink: Sink<'_>) -> Result<(), LogError> {
         self.has_log_lines = true;
         for outer in self.stack.iter().rev() {

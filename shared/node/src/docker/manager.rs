@@ -108,6 +108,7 @@ impl MemberManager for DockerNode {
         }))
     }
 
+    /// Unlocks the database, and removes leftover helpers, the run's lock file and its record.
     async fn release(&self) -> Result<(), NodeError> {
         let containers = self.containers().await?;
         self.unlock_database(&containers).await?;
@@ -199,12 +200,12 @@ impl MemberManager for DockerNode {
             .ok_or_else(|| self.unexpected("the container is gone"))?;
         let id = current["Id"].as_str().unwrap_or_default();
         // An interrupted run may have created the container without connecting all its networks.
-        let old = InspectSource {
+        let saved_source = InspectSource {
             container: saved.definition.clone(),
             ..InspectSource::default()
         };
         if saved.id.as_deref() != Some(id)
-            && let Ok(request) = definition::request_unchanged(&old)
+            && let Ok(request) = definition::request_unchanged(&saved_source)
         {
             connect_missing_networks(&self.engine, id, &request).await?;
         }

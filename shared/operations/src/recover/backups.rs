@@ -100,6 +100,7 @@ impl Recovery {
         let choices = &self.record.choices;
         let needs_backup = |refusal: &&mut Refusal| match refusal.id {
             RefusalId::NoSource | RefusalId::NewerDataExists => true,
+            // The distribution has its own recovery procedure, which needs one intact member.
             RefusalId::NotOursToChange => {
                 has_own_procedure(&self.observation)
                     && self
@@ -289,6 +290,7 @@ impl Recovery {
         })
     }
 
+    /// Returns file access to each node whose machine was reached.
     fn nodes_to_search(&self) -> Vec<Rc<Workspace>> {
         let nodes = self.context.cluster.settings().nodes.all().into_iter();
         let workspaces = nodes.filter_map(|node| {

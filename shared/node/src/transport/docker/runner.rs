@@ -70,6 +70,7 @@ impl HelperRunner for DockerRunner<'_> {
         .await
     }
 
+    /// Starts the container that locks the database. The output is empty if one is already running.
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         let holder = names::lock_holder_name(self.container);
         let id = match self.create(&holder, args, Lifetime::UntilRemoved).await {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Collects the etcd processes, endpoints, certificates and host facts of one machine.
+//! An *installation* is etcd's setup as the machine's configuration files describe it.
 
 use std::sync::Arc;
 use std::time::Duration;
