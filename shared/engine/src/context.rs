@@ -85,7 +85,7 @@ pub struct Context {
     pub options: Options,
     pub printer: Printer,
     pub stop: StopFlag,
-    /// Identifies this process in the locks.
+    /// Identifies this process in the lock in etcd and in the lock file on the node.
     pub lock_holder: LockHolder,
     /// The node on which the lock file is written, if the operation changes one node.
     pub node: Option<Rc<dyn MemberManager>>,
@@ -156,7 +156,7 @@ impl Context {
 
     /// The context of an operation that runs as one step of this run, with a journal of its own.
     pub fn nested(&self, cluster: Cluster, options: Options, mut run: Run) -> Self {
-        // The nested run may take over locks that earlier processes of the outer run left behind.
+        // Tokens identify the outer run's processes, whose leftover locks this run may take over.
         run.tokens.extend(self.run().tokens);
         Self {
             lock_holder: self.lock_holder.clone(),
@@ -285,7 +285,7 @@ impl Context {
         }
     }
 
-    /// Waits before another attempt, which is sent to another member.
+    /// Waits before a retry, and selects another member for the next request. Fails on Ctrl-C.
     pub async fn pause(&self) -> Result<(), ShownError> {
         self.pause_for(RETRY_PAUSE).await
     }

@@ -100,8 +100,8 @@ impl Options {
         }
     }
 
-    /// The command that joins a node which is not a member. The member list cannot lead ssh to such a
-    /// node, so the user must fill in its address as well as its name.
+    /// Builds the command that joins a new node. etcd's member list lacks that node's address, so
+    /// the user must fill it in if `--ssh` names hosts instead of a `{…}` pattern.
     pub fn join_command_template(&self) -> String {
         let names_host = |flag: &String| flag.starts_with("--ssh ") && !flag.contains('{');
         match self.access_flags.iter().any(names_host) {
@@ -114,7 +114,7 @@ impl Options {
         self.append_flags("kubectl etcd-health".to_owned(), [])
     }
 
-    /// A command of this plugin with the access flags in use.
+    /// Builds a `kubectl etcd-replace` command with only the access flags.
     pub fn command(&self, arguments: &str) -> String {
         self.append_flags(format!("kubectl etcd-replace {arguments}"), [])
     }
@@ -124,7 +124,7 @@ impl Options {
         self.command_with_flags(&format!("resume {}", quote(name)))
     }
 
-    /// A command of this plugin with every shared flag that is in use.
+    /// Like [`Self::command`], but also repeats the user's other choices, such as `--wait`.
     pub fn command_with_flags(&self, arguments: &str) -> String {
         let choices = &self.choices;
         let wait = choices

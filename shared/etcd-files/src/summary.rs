@@ -124,8 +124,8 @@ impl Ending {
         if wal.has_damage_in_needed_segments() {
             return Self::Damaged;
         }
-        let mut others = files.faults.iter().map(|fault| &fault.kind);
-        if others.any(|kind| matches!(kind, FileFaultKind::DatabaseAheadOfWal { .. })) {
+        let mut fault_kinds = files.faults.iter().map(|fault| &fault.kind);
+        if fault_kinds.any(|kind| matches!(kind, FileFaultKind::DatabaseAheadOfWal { .. })) {
             return Self::Cut;
         }
         let faults = wal.faults.iter().filter(|fault| !fault.is_before_start);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One database among the inputs, and the evidence for its trees and its lists of buckets.
+//! One database file of a salvage, and the checks of which of its pages etcd really wrote.
 //!
 //! A list of buckets is one version of bbolt's root bucket. A tree is one version of the bucket `key`,
 //! and is verified if there is enough evidence that etcd wrote it: a client's value can imitate a page.
@@ -21,7 +21,7 @@ use crate::pages::{Pages, Record};
 use crate::request::Request;
 use crate::roots::{RootVerifier, VerifiedTrees};
 
-/// The lists of buckets that are kept for one file. bbolt reuses their pages within a few commits.
+/// The most bucket lists to keep for one file. bbolt reuses their pages within a few commits.
 const MAX_LISTS: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(crate) enum DatabaseKind {
 pub(crate) struct Database {
     pub path: PathBuf,
     pub kind: DatabaseKind,
-    /// Identifies the file's member. All files of one member share one vote.
+    /// Identifies the file's member, so that its files count only once when inputs are compared.
     pub voter: u64,
     pub bolt: BoltFile,
     pub pages: Pages,
@@ -57,7 +57,7 @@ pub(crate) struct LogEvidence<'a> {
     logs: &'a [Log],
     /// The members that wrote the logs.
     owners: &'a [u64],
-    /// The index of the first entry with each put.
+    /// For each key and value that was put, the raft index of the first entry that put it.
     puts: HashMap<(KeyId, ContentDigest), u64>,
     compactions: Vec<i64>,
 }
@@ -98,6 +98,7 @@ impl Database {
     pub fn verify(&mut self, evidence: &LogEvidence<'_>, keys: &KeyInterner) {
         let records = self.pages.records.iter();
         let logged_at: Vec<_> = records.map(|r| evidence.first_put_index(r)).collect();
+        // A record that a log confirms is real, so any page inside its value is an imitation.
         let logged_records = (0..logged_at.len()).filter(|position| logged_at[*position] > 0);
         self.forget_pages(&self.pages_inside_values(logged_records));
         self.read_lists(evidence.owners);
@@ -123,6 +124,7 @@ impl Database {
                 list.trust = list.trust.max(Trust::HasVerifiedTree);
             }
         }
+        // A list without a meta page or a verified tree is kept only if it names a log's member.
         self.bucket_lists.retain(|list| {
             list.trust > Trust::Unlinked
                 || list_has_any_member(list, &self.bolt, evidence.owners) == Some(true)
@@ -166,7 +168,7 @@ impl Database {
         let pages = self.pages.bucket_lists.iter();
         let lists = pages.filter_map(|page| BucketList::read(&self.bolt, *page, trust(*page)));
         self.bucket_lists = lists.take(MAX_LISTS).collect();
-        // The log names its member, so a list without that member is older than it, or imitated.
+        // If one list names a member that wrote a log, lists without one are older or imitated.
         if self.has_any_member(owners) == Some(true) {
             self.bucket_lists.retain(|list| {
                 list_has_any_member(list, &self.bolt, owners)
@@ -185,7 +187,8 @@ impl Database {
             .max()
     }
 
-    /// The lists that can belong to the file's last commit, if the verified tree ends with that commit.
+    /// Returns the bucket lists that may be the last commit's: the current meta page, if readable,
+    /// points to them, and they point to the verified tree unless the store is empty.
     pub fn last_commit_lists(&self) -> impl Iterator<Item = &BucketList> {
         let tree = &self.verified.tree;
         self.bucket_lists.iter().filter(|list| {
@@ -197,7 +200,7 @@ impl Database {
 
     /// The revision at the end of the file's verified tree.
     pub fn revision(&self) -> i64 {
-        // `until` is exclusive, and an empty store is at revision 1.
+        // A run is a range of revisions that excludes `until`. An empty store is at revision 1.
         let last_run = self.verified.tree.runs.last();
         let last = last_run.map_or(1, |run| run.until.main - 1);
         last.min(self.verified.highest_revision)

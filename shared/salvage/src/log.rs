@@ -47,7 +47,7 @@ pub(crate) struct Log {
     pub index_before_first: u64,
     pub entries: Vec<Entry>,
     pub directory: PathBuf,
-    /// Whether `snapshot restore` created the log. That shows only until the first segment is purged.
+    /// Whether `snapshot restore` created the log. Only its first segment (WAL file) shows that.
     pub is_restored: bool,
     /// The highest index that the log's member knew to be committed.
     pub commit: u64,
@@ -95,6 +95,7 @@ impl Log {
             let last_entry = last.entries.last();
             let end = last_entry.map(|entry| (&names[entry.segment], entry.offset));
             let mut faults = faults.iter().filter(|fault| hides_entries(fault));
+            // Damage is at the end if a skipped record or the fault itself follows the last entry.
             last.has_unreadable_end = faults
                 .any(|fault| reader.has_skipped || fault.file.as_ref().zip(fault.offset) > end);
         }
@@ -217,7 +218,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Adds an entry, and returns the number of its writes for the memory estimate, which is at least 1.
+    /// Appends an entry in place of those that it overwrites, and begins a new part after a gap.
+    /// Returns the number of its writes, at least 1, for the caller's memory budget.
     fn add_entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
         // Only `--force-new-cluster` overwrites an entry with another one of the same term.
         let checksum = crc32c::crc32c(&entry.data);
@@ -248,10 +250,12 @@ impl Reader<'_> {
         }
         let (request, auth_revision) = Request::from_entry(entry, self.keys);
         let removed = self.overwritten.remove(&entry.index);
-        // Keep the removed request unless a replayed one took its index, so its keys get reviewed.
+        // The database may have applied a request that `--force-new-cluster` removed. Keep it as
+        // uncertain, unless the new request at its index is one that a salvage must replay.
         let overwritten = removed.filter(|_| !request.is_replayed());
         let is_overwritten = overwritten.is_some();
-        // With `i64::MAX` as the compact revision, this finds every read at a given revision.
+        // A transaction fails if it reads a compacted revision, so its writes are uncertain. With
+        // `i64::MAX` as the compact revision, this finds every read that names a revision.
         let reads_past =
             request.changes_keys() && encode_failing_reads(&entry.data, i64::MAX).is_some();
         let mut request = overwritten.unwrap_or(request);

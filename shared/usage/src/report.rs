@@ -18,7 +18,7 @@ pub struct Report {
     pub file_bytes: Option<u64>,
     pub current_bytes: Option<u64>,
     pub history_bytes: Option<u64>,
-    /// The rest of the used pages. For a member, this includes the history of deleted keys.
+    /// Used space that is neither current nor history. For a member, it includes deleted keys.
     pub other_bytes: Option<u64>,
     pub free_bytes: Option<u64>,
     pub revision: Option<i64>,
@@ -69,14 +69,14 @@ pub enum Source {
     ApiServer,
 }
 
-/// A Kubernetes resource, or the other keys that share their first path segment.
+/// A Kubernetes resource, or a group of non-Kubernetes keys with the same first path segment.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Resource {
     #[serde(flatten)]
     pub total: KeyGroupUsage,
     pub prefix: Option<String>,
     pub is_kubernetes: bool,
-    /// The largest comes first. For other keys, these are the second path segments.
+    /// The largest comes first. Non-Kubernetes keys are grouped by their second path segment.
     pub namespaces: Vec<KeyGroupUsage>,
 }
 

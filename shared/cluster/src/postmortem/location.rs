@@ -45,7 +45,8 @@ pub(super) enum DataLocation {
     },
 }
 
-/// Locates a member's files. Returns `None` if they cannot be reached.
+/// Locates the files of the crashed member `candidate`, through its machine or else its Docker
+/// engine. Returns `None` if they cannot be reached, or belong to another member.
 pub(super) async fn find(
     candidate: &Candidate,
     nodes: &DiscoveredNodes,

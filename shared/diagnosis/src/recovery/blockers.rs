@@ -2,7 +2,9 @@
 
 //! Finds the reasons in the members' files to refuse a recovery.
 //!
-//! The *source* is the data that would be restored. A *salvage* rebuilds it from damaged files.
+//! The *source* is the data that would be restored. A *salvage* rebuilds it from damaged files. A
+//! member's files are *sound* if etcd can start from them and they hold all that it confirmed. The
+//! member is *intact* if starting it from them is also safe.
 
 use std::collections::BTreeSet;
 
@@ -22,6 +24,8 @@ impl Evidence {
             .or_else(|| self.unfit_source(accepts_data_loss))
     }
 
+    /// Refuses if the files have several cluster IDs, unless each member became a cluster of its
+    /// own or all of those clusters were created for these nodes.
     fn different_clusters(&self) -> Option<Refusal> {
         let ids = BTreeSet::from_iter(self.candidates.iter().filter_map(|m| m.cluster_id));
         let groups = ids.iter().map(|id| {
@@ -75,7 +79,8 @@ impl Evidence {
         self.is_split() && !self.is_source_given() && self.different_clusters().is_none()
     }
 
-    /// Whether no member with sound files is at its listed address, so that starting them is no repair.
+    /// Whether there are voters with sound files, and all have left their listed addresses.
+    /// Starting them would then not restore the quorum.
     pub fn have_all_moved(&self) -> bool {
         let mut sound = self.voters().filter(|member| member.has_sound_files);
         sound.clone().count() > 0 && sound.all(|member| member.has_moved)
@@ -99,8 +104,8 @@ impl Evidence {
             )
         } else if intact.clone().count() >= self.quorum().max(1) && !self.is_source_given() {
             let logs = intact.clone().filter_map(|member| member.log);
-            let best = logs.max_by_key(|log| log.end);
-            let is_lossless = best.is_some_and(|log| self.holds_every_write(log));
+            let newest_log = logs.max_by_key(|log| log.end);
+            let is_lossless = newest_log.is_some_and(|log| self.holds_every_write(log));
             let down = intact.filter(|member| member.presence == Presence::Down);
             let down: Vec<_> = down.map(|member| member.name.as_str()).collect();
             (
@@ -126,8 +131,8 @@ impl Evidence {
     fn unreachable_majority(&self) -> Option<Refusal> {
         let is_unreachable = |member: &Candidate| member.presence == Presence::Unreachable;
         let names = self.names_where(|member| self.may_vote(member) && is_unreachable(member));
-        // Members given with `--destroyed` do not count as reached. So unless every quorum needs a
-        // reached member, the user must declare all the unreachable ones destroyed.
+        // The old cluster cannot return if every quorum needs a member that was reached. Otherwise,
+        // the user must pass `--destroyed` for every unreachable member, not just for some.
         if names.is_empty() || self.covers_every_quorum(|member| member.presence.is_reached()) {
             return None;
         }
@@ -215,7 +220,7 @@ impl Evidence {
 
     /// Says how to keep the data that the source lacks, or why that is impossible.
     fn advice_to_keep_newer_data(&self) -> String {
-        let automatic = Self {
+        let without_choices = Self {
             snapshot: None,
             salvage: None,
             requested_source: None,
@@ -227,9 +232,9 @@ impl Evidence {
         });
         if self.is_split() {
             "the histories differ and cannot be merged. The files of those members are set aside, not deleted".to_owned()
-        } else if automatic
+        } else if without_choices
             .source()
-            .is_some_and(|best| automatic.members_ahead_of(best).is_empty())
+            .is_some_and(|best| without_choices.members_ahead_of(best).is_empty())
         {
             "to keep it, omit `--source` and `--snapshot`".to_owned()
         } else if let Some(member) = member_to_replay {

@@ -18,7 +18,7 @@ use crate::view::{ClusterView, MemberView, labels, process_state};
 const STARTUP_BYTES: u64 = 128 << 20;
 /// A running member has allocated its log, and its database grows in steps of this size.
 const GROWTH_BYTES: u64 = 16 << 20;
-/// A mistaken `--data-dir` must not give one of these to etcd's user.
+/// Directories whose owner must never be changed, even if `--data-dir` names one by mistake.
 const SYSTEM_DIRECTORIES: &[&str] = &[
     "/", "/etc", "/home", "/mnt", "/opt", "/root", "/run", "/srv", "/tmp", "/usr", "/var",
     "/var/lib", "/var/log", "/var/tmp",
@@ -82,7 +82,7 @@ impl ClusterView<'_> {
     }
 }
 
-/// Puts the precaution for a member without data before all advice that repairs its node.
+/// Puts `repair_precaution` before all advice that could let a member without data start.
 pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut [Finding]) {
     let is_storage_fault = |it: &Finding| it.id == "perm" || it.id == "disk-full";
     let mut precautions = Vec::new();
@@ -99,7 +99,7 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
             }
             continue;
         };
-        let faults: Vec<_> = findings
+        let fault_ids: Vec<_> = findings
             .iter()
             .filter(|it| it.subject == subject && (is_storage_fault(it) || is_outage_cause(it)))
             .map(|it| it.id.clone())
@@ -107,12 +107,12 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
         // Replace the usual remedy, which starts every member with the fault, even this empty one.
         for finding in findings
             .iter_mut()
-            .filter(|it| is_outage_cause(it) && faults.contains(&it.id))
+            .filter(|it| is_outage_cause(it) && fault_ids.contains(&it.id))
         {
             let text = "Correct this fault without starting etcd, and then check the members' files with the dry run.";
             finding.remedy = Remedy::new(text, [view.recover_dry_run_command()]);
         }
-        if !faults.is_empty() || would_fail(view, member).is_some() {
+        if !fault_ids.is_empty() || would_fail(view, member).is_some() {
             precautions.push((subject, precaution));
         }
     }
@@ -277,8 +277,8 @@ pub(super) fn full_disk_warning(
     is_full.then(|| advise_freeing_space(view, member, finding, system))
 }
 
-/// Puts the correction of a data directory's owner before any repair. A member that has not run
-/// since its owner changed has logged no error, but no repair can start it.
+/// Prepends `chown` and `chmod` to the first remedy for each down member with unwritable data. Such
+/// a member logs no error until it runs again, but no other repair can start it.
 pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Finding]) {
     postpone_recovery(view, findings);
     for member in view.members.iter().filter(|it| it.is_down()) {
@@ -334,7 +334,7 @@ fn may_repair(finding: &Finding, member: &Subject) -> bool {
         || commands.any(|command| command.starts_with("kubectl etcd-replace recover"))
 }
 
-/// Inserts commands that run first, whichever choice is made.
+/// Inserts `commands` at the start of the remedy and of each alternative that it offers.
 fn prepend_commands(remedy: &mut Remedy, commands: &[String]) {
     for choice in &mut remedy.choices {
         choice.commands.splice(..0, commands.iter().cloned());

@@ -28,7 +28,8 @@ pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
     entries
 }
 
-/// Reports unread node addresses, even for a silent member, whose address may have changed.
+/// Reports the address check as skipped if the node was read but showed no IP address. This also
+/// applies to a member that did not answer, because a changed address may be the cause.
 fn unknown_address(member: &MemberView<'_>) -> Option<SkippedChecks> {
     (member.host().is_some() && member.node_addresses().is_empty()).then(|| SkippedChecks {
         checks: vec!["address".to_owned()],
@@ -50,9 +51,9 @@ fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
     let has_own_reason = matches!(observed.http_health, Probe::Skipped { .. });
     let shared_reason = no_metrics.clone().filter(|_| !has_own_reason);
     let no_health = no_health.map(|own_reason| shared_reason.unwrap_or(own_reason));
-    let is_hidden = observed.process.is_none();
-    let no_process =
-        is_hidden.then(|| "etcd's process is not visible without access to its node".to_owned());
+    let is_process_hidden = observed.process.is_none();
+    let no_process = is_process_hidden
+        .then(|| "etcd's process is not visible without access to its node".to_owned());
     let log = observed.process.as_ref().map(|process| &process.log);
     let no_log = log.filter(|log| **log != Probe::NotTried);
     let no_log = no_log.and_then(|log| skip_reason(log, "the log"));

@@ -103,10 +103,10 @@ impl Roster {
                 .status()
                 .map(|status| status.header.member_id)
                 .or_else(|| self.member_id_at(&answer.endpoint));
-            let position = self.index_or_insert(id, &answer.endpoint);
-            let member = &mut self.members[position];
-            // If other members are known, an endpoint without an ID may be one of them, so it gets no
-            // vote.
+            let member_index = self.index_or_insert(id, &answer.endpoint);
+            let member = &mut self.members[member_index];
+            // An endpoint without an ID may be a known member under another name. It counts as a
+            // voter only if no member was known before the answers.
             member.is_voter &= id.is_some() || logged_states.is_empty();
             if let Some(status) = answer.status() {
                 member.is_voter &= !status.is_learner;
@@ -119,7 +119,7 @@ impl Roster {
                     ..status.clone()
                 });
             }
-            match logged_states.get(position) {
+            match logged_states.get(member_index) {
                 Some(SavedState::Down | SavedState::NoLeader) if state.shows_leader() => member
                     .set_state(
                         SavedState::Conflicting,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Sums up the members' states as one verdict, one sentence and the next command.
+//! Sums up the input (saved logs and etcdctl output) as a verdict, a sentence and a command.
 
 use std::collections::BTreeMap;
 
@@ -59,8 +59,8 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         true => Verdict::Degraded,
         false => Verdict::Warning,
     };
-    // A serious finding or an alarm comes first. A warning, or else a cause from a log, is mentioned only
-    // if the cluster would otherwise be healthy.
+    // Choose one problem for the summary. A serious finding or an alarm comes first. A warning, or
+    // else a cause from a log, is mentioned only if the cluster would otherwise be healthy.
     let problem = match (findings.first(), alarms.first()) {
         (Some(finding), _) if finding.severity > Severity::Warning => {
             Some((Verdict::Degraded, finding.title.clone()))
@@ -108,19 +108,19 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
     for id in logged_ids.chain(answered_ids) {
         *counts.entry(id).or_default() += 1;
     }
-    let most = counts.values().max().copied();
-    counts.retain(|_, count| Some(*count) == most);
+    let highest_count = counts.values().max().copied();
+    counts.retain(|_, count| Some(*count) == highest_count);
     if counts.len() > 1 {
         return None;
     }
     let is_foreign = |id: Option<ClusterId>| id.is_some_and(|id| !counts.contains_key(&id));
-    let mut foreign = Vec::new();
+    let mut foreign_members = Vec::new();
     for log in logs.extract_if(.., |log| is_foreign(log_cluster_id(log))) {
-        foreign.push((log.id.map(MemberId), member_name(log)));
+        foreign_members.push((log.id.map(MemberId), member_name(log)));
     }
     for answer in answers.extract_if(.., |answer| is_foreign(answer_cluster_id(answer))) {
         let id = answer.status().map(|status| status.header.member_id);
-        foreign.push((id, answer.endpoint.as_str()));
+        foreign_members.push((id, answer.endpoint.as_str()));
     }
 
     let mut roster = Roster::default();
@@ -137,12 +137,12 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
                 .to_owned(),
         );
     }
-    if !foreign.is_empty() {
+    if !foreign_members.is_empty() {
         roster
             .doubts
             .push("some of the input comes from another cluster".to_owned());
     }
-    for (id, name) in foreign {
+    for (id, name) in foreign_members {
         let member = roster.member_or_insert(id, name);
         if !member.state.shows_leader() {
             member.set_state(SavedState::Down, "belongs to another cluster");
@@ -155,6 +155,7 @@ fn log_cluster_id(log: &MemberLog) -> Option<ClusterId> {
     log.diagnosis.identity.cluster_id.as_ref()?.parse().ok()
 }
 
+/// Joins the names of the voters in a matching state. Returns `None` if there are none.
 fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> Option<String> {
     let names_with_role = |is_voter: bool| {
         let members = roster

@@ -72,7 +72,6 @@ impl LeafElement {
         })
     }
 
-    /// Returns the combined size of the key and the value.
     pub fn record_bytes(self) -> u64 {
         u64::from(self.key_bytes) + u64::from(self.value_bytes)
     }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Matches literals with typed gaps where the Go source has a format verb. Unlike regular expressions, this
-//! needs no compilation at startup, adds only a few kilobytes to the binary, and takes bounded time on any
-//! line.
+//! Matches log messages against patterns: literal text with a gap for each Go format verb. Unlike
+//! regular expressions, patterns need no compilation at startup, add only a few kilobytes to the
+//! binary, and take bounded time on any line.
 //!
 //! A gap is a named placeholder, such as `{page:int}`, whose text is captured.
 
@@ -148,7 +148,6 @@ impl Pattern {
             .unwrap_or_default()
     }
 
-    /// The names of the gaps.
     pub fn gap_names(&self) -> impl Iterator<Item = &str> {
         self.pieces.iter().filter_map(|piece| match piece {
             Piece::Literal(_) => None,
@@ -270,14 +269,14 @@ impl<'p> Search<'_, 'p> {
             }
             Piece::Gap { name, gap } => {
                 let window = truncate(text, MAX_GAP_BYTES);
-                let limit = if *gap == Gap::Any {
+                let longest = if *gap == Gap::Any {
                     window.len()
                 } else {
                     gap.match_length(window)?
                 };
                 let length = match (gap, remaining_pieces.first()) {
                     (Gap::Any | Gap::Word, Some(Piece::Literal(next))) => {
-                        memmem::find_iter(truncate(text, limit + next.len()).as_bytes(), next)
+                        memmem::find_iter(truncate(text, longest + next.len()).as_bytes(), next)
                             .take(self.attempts_left)
                             .find(|length| {
                                 self.match_pieces(remaining_pieces, &text[*length..])
@@ -285,8 +284,8 @@ impl<'p> Search<'_, 'p> {
                             })?
                     }
                     _ => self
-                        .match_pieces(remaining_pieces, &text[limit..])
-                        .map(|()| limit)?,
+                        .match_pieces(remaining_pieces, &text[longest..])
+                        .map(|()| longest)?,
                 };
                 match gap {
                     Gap::Quoted => (name, text[..length].trim_matches('"')),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Counts the known problems in each line, and records the line with which a process exits.
+//! Counts the signatures (known problems) in each log line, and records the line with which a
+//! process exits. A *run* is the part of the log from one start of etcd to the next.
 
 use std::borrow::Cow;
 
@@ -18,12 +19,11 @@ use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
 
-/// A signature (a known problem) ends the process if it is fatal and its `rank` is at most this.
-/// The level of its line does not matter.
+/// A fatal signature ends the process if its `rank` is at most this, at any log level.
 const LAST_FATAL_RANK: u8 = 20;
 /// The number of panics that are kept for each run.
 const MAX_PANICS: usize = 4;
-/// The time allowed for defragmenting the other members and disarming the alarm.
+/// How long after one defragmentation the NOSPACE alarm may stay active without being a problem.
 const DISARM_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
 impl Scanner<'_> {
@@ -44,14 +44,14 @@ impl Scanner<'_> {
 
         // Try the patterns that the quick search for their literal text has selected.
         for candidate in line.candidates {
-            let Candidate::Signature(signature, text) = *candidate else {
+            let Candidate::Signature(signature, text_index) = *candidate else {
                 continue;
             };
             let entry = &self.catalogue.signatures()[signature];
-            // A missing file or a refused connection in such a line is that program's, not etcd's.
+            // A client's fatal problem, or an OS error with which k3s or RKE2 exits, is not etcd's.
             let is_not_about_etcd = match producer {
                 Producer::Client => entry.severity == Severity::Fatal,
-                Producer::RancherExit => entry.texts[text].kind == TextKind::Os,
+                Producer::RancherExit => entry.texts[text_index].kind == TextKind::Os,
                 _ => false,
             };
             let mut capture = |name, value: &str| {
@@ -59,8 +59,8 @@ impl Scanner<'_> {
                     peer = Some(Cow::Owned(value.to_owned()));
                 }
             };
-            let is_found = matches_record(&entry.texts[text], record, &mut capture)
-                || matches_fragment(&entry.texts[text], record);
+            let is_found = matches_record(&entry.texts[text_index], record, &mut capture)
+                || matches_fragment(&entry.texts[text_index], record);
             if is_not_about_etcd || !is_found {
                 continue;
             }
@@ -69,17 +69,17 @@ impl Scanner<'_> {
                 continue;
             }
             ends_process |= entry.severity == Severity::Fatal && entry.rank <= LAST_FATAL_RANK;
-            let wrapper = entry.texts[text].wrapper;
+            let wrapper = entry.texts[text_index].wrapper;
             match found.iter_mut().find(|known| known.signature == signature) {
                 Some(known) => known.wrapper &= wrapper,
                 None => found.push(SignatureMatch {
                     signature,
-                    text,
+                    text: text_index,
                     wrapper,
                 }),
             }
         }
-        // A message that only wraps a known reason is not a finding of its own.
+        // Drop the generic messages (wrappers) if the line also matched a specific reason.
         if found.len() > 1 && found.iter().any(|matched| !matched.wrapper) {
             found.retain(|matched| !matched.wrapper);
         }
@@ -137,7 +137,7 @@ impl Scanner<'_> {
     ) {
         let header = record.header;
         let evidence = self.evidence(line_number, record);
-        // The journal can list an exit before the last lines of the process.
+        // systemd can log an exit before etcd's last lines, so forget a failure without a reason.
         let lacks_reason = |known: &mut Failure| {
             known.evidence.text.is_empty()
                 || known.writer == ExitReporter::Supervisor && known.ids.is_empty()
@@ -161,7 +161,7 @@ impl Scanner<'_> {
                 self.run.summary.failure = None;
             }
         }
-        // Under systemd, etcd 3.4 logs a fatal error without its level.
+        // etcd 3.4 logs a fatal error without a level, so use the line before systemd's exit line.
         let (line_count, message) = &self.last_bare_message;
         let follows_message =
             writer == ExitReporter::Supervisor && line_count + 1 == self.stats.lines;
@@ -200,7 +200,8 @@ impl Scanner<'_> {
     ) {
         let all_signatures = self.catalogue.signatures();
         let signatures = || found.iter().map(|it| &all_signatures[it.signature]);
-        // A probe is stale if it may have run before its peer reconnected. It then counts as resolved.
+        // etcd probes its peers periodically. A failed probe is stale, and counts as resolved, if
+        // it may have run before the peer reconnected.
         let is_stale_for =
             |peer: &str| signatures().any(|s| self.run.is_stale_probe(s, Some(peer), self.time));
         let is_stale_probe = match peer {
@@ -249,6 +250,7 @@ impl Scanner<'_> {
         }
     }
 
+    /// Stores the IDs from a line about a cluster ID mismatch or a removed member.
     fn record_member_and_cluster_ids(&mut self, signature: &Signature, record: &Record<'_>) {
         let values = || captured_values(&signature.texts, record);
         let update = |slot: &mut Option<String>, value: Option<&String>| {

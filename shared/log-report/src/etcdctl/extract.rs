@@ -38,8 +38,8 @@ pub(crate) fn may_be_etcdctl_output(text: &[u8]) -> bool {
             .any(|marker| memmem::find(text, marker.as_bytes()).is_some())
 }
 
-/// Adds the results in `text` to `output`, and returns the text with their lines blank. Returns `None` if
-/// there are no results, or if every request failed: the log scanner then explains etcdctl's errors.
+/// Adds etcdctl's results in `text` to `output`, and returns `text` with those lines blanked.
+/// Returns `None` if there are no results or all failed, so that the whole text is read as a log.
 pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<String> {
     if !may_be_etcdctl_output(text.as_bytes()) {
         return None;

@@ -8,7 +8,7 @@ use base::terminal::printable;
 
 use super::destination::Destination;
 
-/// Printed in place of a prompt during a login that must not ask.
+/// The marker that appears in ssh's stderr when a non-interactive login refuses a prompt.
 pub(super) const PROMPT_REFUSED: &str = "kubectl-etcd:prompt";
 
 /// Why a login failed. Nothing on the node has been changed.
@@ -36,7 +36,7 @@ pub(super) enum LoginError {
 }
 
 impl LoginError {
-    /// Classifies the stderr of an ssh that ended before our script started.
+    /// Classifies the stderr of an ssh that ended before it ran the remote command.
     pub fn from_ssh(stderr: &str) -> Self {
         // A login banner comes first and can contain anything, so search from the end.
         let line_with = |text| stderr.lines().rfind(|line| line.contains(text));
@@ -70,7 +70,7 @@ impl LoginError {
         }
     }
 
-    /// Classifies the output of a sudo that did not start our script.
+    /// Classifies the output of a sudo that did not run its command.
     pub fn from_sudo(output: &str) -> Self {
         let line = last_line(output);
         if output.contains("must have a tty") {

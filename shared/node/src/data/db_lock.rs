@@ -10,8 +10,8 @@ use super::places::DataPaths;
 use crate::NodeError;
 use crate::transport::{HelperRunner, ensure_success};
 
-/// Takes etcd's exclusive lock on the database, if there is one, in a process that outlives this one. A
-/// lock held by another process causes a refusal.
+/// Starts a lock holder unless one is running or the database is missing. Refuses if another
+/// process has locked the database.
 pub async fn lock_database(runner: &dyn HelperRunner, paths: &DataPaths) -> Result<(), NodeError> {
     if runner.has_lock_holder().await? {
         return Ok(());

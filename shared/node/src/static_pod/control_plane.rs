@@ -36,8 +36,8 @@ pub struct ControlPlane<'a> {
 }
 
 impl ControlPlane<'_> {
-    /// Stops etcd after its manifest was moved out. Failures are ignored, because the caller then waits
-    /// for the kubelet to stop the pod, and verifies that it did.
+    /// Stops etcd once its manifest has left the kubelet's directory. Ignores failures, because the
+    /// caller then waits for the kubelet to stop the pod, and verifies that it did.
     pub async fn stop_etcd(&self) {
         let restarts_kubelet = self.servers.kubelet_depends_on_member(self.node).await;
         // etcd waits for its clients to disconnect, which the API server never does.
@@ -57,7 +57,8 @@ impl ControlPlane<'_> {
         }
     }
 
-    /// Restarts the kubelet if its API server is waiting out a back-off, which lasts up to five minutes.
+    /// Ends a stopped API server's crash-loop back-off, which lasts up to five minutes, by
+    /// restarting the kubelet. Does so only if the kubelet depends on this member.
     pub(crate) async fn end_back_off(&self) {
         let pod = format!("{API_SERVER}-{}", self.node);
         for socket in cri::SOCKETS {

@@ -18,16 +18,16 @@ pub fn edit_manifest(
 }
 
 /// Returns the manifest's text after `change`. Tries a line-by-line edit first, and keeps it only
-/// if it parses to the wanted pod.
+/// if parsing it gives the same pod as applying `change` to the parsed manifest.
 pub fn edit_command_line(
     manifest: &Manifest,
     change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommandError>,
 ) -> Result<String, ShellCommandError> {
     let before = manifest.command_line();
     let mut after = before.clone();
-    // `CommandLine` uses Docker's names: `entrypoint` is the pod's `command`, and `command` is its `args`.
-    // `change` adds flags to the latter. If the pod has no `args`, swap the two lists during the change, so
-    // that new flags go next to the existing ones.
+    // `CommandLine` calls the pod's `command` "entrypoint", and the pod's `args` "command".
+    // `change` adds flags to the pod's `args`. If there are none, swap the two lists during the
+    // change, so that new flags go next to the existing ones.
     let has_no_args = before.command.is_empty();
     if has_no_args {
         std::mem::swap(&mut after.entrypoint, &mut after.command);

@@ -24,7 +24,7 @@ use crate::NodeError;
 use crate::paths::is_at_or_below;
 
 const NAMESPACE: &str = "kube-system";
-/// How often a read is tried with the short deadline, before a last attempt with the full one.
+/// How often a read is tried with `READ_DEADLINE`, before a last attempt with `DEADLINE`.
 const READ_ATTEMPTS: u32 = 2;
 const READ_DEADLINE: Duration = Duration::from_secs(15);
 /// The commands that are safe to repeat.
@@ -51,7 +51,7 @@ pub struct PodRunner {
     pub files: Vec<String>,
     /// Makes the pod's name unique to this process.
     pub created: Timestamp,
-    /// All connections lead to the same pod, so they need no description.
+    /// Idle connections for reuse. All lead to the same pod, so their key is `()`.
     pub connections: Connections<()>,
 }
 
@@ -136,6 +136,7 @@ impl HelperRunner for PodRunner {
         true
     }
 
+    /// Adds mounts by removing the pod, which the next request creates again with them.
     async fn mount(&self, folders: &[String]) -> Result<(), NodeError> {
         let mut wanted = self.mount_dirs.borrow().clone();
         add_mount_dirs(&mut wanted, folders);
@@ -171,7 +172,8 @@ impl HelperRunner for PodRunner {
         runner.version_in_image(program, path.unwrap_or("")).await
     }
 
-    /// Runs the lock holder in a pod of its own, after removing the pod of an earlier holder.
+    /// Starts the process that holds the file lock on etcd's database, in a pod of its own. Returns
+    /// its first output, which is empty if a holder already runs.
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         if self.has_lock_holder().await? {
             return Ok(Vec::new());
@@ -225,6 +227,7 @@ pub fn add_mount_dirs(all: &mut BTreeSet<String>, folders: &[String]) {
     }
 }
 
+/// Whether every helper command in `args`, where `--` separates them, is safe to repeat.
 fn is_repeatable(args: &[&str]) -> bool {
     let mut names = args.split(|word| *word == "--").map(|words| words.first());
     names.all(|name| name.is_some_and(|name| REPEATABLE.contains(name)))

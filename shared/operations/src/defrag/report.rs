@@ -65,7 +65,7 @@ impl Defrag {
                 .map(str::to_owned)
                 .into();
         }
-        // The gain and the pause depend on how much the compaction discards.
+        // A NOSPACE alarm leads to a compaction first, which may free more and shorten the pause.
         let (gain_prefix, pause_prefix) = if self.had_alarm {
             ("at least ", "up to")
         } else {
@@ -101,7 +101,8 @@ impl Defrag {
         })
     }
 
-    /// Lists the plan's notes on the risks of the pauses, and on the safeguards that are skipped.
+    /// Lists the plan's notes on risks and skipped safeguards. A "pause" is the time in which a
+    /// member serves nothing because it is being defragmented.
     fn defrag_notes(&self, is_refused: bool) -> Vec<String> {
         let view = self.view();
         // The names of the selected members that meet a condition, or `None` if there are none.
@@ -187,9 +188,9 @@ impl Defrag {
     fn quota_notes(&self) -> Vec<String> {
         let (view, bytes) = (self.view(), self.quota.bytes);
         if self.quota.members.is_empty() {
-            let is_known = bytes > 0 && view.quorum.healthy_voters > 0;
+            let has_requested_quota = bytes > 0 && view.quorum.healthy_voters > 0;
             let note = format!("Every voter already has a quota of {}.", format_size(bytes));
-            return Vec::from_iter(is_known.then_some(note));
+            return Vec::from_iter(has_requested_quota.then_some(note));
         }
         let unknown_memory = self
             .checked_changes

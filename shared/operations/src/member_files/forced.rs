@@ -75,8 +75,8 @@ pub async fn read_file_summary(
     })
 }
 
-/// The number of writes that only the member `id` has, because `--force-new-cluster` removed it.
-/// `None` if the logs could not be read.
+/// Counts the writes that only the member `id` has, because another member dropped them when it
+/// started with `--force-new-cluster`. Returns `None` if the logs could not be read.
 pub async fn unreplicated_writes(
     context: &Context,
     observation: &Observation,

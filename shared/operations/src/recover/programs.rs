@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The etcd binaries that replay a log and restore a snapshot on a node.
+//! Finds the programs that a recovery runs on a node: etcdutl or etcdctl to restore a snapshot, and
+//! etcd for the *replay*, in which an isolated etcd applies a member's write-ahead log.
 
 use std::io;
 use std::path::Path;
@@ -39,14 +40,14 @@ static MOUNT_LOCK: Mutex<()> = Mutex::const_new(());
 pub(crate) struct Programs {
     pub etcd: Program,
     pub restore: Program,
-    /// Whether the node can bump the revision and check a database by itself, so that a replayed
-    /// database need not make a round trip to this machine.
+    /// Whether the node can raise a snapshot's revision (`--bump-revision`) and check a database.
+    /// If so, a replayed database need not make a round trip to this machine.
     pub can_restore_on_node: bool,
     /// The flags with which the replaying etcd accepts everything that the members accepted.
     pub etcd_flags: Vec<String>,
 }
 
-/// Why a program ended.
+/// Returns why a program ended: its fatal log line, or else its last line.
 pub(crate) fn exit_reason(output: io::Result<CommandOutput>) -> String {
     let text = match output {
         Ok(output) => {
@@ -121,8 +122,7 @@ impl Program {
         workspace.machine.run_helper(&command, &self.binary).await
     }
 
-    /// Returns stdout and stderr of a call such as `--version`. They may only say why it did not
-    /// run.
+    /// Returns stdout and stderr of a call such as `--version`, whatever its exit code.
     async fn output_text(
         &self,
         workspace: &Workspace,
@@ -254,17 +254,21 @@ async fn find_replay_etcd(
     if let Some(refusal) = too_old_refusal(member.name(), installed, needs.oldest_etcd) {
         return refuse(refusal);
     }
-    let learner_fix = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
-    let required_fix = |version| learner_fix(version).filter(|_| needs.replays_a_learner);
+    let release_with_learner_fix = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
+    let required_upgrade =
+        |version| release_with_learner_fix(version).filter(|_| needs.replays_a_learner);
     for program in candidate_programs(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
         let version = parse_version_output(&program.output_text(workspace, &["--version"]).await?);
-        if version
-            .is_some_and(|v| v.minor_pair() == installed.minor_pair() && required_fix(v).is_none())
-        {
+        if version.is_some_and(|v| {
+            v.minor_pair() == installed.minor_pair() && required_upgrade(v).is_none()
+        }) {
             return isolate(program, workspace, needs.peers_use_tls).await;
         }
     }
-    let (name, wanted) = (member.name(), required_fix(installed).unwrap_or(installed));
+    let (name, wanted) = (
+        member.name(),
+        required_upgrade(installed).unwrap_or(installed),
+    );
     let sentence = if wanted == installed {
         format!("no etcd {installed} binary could be run on the node of {name} to replay the log")
     } else {

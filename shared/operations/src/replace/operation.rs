@@ -85,7 +85,8 @@ impl Operation for Replacement {
         ]
     }
 
-    /// Copies a definition that was read from the node's record into the journal.
+    /// Saves the old member's definition in the local journal if it is missing there, as it is when
+    /// the definition came from the `RunRecord` on the node.
     fn checkpoint(&mut self, _: StepId) -> Result<(), ShownError> {
         let run = self.context.run();
         // The journal has a restart policy once the definition is saved. A recovery saves its own.
@@ -135,7 +136,7 @@ impl ClusterOperation for Replacement {
         Ok(())
     }
 
-    /// Starts the run again with the member that it added, if that one is broken too.
+    /// Restarts the replacement with the successor as its target, if that is broken too.
     fn after_first_check(&mut self) -> Result<(), Failure> {
         let Some(old_id) = self.broken_successor() else {
             return Ok(());
@@ -201,7 +202,7 @@ impl MemberOperation for Replacement {
 }
 
 impl Replacement {
-    /// The member that this run added, if that one must be replaced too.
+    /// Returns the successor's id if it cannot continue with its data and must be replaced too.
     pub(super) fn broken_successor(&self) -> Option<MemberId> {
         let old_id = self.context.run().old_id;
         self.state.id_to_remove().filter(|id| Some(*id) != old_id)

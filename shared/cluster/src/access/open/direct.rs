@@ -26,7 +26,7 @@ impl Opener {
         }
         let source = match (self.settings.endpoints_origin, &self.context) {
             (Origin::Environment, _) => "the environment (ETCDCTL_ENDPOINTS)".to_owned(),
-            // The report names this file, because same-named contexts in all kubeconfigs share it.
+            // Name the settings file, because contexts of this name in all kubeconfigs share it.
             (Origin::ContextFile, Some(context)) => {
                 format!("the settings file of the context {}", context.name)
             }
@@ -57,7 +57,7 @@ impl Opener {
         let (config_sender, mut config_receiver) = mpsc::unbounded_channel();
         let processes = self.query_engines(&config_sender, &known.nodes, /* seeds */ &[])?;
         let processes = processes.unwrap_or_else(|| receiver_with([]));
-        // Without this sender, the channel closes when the last engine has finished.
+        // Drop this sender, so that the channel closes when the last engine has finished.
         drop(config_sender);
         let (seeds, tls) =
             docker::collect_endpoints(&mut config_receiver, self.settings.dial_timeout).await;

@@ -105,8 +105,8 @@ pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
     names.filter_map(group).collect()
 }
 
-/// Names the pod, container or unit of a process. The kubelet calls its log directories
-/// `NAMESPACE_POD_UID`, and puts the UID in the cgroup's name.
+/// Names the pod, container or unit of a process, given the text of `/proc/PID/cgroup`. `pod_logs`
+/// holds the kubelet's log directories, `NAMESPACE_POD_UID`. A pod's cgroup has the same UID.
 pub(super) fn describe_process_owner(cgroups: &str, pod_logs: &[String]) -> Option<String> {
     // The systemd cgroup driver writes the UID's dashes as underscores.
     let with_dashes = cgroups.replace('_', "-");

@@ -50,11 +50,11 @@ pub(super) fn add(request: &CreateRequest, file: &mut ComposeFile) {
         });
     }
     file.set("tmpfs", json!(tmpfs));
-    let from: Vec<String> = texts(host("VolumesFrom"))
+    let volumes_from: Vec<String> = texts(host("VolumesFrom"))
         .iter()
         .map(|container| format!("container:{container}"))
         .collect();
-    file.set("volumes_from", json!(from));
+    file.set("volumes_from", json!(volumes_from));
     if !is_empty(host("VolumeDriver")) {
         let why = "compose sets the driver per volume";
         file.add_loss("HostConfig.VolumeDriver", why);

@@ -146,12 +146,12 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
     if !hashes.has_several_hashes() {
         return None;
     }
-    let (_, largest) = hashes.groups.first()?;
+    let (_, largest_group) = hashes.groups.first()?;
     let cause = match labels(hashes.minority.clone()).as_str() {
         "" => "the members hold different data, and no majority agrees".to_owned(),
         names => format!(
             "the data of {names} differs from the majority ({})",
-            labels(largest.clone())
+            labels(largest_group.clone())
         ),
     };
     let mut finding = HASH_MISMATCH.finding(Subject::Cluster, cause);
@@ -183,7 +183,7 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
 fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let ahead = view.voters_ahead_of(member);
     let hashes = view.compare_hashes(|_| true);
-    // `majority-started-over` reports a voter that is ahead of the whole majority.
+    // If a voter is ahead of the whole majority, the rule `majority-started-over` reports it.
     let has_unreported_voter_ahead = ahead
         .iter()
         .any(|other| view.majority_data_loss_evidence(other).is_none());

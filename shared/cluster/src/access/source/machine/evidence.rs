@@ -86,7 +86,7 @@ pub async fn processes(
     Vec::from_iter(observe_from_journal(machine, installation).await)
 }
 
-/// Observes a static pod through the log of its latest run.
+/// Observes a static pod through the log of its latest container.
 async fn observe_static_pod(
     machine: &dyn Machine,
     installation: &Installation,
@@ -153,7 +153,7 @@ async fn observe_from_journal(
     };
     let name = installation.unit.as_deref().unwrap_or(default_unit);
     let log = journal_tail(machine, name).await?;
-    // If systemd responds, this journal belongs to a unit that does not run the member.
+    // `observe_service` found no unit. If systemd responds, trust that and ignore the journal.
     if Unit::list(machine, &[name]).await.is_ok() {
         return None;
     }
