@@ -51,7 +51,7 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
 /// How the log and the raft snapshots affect the member's next start.
 enum LogState<'a> {
     Sound,
-    /// Only segments before this one are damaged.
+    /// Only WAL files (segments) before the one with this name are damaged.
     DamagedBefore(&'a str),
     /// The newest raft snapshot is damaged.
     WithoutSnapshot,

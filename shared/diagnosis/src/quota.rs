@@ -126,7 +126,7 @@ impl MemberView<'_> {
 }
 
 impl ClusterView<'_> {
-    /// Whether only the database's contents can show if a defragmentation would clear the alarm.
+    /// Whether to analyse the database's contents, to learn if a defragmentation would end NOSPACE.
     pub fn needs_contents(&self) -> bool {
         self.has_nospace_alarm()
             && self.voters().any(|it| it.stays_full(/* share */ 1.0))
@@ -153,8 +153,8 @@ impl ClusterView<'_> {
         Some(self.full_quota_remedy(reason, contents))
     }
 
-    /// Refuses to disarm the alarm while a voter is nearly full. `only_member` is set if the run
-    /// defragmented just that member.
+    /// After a defragmentation, refuses to disarm NOSPACE while a voter fills 90% of its quota.
+    /// Advises a larger quota, unless just `only_member` was defragmented and it now has room.
     pub fn over_quota_refusal(
         &self,
         only_member: Option<MemberId>,
@@ -232,8 +232,8 @@ impl ClusterView<'_> {
         }
     }
 
-    /// Doubles the smallest quota until a third of it is free. The result is capped at 8 GiB, or at
-    /// the largest database plus 25% if that is more.
+    /// Doubles the smallest quota until the largest database leaves a third of it free. The result
+    /// is capped at 8 GiB, or at that database's size plus 25% if that is more.
     fn suggested_quota(&self) -> u64 {
         let quotas = || self.voters().filter_map(MemberView::quota_bytes);
         let sizes = self.voters().map(MemberView::database_bytes);
@@ -276,7 +276,7 @@ impl ClusterView<'_> {
         }
     }
 
-    /// The distribution, if it generates etcd's settings at every start.
+    /// Returns the distribution if it regenerates etcd's settings, which would undo an edit.
     fn quota_owner(&self) -> Option<Distribution> {
         let mut processes = self.voters().filter_map(|it| it.observed.process.as_ref());
         self.observation.distribution().filter(|it| match it {
@@ -351,6 +351,7 @@ impl ClusterView<'_> {
         let others = self.voters().filter(|it| it.id() != id);
         let down = labels(others.filter(|it| !it.health.is_healthy()));
         let is_healthy = self.member(id).is_some_and(|it| it.health.is_healthy());
+        // Restarting an unhealthy member is safe if the quorum holds without it, or is lost anyway.
         let cannot_break_quorum =
             self.quorum.healthy_voters >= self.quorum.quorum || self.quorum_is_lost();
         if down.is_empty() || (!is_healthy && cannot_break_quorum) {

@@ -45,7 +45,7 @@ pub async fn locate(
     unfinished: Option<&Run>,
     hint: impl Fn(&Observation) -> Option<String>,
 ) -> Result<(Observation, String, ResolvedTarget), ShownError> {
-    // A new run has only one name, which fills both places.
+    // Without an unfinished run, the user's name is the only one, so it is simply tried twice.
     let names = unfinished.map_or([name; 2], |run| [&run.member, &run.named]);
     let find_by_names = |observation: &Observation| {
         let [by_member_name, by_typed_name] = names.map(|name| {
@@ -102,7 +102,7 @@ pub fn find(
                 || distribution.is_same_node(name, &member_name)
         }));
     }
-    // A backup's container or a leftover helper does not make the node's name ambiguous.
+    // Ignore unlisted processes without a member's settings, such as a backup job on the node.
     if matching.len() > 1 {
         matching.retain(|member| member.listed.is_some() || has_member_settings(member));
     }

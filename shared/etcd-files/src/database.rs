@@ -106,7 +106,7 @@ pub fn check_source(
     }
     report.faults = faults.into_faults();
     if let Some(walk) = newest_walk {
-        // Some of etcd's messages can be predicted only now that all used pages are known.
+        // Predict etcd's error message for each fault. Some depend on knowing all used pages.
         walk.complete_messages(&mut report.faults);
     }
     report.update_verdict();

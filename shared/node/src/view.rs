@@ -3,7 +3,8 @@
 //! The state of a member's process and data on its node, and the records that a run stores there.
 //!
 //! A *run* is one operation, such as a replacement. It *sets aside* the old data and the old
-//! *definition* (container or manifest) by renaming them with a *stamp*, which is a timestamp.
+//! *definition* (container or manifest) by renaming them with a *stamp*, which is a timestamp. The
+//! *helper* is this tool's binary on the node, which may see other paths from a container.
 
 use diagnosis::model::{
     CertificateFacts, ClusterId, EtcdConfig, MemberId, Refusal, RefusalId, Version,

@@ -77,7 +77,7 @@ pub async fn assess_cluster(
         && observation.access.replaced_cluster_note().is_none()
         && let Some(cache) = TopologyCache::in_home()
     {
-        // The check does not depend on the cache.
+        // Ignore a failure, because this assessment does not need the cache.
         let _ = cache.save(&observation, &cache_keys);
     }
     let mut assessment = assess(observation);

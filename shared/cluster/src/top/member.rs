@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Ranges and watches on one member, over gRPC or with the etcdctl in its pod.
+//! Sends the range and watch requests of `top` to one member, over gRPC or with its pod's etcdctl.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ impl MemberReader {
                 keys: 500,
                 bytes: 1 << 20,
             },
-            // Each page starts a process.
+            // Each page starts an etcdctl process, so fewer and larger pages are faster.
             Self::Etcdctl(..) => PageLimits {
                 keys: 1000,
                 bytes: 8 << 20,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Encodes the progress of a re-creation in container names.
+//! Encodes the progress of a *run*, which re-creates one container, in container names.
 
 use base::stamp::is_stamp;
 

@@ -99,6 +99,7 @@ impl Procedures for Kubeadm {
         Remedy::new(format!("{text} {NEW_KUBECONFIG_NOTE}"), commands)
     }
 
+    /// Returns commands that back up `files`, run `edit`, and restart the kubelet and controllers.
     fn edit_settings(
         &self,
         view: &ClusterView<'_>,

@@ -44,7 +44,7 @@ pub struct Candidate {
     /// The index of the last write that its log, even a damaged one, shows to be committed.
     #[serde(skip)]
     pub(super) last_committed_write: u64,
-    /// Whether it may hold writes that the other history, if there is one, does not have.
+    /// Whether it may hold writes that the source lacks, if their histories differ.
     #[serde(skip)]
     pub(super) has_own_writes: bool,
     /// Whether its database differs from the source's, although their logs agree.
@@ -53,7 +53,7 @@ pub struct Candidate {
     /// Whether the log of the `--source` member has every write that its own log has.
     #[serde(skip)]
     pub(super) is_log_in_source: bool,
-    /// An estimate of how much has been written to it, for comparing different histories.
+    /// Its revision, or an estimate of it from its log, for comparing different histories.
     #[serde(skip)]
     pub(super) extent: u64,
 }

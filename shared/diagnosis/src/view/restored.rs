@@ -28,7 +28,7 @@ impl<'a> ClusterView<'a> {
         restored
     }
 
-    /// The members that a recovery must make one cluster of, including those that do not answer.
+    /// Lists the separately restored members and their configured peers, for a recovery to join.
     pub fn members_to_reunite(&self) -> Vec<ListedMember> {
         let restored = self.separately_restored();
         let related = self.members.iter().filter(|member| {
@@ -86,7 +86,7 @@ impl<'a> ClusterView<'a> {
         let (Some(a), Some(b)) = (&one.observed.process, &other.observed.process) else {
             return false;
         };
-        // If both answered this check, both accept its client certificate.
+        // If both answered this tool's requests, both accept its client certificate.
         let is_kubeadm = self.observation.distribution() == Some(Distribution::Kubeadm)
             && [one, other].iter().all(|member| member.observed.answered())
             && [a, b].iter().all(|process| process.is_kubelet_managed());

@@ -36,8 +36,8 @@ impl Context {
         Ok(())
     }
 
-    /// Like [`lock`](Self::lock), but without the key if there is no quorum. Restarting the stopped
-    /// member may be what restores the quorum.
+    /// Like [`lock`](Self::lock), but skips the key in etcd if there is no survivor. A rollback
+    /// must work then, because restarting the member that the run stopped may restore the quorum.
     pub async fn lock_for_rollback(&mut self) -> Result<(), Failure> {
         if self.is_locked || self.peers.has_survivor() {
             return self.lock().await;
@@ -122,8 +122,8 @@ impl Context {
 
     /// Writes the lock file if the run has a node, and marks the run as locked.
     async fn write_lock_file(&mut self) -> Result<(), Failure> {
-        // Without a lease, nothing shows whether the process that wrote the file is still running.
-        // So fail if it is another process of this run that this machine's journal does not know.
+        // Without a lease, nothing shows whether the file's writer still runs. Only the processes
+        // in this machine's journal are known to have exited, so fail for any other of this run.
         if self.lease.id.get().is_none()
             && let Some(file_holder) = self.read_lock_file().await?
             && file_holder.run == self.lock_holder.run

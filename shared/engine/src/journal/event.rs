@@ -18,7 +18,8 @@ pub struct Entry {
     pub event: Event,
 }
 
-/// The fields of `Begun` and `Resumed` are described in [`Run`](super::Run).
+/// What happened in a run (one operation). [`Run`](super::Run) describes the fields of `Begun` and
+/// `Resumed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum Event {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Collects the requests that a database has applied since the last write in its tree. In a sound
-//! database, none of them had an effect.
+//! Collects the requests that a database claims to have applied after the last write in its tree
+//! (the `key` bucket). If one of them should have changed a key, the database has lost that write.
 
 use std::collections::BTreeSet;
 
@@ -21,8 +21,8 @@ pub(super) struct AppliedLogTail {
     last_write: LastWrite,
     consistent_index: u64,
     last_index: u64,
-    /// The applied entries that follow the latest entry that matches `last_write`. Entries carry no revision
-    /// and clients repeat requests, so only these are certain to be newer than that write.
+    /// The applied entries after the latest one that could have made `last_write`. Several may
+    /// match, because entries carry no revision, so only these are certain to be newer.
     applied: Vec<(u64, Request)>,
     /// What the entries after the consistent index ask for.
     replayed: BTreeSet<Change>,
@@ -61,8 +61,8 @@ impl AppliedLogTail {
         let is_applied = index <= self.consistent_index;
         let mut writes = request.writes.iter();
         let may_be_last_write = writes.any(|write| self.last_write.may_result_from(write));
-        // Once an alarm or authentication is turned off, the database no longer shows that it may have
-        // rejected the earlier requests.
+        // An alarm or authentication that this request turns off may have rejected the earlier
+        // requests. Their missing writes then prove nothing, so forget them.
         if request.lifts_restriction || (is_applied && may_be_last_write) {
             self.applied.clear();
         } else if is_applied {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Joins and splits segments of a log. Joining scanned segments puts a log in time order without
-//! keeping its lines in memory. A segment is a chronological part of one member's log, and a run lasts
-//! from one start of the process to its exit.
+//! Joins and splits segments of a log, to put it in time order without keeping its lines in memory.
+//! A *segment* is the chronological part of one member's log that one `Scanner` has read. A *run*
+//! lasts from a start of etcd to its exit. A start logs several lines, numbered as *steps*.
 
 use super::run::Run;
 use super::scanner::Scanner;
@@ -107,8 +107,8 @@ impl Scanner<'_> {
         }
     }
 
-    /// Moves the start that is in progress to a new scanner. etcd logs its name a few lines into a
-    /// start, so only then does the start turn out to be another member's.
+    /// Moves the current run to a new scanner if etcd is still starting. etcd logs its name a few
+    /// lines into a start, so only then can the run turn out to be another member's.
     pub(crate) fn split_off_start(&mut self) -> Self {
         let mut other = self.empty_clone();
         if !self.run.is_same_start(Event::NAME_STEP) {

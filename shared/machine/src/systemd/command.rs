@@ -71,9 +71,9 @@ async fn environment(machine: &dyn Machine, unit: &Unit) -> Result<Vec<String>, 
     Ok(pairs)
 }
 
-/// Returns the words of `ExecStart=`. `systemctl show` resolves specifiers such as `%H`, but joins the
-/// arguments without quoting them. The unit's files give the boundaries, and comparing the two confirms
-/// that they were read correctly.
+/// Returns the words of `ExecStart=`. `systemctl show` resolves specifiers such as `%H`, but loses
+/// the quoting. So its text is split where the words in the unit's `files` end. Fails if the two
+/// disagree.
 fn exec_start(unit: &Unit, files: &[String]) -> Result<Vec<String>, UnitError> {
     let [line] = &exec_start_lines(files)[..] else {
         return Err(exec_start_error("must occur exactly once"));

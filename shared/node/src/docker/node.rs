@@ -42,7 +42,7 @@ pub(super) struct Cache {
     pub(super) settings_file: Option<String>,
     /// The restart policy, in the syntax of `docker update`.
     pub(super) restart_policy: Option<String>,
-    /// The settings for joining that the container does not have yet.
+    /// The flags needed to join a cluster that the container does not set yet.
     pub(super) missing_flags: Vec<&'static str>,
     helper_binary: Option<Result<Vec<u8>, String>>,
 }
@@ -192,7 +192,7 @@ impl DockerNode {
         }
     }
 
-    /// Writes the new settings to the config file, and keeps a backup.
+    /// Writes `join` to etcd's config file, and keeps a backup named with the timestamp `stamp`.
     pub(super) async fn write_settings(
         &self,
         template: &Template,

@@ -80,7 +80,7 @@ impl UnitControl {
         Ok(output.lines().map(str::to_owned).collect())
     }
 
-    /// A shell command for the node, as the operator would type it where the plugin runs.
+    /// Wraps `command` in sudo, and in ssh for a remote node, for the user to run from here.
     pub(crate) fn manual_command(&self, command: &str) -> String {
         let sudo = match self.machine().is_local() {
             true => "sudo".to_owned(),
@@ -90,7 +90,7 @@ impl UnitControl {
         if !needs_shell {
             return format!("{sudo} {command}");
         }
-        // In `SOURCE >PATH`, only the write needs root. If a quote follows, the `>` may be quoted text.
+        // Turn `SOURCE >PATH` into `SOURCE | sudo tee PATH`, unless the `>` may be inside quotes.
         match command.rsplit_once(" >") {
             Some((source, path)) if !path.contains('\'') => format!("{source} | {sudo} tee {path}"),
             _ => format!("printf %s {} | {sudo} sh", quote(command)),

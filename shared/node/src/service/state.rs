@@ -46,7 +46,7 @@ impl Service {
         self.unit.has_drop_in(JOIN_DROP_IN)
     }
 
-    /// The files that only the join needs, whether or not they exist.
+    /// Lists the temporary files with which the member joins, whether or not they exist.
     pub fn join_paths(&self) -> Vec<String> {
         let mut paths = drop_ins::join_paths(self.unit.name());
         if let Program::Rancher(server) = &self.program {
@@ -87,7 +87,7 @@ impl ServiceManager {
                 Some(config) => config,
                 None => server.etcd_config_without_data(machine).await,
             };
-            // The server renews its certificates when it starts, so they are not checked.
+            // RKE2 and k3s renew their certificates at startup, so no TLS files are checked.
             let paths = DataPaths {
                 data_dir: server.data_path("server/db"),
                 is_nested: true,

@@ -127,7 +127,7 @@ impl Defrag {
         Ok((Outcome::RolledBack, sentence))
     }
 
-    /// Finishes or undoes the last change, however far it got. Its member may be down.
+    /// Applies or undoes the last entry of `quota.changes`. Its member may already be down.
     async fn repeat_last_change(&mut self, direction: Direction) -> Result<(), Failure> {
         let Some(change) = self.quota.changes.last().cloned() else {
             return Ok(());
@@ -174,7 +174,7 @@ impl Defrag {
             Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
             other => other.map_err(|error| self.restart_failure(error.into_shown()))?,
         }
-        // The kubelet may still act on a manifest that an interrupted process wrote.
+        // The kubelet may yet restart the pod for a manifest that an interrupted attempt wrote.
         let delay = if had_wanted_quota && is_pod {
             KUBELET_DELAY
         } else {
@@ -239,6 +239,7 @@ impl Defrag {
         error.with_hint(hint).into()
     }
 
+    /// Records that the restart is over, and renews the lock in etcd, which may have expired.
     async fn end_restart(&mut self, direction: Direction) -> Result<(), Failure> {
         if direction == Direction::Undo {
             self.quota.changes.pop();

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Replays the source's log on a copy of its database, in the first member's scratch directory.
+//! Replays a write-ahead log by running a temporary etcd on copies of it and of a *base* database.
+//! `Source` says which log and base the recovery chose. The copies are *staged* (laid out as a data
+//! directory) in a scratch directory on the node of the new cluster's first member.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -51,7 +53,8 @@ impl Recovery {
             .then_some(FIRST_VERSION_WITH_PASSWORD_HASHES)
     }
 
-    /// Replays the source and leaves the result in the scratch directory. Returns its check and revision.
+    /// Stages and replays the source. Returns the summary and revision of the resulting database,
+    /// which stays on the node. Use `replay_to_snapshot` to download it instead.
     pub(super) async fn replay_on_node(
         &self,
         source: Source,
@@ -131,7 +134,8 @@ impl Recovery {
         Ok(replay.end.index)
     }
 
-    /// Copies the file `name` of the member at position `owner` to the scratch directory.
+    /// Copies the file `name` of `self.members[owner]` to the scratch directory: within the node,
+    /// from the owner's node, or from an earlier download to this machine.
     async fn stage(
         &self,
         owner: usize,

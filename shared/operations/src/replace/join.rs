@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps that bring the new member into the cluster.
+//! The steps that bring the new member (the *successor*) into the cluster. `state.entry()` is its
+//! node's entry in etcd's member list, and the *survivors* are the other healthy voters.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +20,7 @@ use crate::member::state::{ProcessState, ReplacementState};
 use crate::replace::promote::request_promotion;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
 
-/// After a removal, etcd accepts a new member only when all connections have lasted for five seconds.
+/// How long to retry. etcd adds a member only after its peer connections have lasted five seconds.
 const ADD_SECONDS: u32 = 20;
 
 /// Adds the new member to the member list.
@@ -171,7 +172,7 @@ impl Step<Replacement> for Wait {
         let mut effect = "Wait until the new member has started and received the data.".to_owned();
         if replacement.candidate().adds_learner() {
             effect.push_str(" Then promote it to a voting member.");
-            // If the target is the leader now, another member will be by then.
+            // Send the promotion to the leader or, if that is no survivor, the most advanced one.
             let mut survivors = state.survivors().into_iter();
             let leader = survivors.find(|peer| Some(peer.id()) == state.leader());
             let leader = leader.or_else(|| state.most_advanced());
@@ -193,7 +194,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
     let begun = Instant::now();
     let mut promotion_error = None;
     let mut has_warned = false;
-    let mut election = Retry::for_seconds(ELECTION_SECONDS);
+    let mut quorum_wait = Retry::for_seconds(ELECTION_SECONDS);
     loop {
         replacement.observe(/* with_hashes */ false).await?;
         if Wait.is_done(replacement) {
@@ -228,8 +229,8 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
         }
         // Give up only after `ELECTION_SECONDS` in a row without a quorum.
         if may_have_quorum(&replacement.state) {
-            election = Retry::for_seconds(ELECTION_SECONDS);
-        } else if !election.next_attempt() {
+            quorum_wait = Retry::for_seconds(ELECTION_SECONDS);
+        } else if !quorum_wait.next_attempt() {
             return Err(replacement.context.no_survivor_error().into());
         }
         if begun.elapsed() > replacement.context.options.wait_timeout() {
@@ -264,7 +265,7 @@ fn start_warning(view: &NodeView, awaited: &str, waited: Duration) -> Option<Str
     }
 }
 
-/// Stops a server that created its own cluster instead of joining, before clients write to it.
+/// Stops an RKE2 or k3s server that created a cluster of its own, before clients write to it.
 async fn stop_if_separate(replacement: &Replacement) -> Result<(), Failure> {
     if replacement.state.process_state() != ProcessState::RunningForeign {
         return Ok(());

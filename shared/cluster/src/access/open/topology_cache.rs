@@ -71,7 +71,7 @@ const SCHEMA: &str = "kubectl-etcd/topology/v1";
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CacheKeys {
     context: Option<String>,
-    /// The `host:port` of each seed endpoint.
+    /// The `host:port` of each endpoint from which the search for members starts (the seeds).
     endpoints: BTreeSet<String>,
     /// The fingerprint of etcd's CA. Without it, endpoints are not used as keys.
     ca: Option<String>,
@@ -150,8 +150,8 @@ impl TopologyCache {
     /// Returns the context's topology, or else the newest that matches a key, so that a failed member's
     /// endpoint still leads to the others. Unreadable files are skipped, because this is only a cache.
     pub fn find(&self, keys: &CacheKeys) -> Option<Topology> {
-        // Reading every file for every context would make a check of all contexts quadratic.
-        // With a context, the file name does not depend on the cluster id, so any id will do.
+        // Try the context's own file first, so that a check of many contexts does not read all
+        // files for each. That file's name does not depend on the cluster id, so any id will do.
         if keys.context.is_some()
             && let Some(file) = keys.file_name(ClusterId::default())
             && let Some(topology) = read(&self.directory.join(file))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Limits, devices and privileges in a Compose service.
+//! Limits, devices and privileges in a Compose service. A *loss* is a setting that it cannot hold.
 
 use serde_json::{Map, Value, json};
 

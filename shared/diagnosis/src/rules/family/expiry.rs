@@ -161,8 +161,8 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     let mut finding = EXPIRED
         .finding(member.subject(), cause)
         .with_evidence(source, evidence);
-    // etcd starts with expired certificates, so they do not explain a member that is down or has lost its
-    // data. Expired client certificates do not explain the problems of a member that answers.
+    // Rank the finding as `INDEPENDENT`, not as a cause, if expiry explains nothing. It neither
+    // stops etcd nor loses data, and a client certificate does not affect a member that answers.
     let may_be_running = matches!(
         member.process_state(),
         ProcessState::Running | ProcessState::Unknown

@@ -91,8 +91,8 @@ fn near_quota_finding(
     Some(advise_defrag(view, member, finding, may_shrink(status)).with_commands(top))
 }
 
-/// Advises a defragmentation, unless another member is down or this is the last good copy. The member
-/// rewrites its whole database and does not respond meanwhile.
+/// Advises a defragmentation if it would free space and is safe. Every voter must be healthy,
+/// because the member does not respond while it rewrites its database.
 fn advise_defrag(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -146,7 +146,7 @@ pub(crate) fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i
         (flag.unwrap_or(0), "from its flags"),
         (crate::quota::DEFAULT_BYTES.cast_signed(), DEFAULT_SOURCE),
     ];
-    // Zero means that a source has no value, so the first other value applies.
+    // Zero means unset, so the first nonzero value applies.
     let quota = sources.into_iter().find(|(bytes, _)| *bytes != 0);
     quota.filter(|(bytes, _)| *bytes > 0)
 }
@@ -162,9 +162,9 @@ pub(crate) fn is_fragmented(status: &Status) -> bool {
     let in_use =
         share(status.db_size_in_use_bytes, status.db_size_bytes).filter(|share| *share > 0.0);
     in_use.is_some_and(|in_use| {
-        let openshift = in_use < 0.55 && status.db_size_bytes >= 100_000_000;
-        let mixin = in_use < 0.5 && status.db_size_in_use_bytes > 100 * MIB;
-        openshift || mixin
+        let meets_openshift_rule = in_use < 0.55 && status.db_size_bytes >= 100_000_000;
+        let meets_mixin_rule = in_use < 0.5 && status.db_size_in_use_bytes > 100 * MIB;
+        meets_openshift_rule || meets_mixin_rule
     })
 }
 

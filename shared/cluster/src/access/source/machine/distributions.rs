@@ -13,7 +13,7 @@ use super::manifest_folder::etcd_config;
 use super::process::{RunningServer, read_config_file, running_servers};
 use crate::access::nodes::Installation;
 
-/// How far to look. Each level includes the ones before it.
+/// Which kinds of etcd installation to look for. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InstallationSearch {
     /// The files of a known distribution.
@@ -297,7 +297,7 @@ fn first_in_main_cluster(configs: &[&EtcdConfig]) -> Option<usize> {
     is_main.iter().position(|is_main| *is_main)
 }
 
-/// Returns the paths of the CA, `PAIR.crt` and `PAIR.key`.
+/// Returns the paths in `directory` of `ca`, `{pair}.crt` and `{pair}.key`.
 fn client_files(directory: &str, ca: &str, pair: &str) -> [String; 3] {
     [ca, &format!("{pair}.crt"), &format!("{pair}.key")].map(|name| format!("{directory}/{name}"))
 }

@@ -34,7 +34,7 @@ const INSPECTION_TIMEOUT_FACTOR: u32 = 6;
 pub struct NodeVisit {
     pub destination: Destination,
     pub node: DiscoveredNode,
-    /// `None` if the node was not reached.
+    /// What was found about etcd on the node. `None` if the node was not reached.
     pub survey: Option<Survey>,
     /// Whether the user named this destination, as opposed to a pattern or the member list.
     pub is_named: bool,
@@ -59,7 +59,8 @@ pub struct SshDiscovery<'a> {
 }
 
 impl SshDiscovery<'_> {
-    /// Visits all nodes, given the names and addresses that Kubernetes or the cache knows.
+    /// Visits the nodes that `--ssh` leads to. `known_nodes` holds names and addresses from
+    /// Kubernetes or the cache. If it is empty, further nodes come from etcd's member list.
     pub async fn run(
         &self,
         known_nodes: &[(String, String)],
@@ -183,8 +184,8 @@ impl SshDiscovery<'_> {
         (visit.survey, visit.node.installation) = (Some(survey), installation);
     }
 
-    /// Returns the members' nodes that were not named, with the user and port of the first reached
-    /// node.
+    /// Returns the members' nodes that have not been visited. Each uses its `--ssh` pattern, or
+    /// else the user and port of the first reached node.
     async fn other_nodes(&self, visits: &[NodeVisit]) -> Result<Vec<SshTarget>, String> {
         let Some(first) = visits.iter().find(|visit| visit.survey.is_some()) else {
             return Ok(Vec::new());
@@ -231,8 +232,8 @@ impl SshDiscovery<'_> {
             let stored = timeout(self.settings.command_timeout, peers_from_database(first)).await;
             let untried = &stored.ok().flatten().unwrap_or_default() - &configured;
             members = self.member_list(visits, &untried).await;
-            // A list without this node is empty, or comes from another cluster that reuses a stored
-            // address. Fall back to the configured hosts and etcd's open peer connections.
+            // If the list lacks the first node, no member answered or another cluster now has a
+            // stored address. Fall back to the configured hosts and etcd's open peer connections.
             if !members.iter().any(|(_, host)| first.node.has_name(host)) {
                 let connected =
                     timeout(self.settings.command_timeout, connected_peers(first)).await;
@@ -311,7 +312,7 @@ pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMateri
 /// Guesses the other members' endpoints from the peer URLs in a stopped member's database. The
 /// configuration of kubeadm's first node names no other member.
 ///
-/// The text could also come from a stored key, so the result is only used over verified TLS, and
+/// A client's value could imitate a peer URL, so the result is only used over verified TLS, and
 /// never as an ssh destination.
 async fn peers_from_database(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
     let survey = visit.survey.as_ref()?;
