@@ -69,7 +69,6 @@ impl Engine {
         }
     }
 
-    /// Sets the timeout of each call.
     #[must_use]
     pub fn with_call_timeout(mut self, timeout: Duration) -> Self {
         self.call_timeout = timeout;

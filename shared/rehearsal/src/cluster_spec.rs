@@ -95,9 +95,8 @@ impl ClusterSpec {
         } else {
             voters.len()
         };
-        let is_known_node = false;
         let selected = name
-            .map(|name| target::find(observation, name, is_known_node))
+            .map(|name| target::find(observation, name, /* is_known_node */ false))
             .transpose()?;
         let target_index = selected.as_ref().and_then(|selected| {
             voters.iter().position(|member| {

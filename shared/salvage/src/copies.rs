@@ -29,7 +29,7 @@ pub(crate) enum RecordEvidence {
     Unlinked,
     /// A database from before the last compaction or restore links the record.
     Backup,
-    /// The log asks for the record at this revision.
+    /// A request in the write-ahead log matches the record at this revision.
     Logged,
     /// A verified tree links the record.
     Linked,
@@ -83,7 +83,7 @@ impl FoundRecord<'_> {
                 && self.evidence < RecordEvidence::Linked)
     }
 
-    /// The record that must follow this one if nothing is lost.
+    /// The revision that the next record must have if nothing is lost.
     pub fn next_revision(&self) -> Revision {
         match self.ends_revision {
             true => Revision::first_of(self.record.revision.main + 1),
@@ -104,7 +104,7 @@ struct Version<'a> {
     votes: usize,
     /// Whether the copies lie at several offsets. Members can have the same layout and lose the
     /// same page, so copies at one offset can be wrong in the same way.
-    is_repeated: bool,
+    has_several_offsets: bool,
     copies: usize,
 }
 
@@ -123,8 +123,8 @@ impl<'a> Version<'a> {
             .map(|db| db.voter);
         let is_first_vote =
             |(position, voter): &(usize, u64)| !voters.clone().take(*position).any(|v| v == *voter);
-        let is_repeated = copies.iter().any(|copy| copy.0.offset != record.offset);
-        let shows_no_loss =
+        let has_several_offsets = copies.iter().any(|copy| copy.0.offset != record.offset);
+        let has_whole_last_commit =
             |db: &Database| db.verified.tree.is_whole() && db.last_commit_lists().next().is_some();
         Self {
             record,
@@ -136,12 +136,14 @@ impl<'a> Version<'a> {
             // A flaw is a sign of overwritten pages. A stronger sign needs stronger evidence.
             is_intact: match record.flaw {
                 Flaw::None => true,
-                Flaw::Possible => is_logged || is_repeated || linking.clone().any(shows_no_loss),
+                Flaw::Possible => {
+                    is_logged || has_several_offsets || linking.clone().any(has_whole_last_commit)
+                }
                 Flaw::Likely => is_logged,
                 Flaw::Certain => false,
             },
             votes: voters.clone().enumerate().filter(is_first_vote).count(),
-            is_repeated,
+            has_several_offsets,
             copies: copies.len(),
         }
     }
@@ -158,6 +160,8 @@ impl<'a> Version<'a> {
     /// least two members link this version, and that they outvote all rivals together.
     fn dispute_with(&self, rival: &Self, has_majority: bool) -> Dispute {
         if rival.revision_and_key() != self.revision_and_key() {
+            // Against a linked version, an unlinked rival counts only if a changed byte can explain
+            // the difference and the log does not settle it.
             let is_credible = rival.is_linked()
                 || !self.is_linked()
                 || (rival.resembles(self) && !self.is_logged);
@@ -168,10 +172,10 @@ impl<'a> Version<'a> {
         }
         match has_majority {
             // The user must still review the key, because members can lose the same page.
-            true if rival.is_linked() && !self.is_repeated => Dispute::UnlinkedValue,
+            true if rival.is_linked() && !self.has_several_offsets => Dispute::UnlinkedValue,
             true => Dispute::None,
             false if rival.is_linked() || rival.record.flaw < self.record.flaw => Dispute::Value,
-            false if self.is_repeated && !rival.is_repeated => Dispute::None,
+            false if self.has_several_offsets && !rival.has_several_offsets => Dispute::None,
             false => Dispute::UnlinkedValue,
         }
     }
@@ -218,6 +222,7 @@ pub(crate) fn best_copies<'a>(
             continue;
         };
         let record = best.record;
+        // Files that link different keys at many revisions come from different histories.
         let mut others = versions
             .iter()
             .filter(|v| v.is_linked() && v.record.database != record.database);
@@ -257,9 +262,10 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
         let source = v.source.min(RecordEvidence::Linked);
         let evidence = (v.is_logged, v.is_intact, source, Reverse(v.record.flaw));
         let earliest_location = Reverse((v.record.database, v.record.offset));
-        let agreement = (v.votes, v.is_repeated, v.copies);
+        let agreement = (v.votes, v.has_several_offsets, v.copies);
         (evidence, agreement, earliest_location)
     })?;
+    // A rival is another intact version that is no worse in its flaws or its support by the log.
     let rivals = versions.iter().filter(|v| {
         let is_credible = v.is_intact && v.record.flaw <= best.record.flaw;
         !std::ptr::eq(*v, best) && is_credible && v.is_logged >= best.is_logged
@@ -276,7 +282,7 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
             && !std::ptr::eq(*v, best)
     });
     let alternative =
-        alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.is_repeated, v.source));
+        alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.has_several_offsets, v.source));
     Some(FoundRecord {
         record: best.record,
         evidence: match best.is_logged {

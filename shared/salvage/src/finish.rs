@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Verifies a replay against the records that were found, and writes the result. In a replay, etcd applies
-//! the log to the base, which is the keys at one revision.
+//! Verifies a replay against the records in the damaged files, and writes the result. In a replay,
+//! etcd applies the write-ahead log to the base, which is the salvaged keys at `plan.revision`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
@@ -51,19 +51,19 @@ impl Salvage {
         }
         let open = |path| BoltFile::open(path).map_err(SalvageError::reading(path));
         let replayed = replayed.map(open).transpose()?;
-        let auth = replayed.as_ref().map_or_else(
+        let auth_buckets = replayed.as_ref().map_or_else(
             || Some(self.plan.buckets.clone()),
             |bolt| {
                 let list = BucketList::read(bolt, bolt.meta?.root.root, Trust::CurrentMeta)?;
                 Some(list.small_buckets(bolt)).filter(SmallBuckets::has_auth_data)
             },
         );
-        let auth = auth.ok_or_else(|| SalvageError::NotReplayed {
+        let auth_buckets = auth_buckets.ok_or_else(|| SalvageError::NotReplayed {
             path: snapshot.to_owned(),
         })?;
         let requirements = self.auth_requirements();
-        requirements.check(Some(&auth))?;
-        let auth = requirements.newer_buckets.unwrap_or(auth);
+        requirements.check(Some(&auth_buckets))?;
+        let auth_buckets = requirements.newer_buckets.unwrap_or(auth_buckets);
         let (mut written, mut denied_keys) = (ReplayedRecords::new(), BTreeSet::new());
         write_snapshot(snapshot, |writer| {
             let mut bumped_revision = None;
@@ -80,7 +80,7 @@ impl Salvage {
                 bumped_revision.map_or(Ok(()), |revision| put_revision_bump(records, revision))
             })?;
             for name in AUTH_BUCKETS {
-                writer.write_small_bucket(name.as_bytes(), &auth.get(name))?;
+                writer.write_small_bucket(name.as_bytes(), &auth_buckets.get(name))?;
             }
             self.write_small_buckets(writer, replayed.as_ref(), bumped_revision)
         })?;
@@ -219,7 +219,7 @@ impl Salvage {
             tally.add(self.inputs.keys.name(key), change);
         }
         let expected = self.summary();
-        // A replay that went wrong can end at another revision than the cluster did.
+        // A faulty or incomplete replay can end at the wrong revision, so use the predicted one.
         let reached = match differing.is_empty() && expected.case == SalvageCompleteness::Complete {
             true => revision,
             false => self.plan.revision + expected.replayed_writes as i64,

@@ -205,7 +205,8 @@ impl Request {
         matches!(self, Self::Writes(_) | Self::Revoke(_))
     }
 
-    /// Whether a replay includes it. Compactions are left out, so that all records can be verified.
+    /// Whether etcd gets this request when the log is replayed on the salvaged database.
+    /// Compactions are left out, so that all records remain to be verified.
     pub fn is_replayed(&self) -> bool {
         !matches!(
             self,

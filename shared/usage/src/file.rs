@@ -43,7 +43,8 @@ pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownE
     })
 }
 
-/// Walks every bucket of the file, and completes `report` with the usage of its keys.
+/// Completes `report` with the usage of the file's keys. All buckets are walked, not only `key`,
+/// because the pages that remain unvisited count as free space.
 fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let file = FileSource::open(path)?;
     let metas = read_metas(&file).into_iter().flatten();

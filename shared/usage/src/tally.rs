@@ -125,6 +125,7 @@ impl Tally {
         };
         self.largest.offer(stored.current_bytes, &object);
         self.most_history.offer(stored.history_bytes, &object);
+        // These keys are rewritten at a fixed rate, so their old revisions show the history's age.
         if parts.prefix.ends_with(b"/masterleases/") {
             let seconds = stored.old_revisions * MASTER_LEASE_SECONDS;
             self.history_seconds = self.history_seconds.max(Some(seconds));
@@ -264,8 +265,8 @@ impl ResourceSums {
 }
 
 impl Sums {
-    /// Counts a key, and returns its weight in the votes if it is sampled. A key is sampled once
-    /// the bytes since the last sample reach a sixteenth of the total, so large objects always are.
+    /// Counts a key. If its value should be decoded, returns its weight in each `MajorityVote`: the
+    /// bytes since the last decoded key. That happens when they reach a sixteenth of the total.
     fn add(&mut self, stored: KeyUsage) -> Option<u64> {
         self.objects += u64::from(stored.current_bytes > 0);
         self.current_bytes += stored.current_bytes;

@@ -204,8 +204,8 @@ impl Prober {
         self.http_until(endpoint, never_sent).await
     }
 
-    /// Reads the HTTP pages. `/readyz` includes a linearizable read, so it is not awaited after
-    /// `no_quorum` says why that must fail.
+    /// Reads the HTTP pages. If the gRPC probes find no quorum, they send the reason on
+    /// `no_quorum`. `/readyz` needs a quorum, so it then fails at once instead of timing out.
     async fn http_until(
         &self,
         endpoint: &Endpoint,

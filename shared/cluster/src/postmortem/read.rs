@@ -36,7 +36,7 @@ pub struct PostmortemOptions {
     /// The size limit for copying a remote database. Without it, none is copied through a Docker
     /// engine.
     pub copy_bytes: Option<u64>,
-    /// The Docker context that was named.
+    /// The Docker context that the user chose.
     pub docker_context: Option<String>,
     /// The machines that the observation reached.
     pub nodes: DiscoveredNodes,
@@ -117,8 +117,8 @@ async fn read_local(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> 
     on_thread(READ_DEADLINE, work).await
 }
 
-/// Checks the files in memory, so that the cluster's Secrets never reach the local disk. `limit` is the
-/// size in bytes from `--read-db`, which also allows more time.
+/// Checks a node's files in memory, so that the cluster's Secrets never reach the local disk.
+/// `limit` is the size in bytes from `--read-db`. With it, the longer `COPY_DEADLINE` applies.
 pub(super) async fn read_remote(
     machine: &dyn Machine,
     data_dir: &str,

@@ -82,8 +82,8 @@ impl Candidate<'_> {
             .filter(|found| !is_container && found.procedures().member_procedures().is_some())
     }
 
-    /// Returns the replacement procedure of the distribution that manages the member. Check the
-    /// blockers first: they apply to it too.
+    /// Returns the distribution's own replacement procedure, or `None` if `managed_by` finds none.
+    /// The caller must first check the blockers of a replacement, which apply to this one too.
     pub fn distribution_procedure(&self) -> Option<Remedy> {
         let owner = self.managed_by()?;
         let started = self
@@ -91,6 +91,7 @@ impl Candidate<'_> {
             .filter(|it| it.listed().is_some_and(|entry| entry.is_started()));
         let repair =
             started.and_then(|it| RepairContext::new(&self.view, it, self.most_advanced()?));
+        // Exact commands need a member that has started, and a healthy peer.
         let Some(repair) = repair else {
             let name = owner.name();
             let text = format!("Join the node again as the documentation of {name} describes.");

@@ -25,7 +25,7 @@ impl<'a> ClusterView<'a> {
         if member.answers_as_listed {
             return Some("it responds to requests".to_owned());
         }
-        // etcd can keep reporting a connection after it has ended.
+        // etcd can keep reporting a connection that has ended, so `is_heard_by_peers` overrules it.
         let is_connected = |peer: &&MemberView<'_>| {
             peer.observed.reports_connection_to(member.id())
                 && member.observed.is_heard_by_peers != Some(false)
@@ -90,7 +90,8 @@ impl Candidate<'_> {
             blockers.extend(target::newer_data_refusal(self));
             return blockers;
         };
-        // `removal_panic` reads `removes`, which is `None` for an entry that never started.
+        // `removal_panic` checks whether removing the member in `removes` could crash a later etcd
+        // start. That field is `None` for an entry that never started, so set it.
         let removing = Self {
             removes: Some(member.id()),
             ..self.clone()
@@ -121,6 +122,8 @@ impl Candidate<'_> {
         self.survivors().count() >= self.view.quorum.quorum
     }
 
+    /// Refuses if the removal would leave no voter, or too few healthy ones (`survivors`) for a
+    /// quorum. A quorum that is already lost is left to `no_quorum_refusal`.
     fn remaining_quorum_refusal(&self) -> Option<Refusal> {
         let (voters, healthy) = (self.other_voters().count(), self.survivors().count());
         if voters == 0 {

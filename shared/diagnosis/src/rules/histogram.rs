@@ -39,7 +39,7 @@ pub(super) fn window(metrics: &Metrics) -> Window {
     earlier_sample(metrics).map_or(Window::Lifetime, |(_, seconds)| Window::Seconds(seconds))
 }
 
-/// How much a counter grew in the window (all of it, over the lifetime). `None` if not exposed.
+/// How much a counter grew in the [`Window`]. `None` if etcd does not expose it.
 pub(super) fn counter_increase(metrics: &Metrics, name: &str) -> Option<f64> {
     let now = metrics.now.values.get(name)?;
     match earlier_sample(metrics) {

@@ -68,9 +68,9 @@ impl<'v> History<'v> {
     }
 }
 
-/// Whether a member list that was found on a node was made for this cluster's nodes. `own` has that
-/// node's peer URLs, and `other` those of the other nodes. The list must name another node, or only the
-/// node itself, which a restore lists at localhost by default.
+/// Whether a member list that was found on a node was made for this cluster's nodes. It must name
+/// another of them, or else only the node itself. A loopback URL counts as the node itself, because
+/// that is the default of a restore. `own` and `other` are the nodes' peer URLs.
 pub fn list_matches_nodes(list: &[ListedMember], own: &[String], other: &[String]) -> bool {
     let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
     let mut listed_urls = list.iter().flat_map(|entry| &entry.peer_urls);

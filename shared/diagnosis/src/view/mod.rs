@@ -83,13 +83,13 @@ impl<'a> ClusterView<'a> {
         };
         // Each broken link costs at most one voter: without one of its ends, the rest can connect.
         if view.quorum.tolerance > 0 {
-            let broken = view.disconnected_followers().len() as i64;
-            // These voters can exit at any time, and could not start again.
+            let broken_links = view.disconnected_followers().len() as i64;
+            // A voter whose open database was moved or deleted would not survive a restart.
             let displaced = view
                 .voters()
                 .filter(|voter| voter.displaced_database().is_some())
                 .count() as i64;
-            view.quorum.tolerance = (view.quorum.tolerance - broken - displaced).max(0);
+            view.quorum.tolerance = (view.quorum.tolerance - broken_links - displaced).max(0);
         }
         // A slow cluster has no healthy voter but still has a quorum, so its tolerance is not negative.
         if view.is_slow() {
@@ -129,7 +129,7 @@ impl<'a> ClusterView<'a> {
         self.listed().map(|(_, m)| m).find(|m| m.id() == id)
     }
 
-    /// The member that reports itself as the leader.
+    /// The member that reports itself as the leader. If several do, a healthy one is preferred.
     pub(crate) fn leader(&self) -> Option<&MemberView<'a>> {
         self.responding_members()
             .filter(|m| m.leader() == Some(m.id()))

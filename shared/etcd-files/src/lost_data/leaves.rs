@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads records from pages that the tree does not lead to. A record never changes once it is
-//! written, so a copy in such a page is the record itself.
+//! Reads records from bbolt pages that are no longer reachable from the root. etcd never changes a
+//! revision's record, so an old copy in such a page is still valid.
 
 use crate::Progress;
 use crate::check::WalkContext;

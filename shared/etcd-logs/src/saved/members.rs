@@ -62,6 +62,7 @@ pub struct LogFile<'a> {
 /// Saved logs of any number of members, in any order.
 pub struct SavedLogs<'c> {
     catalogue: &'c Catalogue,
+    /// Each segment holds the scanned lines of one member from one file.
     segments: Vec<Segment<'c>>,
 }
 
@@ -109,10 +110,7 @@ impl<'c> SavedLogs<'c> {
         Ok(())
     }
 
-    /// Diagnoses each member by its own lines, and returns the worst first.
-    ///
-    /// # Errors
-    /// If there are too many members.
+    /// Diagnoses each member by its own lines, worst first. Fails if there are too many members.
     pub fn diagnose(self) -> Result<Vec<MemberLog>, LogError> {
         let mut members = Vec::new();
         for segment in join_by_member(self.segments)? {

@@ -39,7 +39,7 @@ pub(super) fn strip_timestamp(line: &str) -> Option<Unwrapped<'_>> {
 
 /// Strips any text in front of something that starts like a record or a wrapper.
 pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
-    // A line that starts as JSON has no prefix. It may be an export, which is read elsewhere.
+    // A line that starts as JSON has no prefix. A log collector's JSON is unwrapped elsewhere.
     if matches!(line.get(..2), Some("{\"" | "[{" | "[\"")) {
         return None;
     }

@@ -79,7 +79,8 @@ impl NodeKind for StaticPod {
     }
 }
 
-/// The target's static pod, if its node is this machine or was reached over ssh.
+/// Opens the target's kubeadm static pod locally or over ssh. `None` if its node was not reached
+/// that way, or if the etcd there is not kubeadm's or is another member.
 fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     let node = request.discovered_node()?;
     let (machine, installation) = (node.machine.ok()?, node.installation?);
@@ -183,7 +184,7 @@ async fn open_through_api(
         ShownError::refused(why)
             .with_hint("pass a helper for that architecture with `--helper-binary FILE`")
     })?;
-    // Killed runs leave pods behind. If they cannot be removed now, the next run tries again.
+    // Remove the helper pods that killed commands left. If that fails, the next command retries.
     let _ = remove_ended(&api, NAMESPACE).await;
     let observed = request.observation.kubernetes.as_ref();
     let observer = MirrorPodObserver {

@@ -108,6 +108,7 @@ impl PodObserver for MachinePodObserver {
         let is_running = self.is_running().await?;
         let path = names::active_manifest_path(names::MANIFEST_FILE);
         let (mut manifest, logs) = tokio::join!(self.manifest(&path), self.logs());
+        // etcd keeps running for a while after its manifest was moved away to stop it.
         if manifest.is_none() && is_running {
             manifest = self.manifest(&names::stopped_manifest_path()).await;
         }

@@ -101,8 +101,8 @@ pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, 
 }
 
 impl MemberFiles {
-    /// Checks the files on their node, if they have changed since the last call. Returns `None` on
-    /// success. Otherwise it returns the reason, and the caller must use `check_copy` from then on.
+    /// Checks the files on their node, if they have changed since the last call. Returns
+    /// `Some(reason)` if they cannot be checked there. The caller must then use `check_copy`.
     pub async fn check_on_node(
         &mut self,
         workspace: &Workspace,

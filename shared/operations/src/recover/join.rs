@@ -24,8 +24,8 @@ use super::Recovery;
 use super::member::{Member, Node};
 use crate::replace::{Joiner, Replacement};
 
-/// If the snapshot's download takes longer than this, `wait_ready` runs during it instead of only
-/// in the next step. That call may restart the kubelet, to end the API server's restart back-off.
+/// How long the recovered snapshot may download before `wait_ready` is called alongside it. That
+/// call ends the API server's restart back-off, if necessary by restarting the kubelet.
 const SHORT_DOWNLOAD: Duration = Duration::from_secs(2);
 
 impl Recovery {
@@ -47,7 +47,7 @@ impl Recovery {
         self.enable_writes(&client, revision).await?;
         let name = self.first_member().name();
         self.context.note(&format!("{name} accepts writes again"));
-        // Waiting for the node ends its API server's back-off, which a long download must not delay.
+        // Download the snapshot. This side task never completes, so the download ends `select!`.
         let end_api_server_backoff = async {
             tokio::time::sleep(SHORT_DOWNLOAD).await;
             node.manager.wait_ready(&self.context.stop).await;
@@ -58,7 +58,7 @@ impl Recovery {
             saved = self.save_and_remove_scratch() => saved?,
             never = end_api_server_backoff => match never {},
         }
-        // Observing updates the cached member list, or the new cluster would look like an accident.
+        // Observing updates the cached member list, so later checks expect the new cluster.
         self.observe_new_cluster().await?;
         self.members[self.record.first].record.has_joined = true;
         Ok(())
@@ -87,6 +87,7 @@ impl Recovery {
             Err(ShownError::failed(format!("{}: {why}", view.runtime_text)))
         });
         let (client, header) = started.await?;
+        // The restore set a new cluster id, and raised the revision past every old one.
         if Some(header.cluster_id) != self.record.new_cluster
             || header.revision < REVISION_BUMP.max(self.record.highest_revision)
         {
@@ -117,7 +118,7 @@ impl Recovery {
                 id: alarm.member_id,
             })?;
         }
-        // A write proves that the cluster works. The release also removes a lock from the old data.
+        // Test a write by taking this tool's lock in etcd. The release also drops a restored lock.
         let written = async {
             lock::take(client, &self.context.lock_holder, &[]).await?;
             lock::release(client, |_| true).await
@@ -161,6 +162,7 @@ impl Recovery {
         // A second voter would halt the cluster until it has started, so a learner is always safer.
         options.choices.overridden.push(RefusalId::VoterBesideOne);
         let earlier_run = load_runs(&options.runs_dir)?.pop();
+        // Each join has its own journal. Skip a join that finished before an interruption.
         if earlier_run.as_ref().is_none_or(Run::is_unfinished) {
             self.context.run_mut().snapshot = Some(self.recovered_data()?.snapshot.clone());
             let (node, _) = self.members[position].node_and_workspace()?;
@@ -194,7 +196,7 @@ impl Recovery {
         }
         let member = &mut self.members[position];
         member.record.has_joined = true;
-        // The replacement has released the lock.
+        // The replacement has released the node's lock.
         if let Some(node) = &mut member.node {
             node.view.lock = None;
         }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps of a recovery, and its state between them.
+//! The steps of a recovery, and its state between them. A recovery restores the chosen data (the
+//! source) on one member (the first member), starts it as a new cluster, and joins the others.
 //!
 //! Until the new cluster starts, a resumed run begins again at the first step. The members may
 //! have run in the meantime, so nothing that was derived from their files is reused.
@@ -25,7 +26,7 @@ pub struct Recovery {
     pub(super) record: Record,
     pub(super) is_resumed: bool,
     pub(super) observation: Observation,
-    /// Members are only ever appended, because the record refers to them by position.
+    /// Members are only ever appended, because `record` refers to them by position.
     pub(super) members: Vec<Member>,
     pub(super) copy_directory: CopyDirectory,
     /// The check of `--snapshot`.
@@ -89,7 +90,7 @@ impl Operation for Recovery {
     }
 
     fn rollback_refusal(&self) -> Option<Refusal> {
-        // During an unfinished start, `roll_back` reads the new log to see whether it is too late.
+        // If `Start` was interrupted, `roll_back` itself decides, from the new cluster's log.
         self.too_late_refusal().filter(|_| !self.is_start_pending())
     }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `--salvage`: rebuilds the source from the copies of damaged files.
+//! `--salvage`: rebuilds the data to restore (the source) from local copies of damaged files.
 
 use std::path::{Path, PathBuf};
 
@@ -136,7 +136,7 @@ impl Recovery {
                     "{}. To see what can be rebuilt from the damaged files, add `--salvage`",
                     refusal.remedy
                 );
-                // The verb already has `--salvage`, so the flag must not be added again.
+                // The command already has `--salvage`, so the flag must not be added again.
                 let command = self
                     .rerun_command("recover --dry-run --salvage", |flags| flags.salvage = false);
                 Some(Refusal { remedy, ..refusal }.with_commands([command]))
@@ -196,7 +196,8 @@ impl Recovery {
         }
         let draft = draft.to_owned();
         self.run_with_progress(move |on_progress| {
-            let summary = salvage.finish(replayed.as_deref(), &draft, None, on_progress)?;
+            let replayed = replayed.as_deref();
+            let summary = salvage.finish(replayed, &draft, /* bump */ None, on_progress)?;
             Ok((salvage, summary))
         })
         .await

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps that take a member out of the cluster.
+//! The steps that take a member out of the cluster. Its successor is the new member that replaces
+//! it on the same node. A resumed operation must not stop the successor or move its data.
 
 use std::rc::Rc;
 
@@ -51,6 +52,7 @@ impl<O: MemberOperation> Step<O> for Stop {
 
     fn is_done(&self, operation: &O) -> bool {
         let data = &operation.view().data;
+        // Data needs no lock if it is absent, or private to the stopped container.
         let is_data_protected =
             data.locked_by_us || data.in_container_layer || !data.member_present;
         operation.runs_successor() || (stays_down(operation.view()) && is_data_protected)
@@ -66,9 +68,9 @@ impl<O: MemberOperation> Step<O> for Stop {
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
-        // During the snapshot, the member may have recovered, or another one may have failed.
+        // During the earlier steps, the member may have recovered, or another may have failed.
         operation.recheck().await?;
-        // Another process of this run may also have got further while this one waited for the lock.
+        // Another process that resumed the same operation may have stopped the member meanwhile.
         match self.is_done(operation) {
             true => Ok(()),
             false => self.stop(operation).await,
@@ -138,6 +140,7 @@ pub async fn remove_member(
         let still_listed =
             Failure::failed(format!("member {id} is still listed after its removal"));
         let problem = response.err().unwrap_or(still_listed);
+        // `Some(problem)` makes `poll` try again.
         Ok(is_listed(operation, id).await?.then_some(problem))
     })
     .await?;
@@ -233,7 +236,7 @@ impl<O: MemberOperation> Step<O> for SetAside {
         }
         if context.options.aside_dir.is_some() {
             self.move_to_aside_dir(context).await?;
-            // If the disk was full, it has space for the lock file and the record only now.
+            // A full disk had no room for the node's lock file and run record, so write them now.
             self.node.lock(&context.lock_holder).await?;
             let definition = operation.definition();
             if let Some(record) = definition.and_then(|saved| operation.record(saved)) {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Relates one member's latency to the figures of its node. The `slowness` module reports these
-//! findings. Each rule's `condition` states its main thresholds.
+//! Relates one member's latency to the load on its node. `Latency` holds both, from a measurement
+//! of `latency.seconds`. The `slowness` module reports these findings. Each rule's `condition`
+//! states its main thresholds.
 
 use base::human::pluralize;
 use base::shell::quote;
@@ -118,10 +119,10 @@ fn paging(latency: &Latency<'_, '_>) -> Option<Finding> {
     let node = latency.node.filter(|_| latency.may_be_slow())?;
     let faults = node.major_faults_per_second.filter(|rate| *rate >= 20.0)?;
     let cause = format!("etcd waited for a page from the disk or swap {faults:.0} times a second");
-    let is_short = node
+    let lacks_memory = node
         .memory_pressure_share
         .is_none_or(|pressure| pressure >= 0.1);
-    is_short.then(|| PAGING.finding(latency.member.subject(), cause))
+    lacks_memory.then(|| PAGING.finding(latency.member.subject(), cause))
 }
 
 /// Reports stolen CPU time or long CPU waits, if the member is slow or sees repeated elections.
@@ -179,8 +180,8 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         let finding = CONTENDED.finding(latency.member.subject(), cause);
         return Some(finding.with_severity(severity));
     }
-    let share = timing.seconds / latency.seconds;
-    let lacks_cpu = node.is_some_and(|node| cpu_explains_writes(node, share));
+    let write_share = timing.seconds / latency.seconds;
+    let lacks_cpu = node.is_some_and(|node| cpu_explains_writes(node, write_share));
     if let Some(starved) = cpu_starvation(latency).filter(|_| lacks_cpu) {
         // Expensive requests may be what uses up the CPU, so they take precedence.
         return expensive_requests(view, latency).or(Some(starved));
@@ -211,9 +212,9 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     }))
 }
 
-/// Whether a lack of CPU explains slow writes that took `share` of the window. The wait is summed over all
-/// threads, of which only one syncs, so it must be three times the write time. Stolen time is spread over
-/// the window, so it explains only its own share of each write, which must be half.
+/// Whether a lack of CPU explains slow writes that took `share` of the measurement. The CPU wait is
+/// summed over all threads, but only one thread syncs, so it must be three times the write time.
+/// Stolen time slows all work evenly, so it must reach 50% to explain half of a write.
 fn cpu_explains_writes(node: &NodeLoad, share: f64) -> bool {
     node.cpu_wait_share >= Some((share * 3.0).max(1.0)) || node.steal_share >= Some(0.5)
 }

@@ -172,6 +172,7 @@ fn healthy_finding(
     {
         return None;
     }
+    // Slowness that has since ended gets a finding of its own.
     if let Some(earlier) = earlier::from_log(view, member, log_finding) {
         return Some(earlier);
     }

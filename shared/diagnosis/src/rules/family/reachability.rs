@@ -161,7 +161,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Explains a member that answered no request, unless it only lacks the quorum for a login.
+/// Explains a member that answered no request, unless only its login failed for lack of a quorum.
 fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     if member.observed.answered() || member.observed.cannot_serve_login() {
         return None;
@@ -187,7 +187,7 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
     Some(advise(view, member, finding))
 }
 
-/// Chooses the rule and the cause for the way in which a silent member's requests failed.
+/// Maps a request's error to a rule and a cause. `None` if this family does not report that error.
 fn rule_and_cause(
     member: &MemberView<'_>,
     kind: ProbeErrorKind,

@@ -108,6 +108,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             !slow_subjects.contains(&member.subject())
                 && Latency::from_member(member).is_some_and(|latency| latency.metrics.is_some())
         };
+        // Another leader would cure neither a client's expensive requests nor a faulty link.
         if is_leader(view, subject_latency.member)
             && cause.id != bottlenecks::EXPENSIVE.id
             && !has_link_fault
@@ -154,7 +155,8 @@ fn member_causes(
     }
 }
 
-/// Ranks a cause above the symptoms of its member, and below a crash.
+/// Ranks a cause above its member's symptoms and below a crash. The cause becomes `Degraded`, and
+/// ranks higher, if the member is a voter and clients are affected.
 fn set_rank(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
     if member.is_voter()
         && (clients_time_out || !member.health.is_healthy() || member.responds_slowly())
@@ -187,7 +189,8 @@ fn with_member_comparison(
     })
 }
 
-/// Uses etcd's own round trips if the links were not tested. It records them only every 30 seconds.
+/// Blames waiting reads on a slow round trip to the leader, if the links were not tested directly.
+/// etcd records a round trip only every 30 s, so the mean since its start is the fallback.
 fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     let (leader, metrics) = (view.leader()?, latency.metrics?);
     let to = format!("To=\"{}\"", leader.id());

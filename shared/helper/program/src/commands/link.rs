@@ -97,20 +97,21 @@ fn measure(socket: &OwnedFd) -> Result<()> {
         pause();
     }
     let has_small_arrived = is_acknowledged(socket, SMALL_ACK_TICKS)?;
-    let (info, info_length) = tcp_info(socket)?;
+    let (info, info_words) = tcp_info(socket)?;
     let filler = [b'x'; 12_000];
     let mut has_large_arrived = None;
     if has_small_arrived {
         send(&filler[..filler.len().min(info[SND_MSS] as usize)])?;
         has_large_arrived = Some(is_acknowledged(socket, LARGE_ACK_TICKS)?);
     }
-    let round_trip = info[if info_length > MIN_RTT { MIN_RTT } else { RTT }];
+    // Older kernels provide fewer words, and lack the minimum round trip.
+    let round_trip = info[if info_words > MIN_RTT { MIN_RTT } else { RTT }];
     let mut line = Line::new("link")
         .text("outcome", b"connected")
         .number("round_trip_microseconds", round_trip.into())
         .number("mtu_bytes", info[PMTU].into());
     // Before Linux 4.19, a needless retransmission cannot be told from a loss.
-    if info_length > DSACK_DUPS {
+    if info_words > DSACK_DUPS {
         let lost = info[TOTAL_RETRANS].saturating_sub(info[DSACK_DUPS]);
         line = line
             .number("sent_packets", info[DATA_SEGS_OUT].into())

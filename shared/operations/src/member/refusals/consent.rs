@@ -62,6 +62,7 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
     // An empty database is at revision 1. An unknown revision (`None`) also counts as empty here. A
     // restored database never does, because its log does not show what it holds.
     let is_empty = live_revision.max(data.revision) <= Some(1) && !data.is_restored;
+    // Comparing the files proves nothing if the running member has since passed their revision.
     let cluster_has_its_data =
         is_empty || (data.is_contained_in_cluster && live_revision <= data.revision);
     match data.writes {
@@ -78,7 +79,7 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
     }
 }
 
-/// Adds the commands that answer a refusal which asks for consent. `verb` is `node` or `remove`.
+/// If a flag can override `refusal`, adds a command for each choice. `verb` is `node` or `remove`.
 pub(super) fn with_choices(
     refusal: Refusal,
     state: &ReplacementState,
