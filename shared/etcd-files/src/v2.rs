@@ -85,7 +85,7 @@ pub fn read_v2_content(
         }
         None => Node::default(),
     };
-    let start = snapshot.and_then(|snapshot| snapshot.index).unwrap_or(0);
+    let snapshot_index = snapshot.and_then(|snapshot| snapshot.index).unwrap_or(0);
 
     let mut changes: Vec<(u64, Change)> = Vec::new();
     for segment in &wal.segments {
@@ -101,7 +101,7 @@ pub fn read_v2_content(
                 let entry = Entry::decode(record.data()).map_err(|_| V2Error::DamagedWal)?;
                 // A new leader overwrites entries that were never committed.
                 changes.truncate(changes.partition_point(|(index, _)| *index < entry.index));
-                if entry.index > start {
+                if entry.index > snapshot_index {
                     changes.extend(entry.change().map(|change| (entry.index, change)));
                 }
             }

@@ -187,6 +187,7 @@ impl Machine for RemoteMachine {
     async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
         let check = || self.check_detach();
         self.can_detach.get_or_try_init(check).await?;
+        // `buffer` reads all input first, so that a lost connection cannot leave half a file.
         let length = input.len().to_string();
         let arguments = [&["buffer", &length, "--"], arguments].concat();
         self.output(&arguments, input).await

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides which keys exist in the base, which is the state on which the log is replayed. Each key
-//! starts from its newest record on the pages, and the log can then correct that.
+//! Decides which keys exist in the base, the state on which the write-ahead log is replayed. Each
+//! key starts from its newest record in the database's pages. The log entries that were already
+//! applied give a `Guess` of the key's state, which can correct that record.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
@@ -51,7 +52,7 @@ pub(crate) struct BaseKeys {
 }
 
 impl BaseKeys {
-    /// Whether every key has its evidence.
+    /// Whether no key is in doubt, except for having an unlinked copy with another value.
     pub fn is_confirmed(&self) -> bool {
         self.doubts
             .values()
@@ -68,7 +69,7 @@ pub(crate) struct BaseKeyInputs<'a> {
     /// The entries of the log, and how many of them the base contains.
     pub entries: &'a [Entry],
     pub applied: usize,
-    /// Whether the tree is complete. Only certain conclusions from the log are then drawn.
+    /// Whether the database's B+tree lacks no record. Only a certain `Guess` then overrules it.
     pub is_complete: bool,
     pub is_replayed: bool,
 }
@@ -126,6 +127,7 @@ pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
                 doubt = Some(ReviewReason::DeletedInLog);
             }
             Some(Correction::Put(put)) => {
+                // The log has no revisions. Use the damaged record's, or else the lowest possible.
                 let (before_entry, _) = revision_bounds(anchors, corrector.end, put.entry);
                 let lowest = guess.min_revision.max(before_entry + 1);
                 let main = *on_pages.damaged_revisions.get(&key).unwrap_or(&lowest);
@@ -133,8 +135,8 @@ pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
                 doubt = Some(ReviewReason::FromLog);
             }
         }
-        // One failed comparison shifts every later revision, so the key must have the revision that
-        // the replay expects. The write that expects it then replaces the value.
+        // A replayed transaction may compare the key's revision. If that fails, all later revisions
+        // shift. So give the key the expected revision; the transaction then replaces its value.
         if let Some(&(main, entry, write)) = expected.get(&key) {
             let newest_revision = newest.map_or(0, |found| found.record.revision.main);
             let is_from_log = base_record
@@ -172,7 +174,7 @@ impl BaseRecord {
     }
 }
 
-/// Why a record is kept without enough evidence.
+/// Why the user should review a record that is kept. `None` if its evidence is sufficient.
 fn doubt_about(found: FoundRecord<'_>, inputs: &BaseKeyInputs<'_>) -> Option<ReviewReason> {
     let may_be_deleted =
         found.record.revision.main <= inputs.history.compact_revision && !inputs.is_complete;
@@ -216,8 +218,9 @@ fn keys_with_flipped_bit(
 /// Decides when a guess from the log overrules the pages.
 struct Corrector<'a> {
     inputs: &'a BaseKeyInputs<'a>,
+    /// The first revision and the first log entry after the base.
     end: Anchor,
-    lost: Vec<RangeInclusive<i64>>,
+    lost_revisions: Vec<RangeInclusive<i64>>,
     has_auth: bool,
     has_alarms: bool,
 }
@@ -231,7 +234,7 @@ impl<'a> Corrector<'a> {
                 revision: inputs.revision + 1,
                 entry: inputs.applied,
             },
-            lost: inputs.history.lost_revisions(),
+            lost_revisions: inputs.history.lost_revisions(),
             has_auth: inputs.buckets.is_auth_enabled()
                 || requests.clone().any(Request::changes_auth),
             has_alarms: !inputs.buckets.get("alarm").is_empty()
@@ -267,8 +270,10 @@ impl<'a> Corrector<'a> {
     fn may_be_lost(&self, entry: usize) -> bool {
         let (lowest, highest) =
             revision_bounds(&self.inputs.history.timeline.anchors, self.end, entry);
-        let next = self.lost.partition_point(|range| *range.end() <= lowest);
-        (self.lost.get(next)).is_some_and(|range| *range.start() < highest)
+        let next = self
+            .lost_revisions
+            .partition_point(|range| *range.end() <= lowest);
+        (self.lost_revisions.get(next)).is_some_and(|range| *range.start() < highest)
     }
 }
 

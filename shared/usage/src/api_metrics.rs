@@ -122,7 +122,6 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
         false => "Rates need two samples of the same API server's counters.",
     };
     report.notes.push(format!("The metrics can be minutes old, and show no namespaces, objects, writers, history, free pages or quota. {size_note} {rates}"));
-    let (most_history, with_kubectl) = (&[], true);
-    report.conclude(most_history, with_kubectl);
+    report.conclude(/* most_history */ &[], /* with_kubectl */ true);
     (!report.resources.is_empty()).then_some(report)
 }

@@ -25,7 +25,7 @@ use crate::exit;
 /// How long a cancelled check may take to remove its helper pod and end its child processes.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Checks the selected contexts and prints the report.
+/// Checks the selected contexts, prints the report, and returns the worst verdict's exit code.
 pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     validate(args)?;
     let fleet = Fleet::load(args.access.kube.kubeconfig.clone())?;

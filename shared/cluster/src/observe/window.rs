@@ -27,7 +27,8 @@ const READ_GRACE: Duration = Duration::from_millis(300);
 /// etcd's metrics count a disk sync only when it ends, so a stalled member is polled for this long.
 const STALL_SECONDS: usize = 5;
 
-/// Adds a measurement to each member, if the user asked for one or the probes show signs of slowness.
+/// Adds a measurement to each member if `options.sample` asks for one, or if `options.investigate`
+/// is set and a member seems slow. Only `investigate` also measures the nodes and peer links.
 pub(super) async fn add(
     observation: &mut Observation,
     listeners: &HttpListeners<'_>,
@@ -52,6 +53,7 @@ pub(super) async fn add(
         let response = responses
             .iter()
             .find(|response| Some(response.endpoint.to_string()) == member.endpoint);
+        // A learner serves no linearizable reads, so its reads are not timed.
         let client = response
             .and_then(|response| response.client.as_ref())
             .filter(|_| !member.is_learner());

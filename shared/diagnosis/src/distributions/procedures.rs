@@ -62,6 +62,7 @@ pub trait Procedures {
         None
     }
 
+    /// Advises openssl commands, unless the distribution manages the members itself.
     fn renew_certificates<'a>(
         &self,
         view: &ClusterView<'a>,

@@ -49,7 +49,8 @@ pub enum HashOutcome {
     NotComputed,
 }
 
-/// A bitmap for each unit (subtree) that marks the records whose key has a later record.
+/// Marks the records whose key has a later record. The bucket is read in subtrees, called units,
+/// and each has its own bitmap.
 pub(crate) struct SupersededRecords {
     units: Vec<Mutex<Vec<u64>>>,
 }

@@ -138,6 +138,7 @@ impl WalChecker {
                 self.add_fault(kind, &name, offset, &messages);
             }
         }
+        // The commit index must lie within the log. After damage, the log's end is unknown.
         let last = self
             .last_entry
             .map_or(snapshot_index, |last| last.index.max(snapshot_index));
@@ -317,7 +318,8 @@ impl WalChecker {
         }
     }
 
-    /// `messages` are those that etcd is predicted to print for the fault, if any.
+    /// Records a fault but, unlike `stop_with_fault`, lets the check continue. `messages` are those
+    /// that etcd is predicted to print for it.
     fn add_fault(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
         let fault = FileFault::new(kind).in_file(name).at_offset(offset);
         self.faults.push(fault.with_messages(messages));

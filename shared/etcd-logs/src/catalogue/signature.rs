@@ -56,7 +56,7 @@ pub enum Origin {
     Other,
 }
 
-/// The source of a text, which decides where in a line it is searched for.
+/// What writes a message, which decides where in a log line its pattern is searched for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TextKind {

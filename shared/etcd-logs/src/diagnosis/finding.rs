@@ -143,7 +143,7 @@ fn fill_template(template: &str, values: &BTreeMap<String, String>) -> Option<St
     Some(out)
 }
 
-/// Inserts the member's name and address into a command, if the log shows them.
+/// Inserts the member's name and address. A value that is missing or unsafe stays a placeholder.
 fn fill_command(command: &str, identity: &Identity, hit: &Hit) -> String {
     let is_safe_byte = |b: u8| b.is_ascii_alphanumeric() || b"-._".contains(&b);
     let is_shell_safe = |name: &&String| {

@@ -91,7 +91,8 @@ impl Run {
         self.summary.ready_line.is_some() || self.crashed()
     }
 
-    /// Whether a start line of this step belongs to the start that is in progress.
+    /// Whether a start message at `step` continues this run's start, instead of beginning a new
+    /// run.
     pub(super) fn is_same_start(&self, step: u8) -> bool {
         self.start_step > 0 && step > self.start_step && !self.has_outcome()
     }
@@ -128,12 +129,12 @@ impl Run {
         self.resolution(event)?.time
     }
 
-    /// Takes over the alarms of an earlier run, because alarms survive a restart. Those that this run has
-    /// seen end are resolved instead.
+    /// Takes over the alarms of an earlier run, because alarms survive a restart. If an event in
+    /// this run ended an alarm, that alarm is resolved in `earlier` instead.
     pub(super) fn inherit_alarms(&mut self, catalogue: &Catalogue, earlier: &mut Self) {
         for event in ALARM_EVENTS {
             if let Some(resolution) = self.resolution(event) {
-                earlier.resolve(catalogue, event, None, resolution.time);
+                earlier.resolve(catalogue, event, /* peer */ None, resolution.time);
             } else if let Some(resolution) = earlier.resolution(event) {
                 // The run before `earlier` may be in a segment that is joined later.
                 self.resolutions.push(resolution.clone());
@@ -257,7 +258,7 @@ impl Run {
         time: Option<Timestamp>,
     ) {
         self.record_resolution(event, peer, time);
-        self.resolve_until(catalogue, event, peer, None);
+        self.resolve_until(catalogue, event, peer, /* until */ None);
     }
 
     fn record_resolution(

@@ -10,8 +10,8 @@ use crate::line::{Level, Wrapper};
 /// Docker splits lines at this length.
 const DOCKER_PART_BYTES: usize = 16 * 1024;
 
-/// Parses `{"log":"…\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}`. Only the last part of a
-/// split line ends with a line feed. Objects with Kubernetes metadata are handled as JSON exports.
+/// Parses `{"log":"…\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}`. Only the last part of
+/// a split line ends with a line feed. `None` if a log shipper has added Kubernetes metadata.
 pub(super) fn strip_docker_json(line: &str) -> Option<Unwrapped<'_>> {
     let (log, rest) = split_string(line.strip_prefix(r#"{"log":""#)?)?;
     let (_, time) = rest
@@ -85,7 +85,7 @@ pub(super) fn is_logrus_on_terminal(line: &str) -> bool {
     matches!(line.get(..5), Some("INFO[" | "WARN[" | "ERRO[" | "FATA["))
 }
 
-/// Sets the producer of a k3s or RKE2 message. Most concern components other than etcd.
+/// Sets the producer of a k3s or RKE2 message: `Foreign` unless it is fatal or concerns etcd.
 fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unwrapped<'_> {
     unwrapped.meta.wrapper = Some(Wrapper::Logrus);
     // RKE1 logs this way too, but it runs on a workstation and its exit is not etcd's.
@@ -101,7 +101,7 @@ fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unw
         "Starting k3s v",
         "Starting rke2 v",
     ];
-    // These lines list the flags of other components, including their etcd endpoints.
+    // A `Running …` line lists another component's flags, which include its etcd endpoints.
     let is_about_etcd = !unwrapped.text.starts_with("Running ")
         && topics.iter().any(|topic| unwrapped.text.contains(topic));
     unwrapped.meta.header.level = is_fatal.then_some(Level::Fatal);

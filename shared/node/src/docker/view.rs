@@ -43,6 +43,7 @@ pub fn obstacles(containers: &MemberContainers, place: &str) -> Vec<Obstacle> {
     let mut add = |refusal: RefusalId, sentence: String, remedy: &str| {
         found.push(Obstacle::new(refusal, sentence, remedy));
     };
+    // The template is the inspect data of the container on which a new one would be based.
     let Some(template) = containers.template() else {
         return found;
     };

@@ -31,7 +31,7 @@ impl MemberManager for ServiceManager {
         self.control.runner.description.clone()
     }
 
-    /// Nothing on the node is named after the run.
+    /// Ignores the ID of the operation (the run), because nothing on the node is named after it.
     fn set_run_id(&mut self, _: &str) {}
 
     async fn observe(&self) -> Result<NodeView, NodeError> {
@@ -107,8 +107,8 @@ impl MemberManager for ServiceManager {
         Ok(Some(MemberData { runner, paths }))
     }
 
-    /// Removes the run's files, except for the guard drop-in. If that is still there, a rollback has left the
-    /// unit without a member, and starting it with its own settings could create a new cluster.
+    /// Removes the operation's files, but not the guard drop-in. A guard remains only if a rollback
+    /// left the unit without a member. Starting that unit could create a new cluster.
     async fn release(&self) -> Result<(), NodeError> {
         let (service, ()) =
             futures_util::try_join!(self.load(), self.control.runner.stop_lock_holder())?;
@@ -224,7 +224,7 @@ impl MemberManager for ServiceManager {
         Ok(leftovers)
     }
 
-    /// A unit that runs etcd itself is ready when etcd is.
+    /// Waits for an RKE2 or k3s server. `None` for a plain etcd unit, which needs no further wait.
     async fn wait_ready(&self, stop: &StopFlag) -> Option<Result<String, String>> {
         match self.rancher {
             Some(_) => Some(self.wait_until_active(stop).await),

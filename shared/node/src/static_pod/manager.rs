@@ -43,8 +43,8 @@ impl MemberManager for StaticPodNode {
         self.display_name()
     }
 
-    /// Helper pods of this process keep their label. Those of the run that is taken over are removed by
-    /// `release`.
+    /// Adopts the ID of an interrupted operation (a run), so that `release` removes its helper
+    /// pods.
     fn set_run_id(&mut self, run: &str) {
         self.observer.set_run_id(run);
     }
@@ -99,6 +99,8 @@ impl MemberManager for StaticPodNode {
         Ok(())
     }
 
+    /// Moves the active manifest out, waits for etcd to exit, and starts the lock holder: a helper
+    /// process that keeps etcd's database locked.
     async fn stop(&self) -> Result<(), NodeError> {
         let (manifests, host_paths) = self.manifests_and_paths().await?;
         self.invalidate_data_cache();
@@ -119,7 +121,7 @@ impl MemberManager for StaticPodNode {
         data::lock_database(self.runner.as_ref(), &host_paths.data).await
     }
 
-    /// Stages the new manifest outside the kubelet's directory, and keeps the old one as a backup.
+    /// Stages the new manifest, and keeps the old one as a backup named after the time `stamp`.
     async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError> {
         let manifests = self.manifests().await?;
         let mut active = manifests.active.iter().map(|(_, manifest)| manifest);
@@ -195,7 +197,7 @@ impl MemberManager for StaticPodNode {
         if !manifests.backups.contains(&old) {
             return Ok(());
         }
-        // The new manifest is in one of these places, depending on how far the start came.
+        // The new manifest is in one of these places, depending on whether it was ever started.
         let new_manifest = [
             manifests.stopped.map(|_| names::stopped_manifest_path()),
             manifests.staged.map(|_| names::staged_manifest_path()),

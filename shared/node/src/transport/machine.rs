@@ -114,6 +114,7 @@ impl HelperRunner for MachineRunner {
         Ok(String::new())
     }
 
+    /// Starts a helper that keeps etcd's database locked. Returns nothing if one already runs.
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         if self.has_lock_holder().await? {
             return Ok(Vec::new());

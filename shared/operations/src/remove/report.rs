@@ -43,6 +43,7 @@ impl Removal {
             notes.push("The members' metrics could not be read, so it is unknown whether one of them is still connected to it.".to_owned());
         }
         notes.extend(self.dependents_warning());
+        // `is_shrink`: a healthy voter is removed. `joins_itself`: it is a k3s or RKE2 server.
         if self.record.is_shrink && (view.joins_itself || view.dependent_api_server.is_some()) {
             notes.push(
                 "Drain the node first, because its kubelet may not report afterwards.".to_owned(),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The options for privileges, namespaces and kernel settings.
+//! The `docker run` options for privileges, namespaces and kernel settings. A loss is a setting
+//! that no option can reproduce.
 
 use serde_json::Value;
 

@@ -146,6 +146,7 @@ async fn certificates(
             ca,
         });
     }
+    // Also load each CA of etcd's certificates, once.
     let etcd_certificates = to_load.iter().filter(|paths| paths.role != ApiServer);
     let mut authorities: Vec<_> = etcd_certificates.filter_map(|paths| paths.ca).collect();
     authorities.sort_unstable();
