@@ -29,7 +29,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     }
     let changes = cli.change.changes()?;
     let engine = gather::engine(&cli.engine)?;
-    // An interrupted run may have left the container under a temporary name.
+    // An interrupted `--recreate` may have left the container under a temporary name.
     let name = original_name(&engine, container).await?;
     let steps = Steps::new(printer);
     let stop = signals::stop_on_signal(steps.clone());

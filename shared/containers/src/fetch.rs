@@ -142,7 +142,7 @@ async fn referenced_names(
 ) -> Result<Map<String, Value>, EngineError> {
     let mut names = Map::new();
     for id in replies.iter().flat_map(|reply| referred_ids(&reply.json)) {
-        // A removed container can only be referred to by its ID.
+        // A removed container has no name to look up, so it gets no entry.
         if !names.contains_key(&id)
             && let Some(container) = if_exists(engine.inspect_container(&id).await)?
         {

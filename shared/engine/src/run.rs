@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The loop that takes the steps of an operation and records them in the journal.
+//! Takes an operation's steps and records them in the journal. A *run* is one such execution. It
+//! holds two locks: a file on the member's node, and a leased key in etcd.
 
 use std::rc::Rc;
 
@@ -74,7 +75,7 @@ pub async fn roll_back<O: Operation>(operation: &mut O) -> Result<String, Halt> 
     .await
 }
 
-/// Opens the journal, and keeps the lock and the progress lines going while `work` runs.
+/// Opens the journal, then renews the lock in etcd and prints progress while `work` runs.
 async fn with_journal<O: Operation, T>(
     operation: &mut O,
     work: impl AsyncFnOnce(&mut O) -> Result<T, Halt>,
@@ -109,8 +110,8 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
         member: member.clone(),
     })?;
     operation.context().progress.begin(id, member.clone());
-    // `check_before_change` normally sets `has_changed`. An operation that stops the cluster cannot
-    // check the lock in etcd before a change, so each of its steps is assumed to change something.
+    // `has_changed` tells a refusal's message whether this step changed anything. Without a running
+    // cluster, `check_before_change` cannot set it, so a change is assumed.
     let context = operation.context();
     let stops_cluster = context.run().operation.stops_cluster();
     context.has_changed.set(stops_cluster);

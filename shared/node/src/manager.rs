@@ -36,15 +36,14 @@ pub trait MemberManager {
     /// Discards cached results, so that the next observation is current.
     fn clear_cache(&self);
 
-    /// The current definition of the process, with scripts that re-create it before and after the
-    /// change.
+    /// The current definition, with scripts that re-create the process with and without `join`.
     async fn definition(&self, join: &JoinSettings) -> Result<MemberDefinition, NodeError>;
 
     /// Gives access to the member's files, after the checks that `access` needs. `None` means that
     /// there are no files to handle, as for data in a container's own layer.
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError>;
 
-    /// Whether no process is using the database that the member would open at its next start.
+    /// Whether the database that the member would open at its next start is known to be unused.
     async fn is_database_unused(&self) -> Result<bool, NodeError> {
         match self.member_data(DataAccess::OwnFiles).await? {
             Some(files) => data::is_database_unused(&*files.runner, &files.paths).await,
@@ -60,7 +59,7 @@ pub trait MemberManager {
         }
     }
 
-    /// Writes the run record in the data directory, with mode 0600.
+    /// Writes what is needed to resume the run to the data directory, with mode 0600.
     async fn write_record(&self, record: &RunRecord) -> Result<(), NodeError> {
         match self.member_data(DataAccess::OwnFiles).await? {
             Some(files) => data::write_record(&*files.runner, &files.paths, record).await,
@@ -135,7 +134,6 @@ pub trait MemberManager {
         direction: Direction,
     ) -> Result<(), NodeError>;
 
-    /// The last lines of the member's log.
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError>;
 
     /// Lists the data and definitions that earlier runs set aside on this node.

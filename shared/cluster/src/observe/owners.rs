@@ -82,8 +82,8 @@ pub fn take_member_processes(
             let matching_indexes: Vec<usize> = (0..unmatched.len())
                 .filter(|index| unmatched.get(*index).is_some_and(matches_only_this))
                 .collect();
-            // Processes with the same peer URL are runs of one member, so the first live one is preferred.
-            // Other ties are ambiguous.
+            // Processes with the same peer URL are starts of one member, so the first live one
+            // wins. A tie in any other test is ambiguous and matches nothing.
             let best = match matching_indexes.as_slice() {
                 [one] => Some(*one),
                 _ if is_peer_url_test => matching_indexes.iter().copied().max_by_key(|index| {

@@ -73,7 +73,7 @@ fn describe(field: &str, sides: [(&InspectSource, Option<&Value>); 2]) -> String
     format!("{}{index}: {left} -> {right}", visible(field))
 }
 
-/// Returns the lengths of two lists' common prefix and suffix, or `None` if both are zero.
+/// Returns the lengths of the common prefix and suffix, which never overlap. `None` if both are 0.
 fn common_prefix_and_suffix(left: &[Value], right: &[Value]) -> Option<(usize, usize)> {
     let same = |(left, right): &(&Value, &Value)| left == right;
     let prefix_len = left.iter().zip(right).take_while(same).count();

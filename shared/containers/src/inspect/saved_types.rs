@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks the types in saved output, which other tools may have converted. The readers in `json`
-//! treat a wrong type as empty, so the command would silently lose that setting.
+//! Checks the types in saved `docker inspect` output, which other tools may have converted. The
+//! `json` module reads a wrong type as empty, so `docker run` would silently lose that setting.
 
 use serde_json::Value;
 

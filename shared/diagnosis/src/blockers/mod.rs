@@ -28,14 +28,14 @@ use crate::model::{
 use crate::releases::UNSAFE_LEARNERS;
 use crate::view::{ClusterView, HashComparison, MemberView, Target};
 
-/// A member that is considered for replacement. [`Candidate::new`] describes a new run without flags.
+/// A member that is considered for replacement. An *entry* is an item of etcd's member list.
 #[derive(Clone, Debug)]
 pub struct Candidate<'a> {
     pub view: ClusterView<'a>,
     pub target: Target,
     /// The state of the target's etcd process.
     pub process: ProcessState,
-    /// The entry to remove. `None` if it is gone, unstarted, or already the new one.
+    /// The target's entry to remove. `None` if it is gone, never started, or is the new member's.
     pub removes: Option<MemberId>,
     /// Whether the target's entry was added by this replacement.
     pub is_new_member: bool,
@@ -54,6 +54,7 @@ pub struct Candidate<'a> {
 type Check = fn(&Candidate<'_>) -> Option<Refusal>;
 
 impl<'a> Candidate<'a> {
+    /// Describes a replacement that has not begun and has no command-line flags.
     pub fn new(view: ClusterView<'a>, target: Target) -> Self {
         let member = view.member_of(&target);
         let entry = member.and_then(MemberView::listed);
@@ -111,6 +112,7 @@ impl<'a> Candidate<'a> {
         members.filter(move |member| Some(member.id()) != id)
     }
 
+    /// Whether `--also-remove` names the member. It is ignored once the new entry has been added.
     fn is_named_in_also_remove(&self, member: &MemberView<'_>) -> bool {
         let names = [member.cli_name(), member.id().to_string()];
         self.will_add_member() && names.iter().any(|name| self.also_remove.contains(name))

@@ -10,13 +10,13 @@ use super::lineage::Lineages;
 use super::survey::{DatabaseFacts, MemberFacts, Survey};
 use crate::model::{ListedMember, MemberId};
 
-/// The member list of the reference history, which is the one that the recovery follows.
+/// The member list of the reference history, which is the one that the recovery follows. A history
+/// is one uninterrupted raft log. A `Lineage` says whether a member's files belong to this one.
 pub(super) struct Membership<'s> {
     survey: &'s Survey<'s>,
     /// The newest sound database of that history.
     pub database: Option<&'s DatabaseFacts>,
-    /// Everyone who may be a member, oldest first. An entry too many only makes the decisions more
-    /// cautious.
+    /// Everyone who may be a member, oldest first. A surplus entry only adds caution.
     entries: Vec<ListedMember>,
     /// The members that a quorum removed.
     removed: Vec<MemberId>,
@@ -24,7 +24,8 @@ pub(super) struct Membership<'s> {
     pub is_settled: bool,
     /// The logs of that history.
     logs: Vec<&'s WalHistory>,
-    /// The entries of the snapshot, of a salvage and of other histories of this cluster.
+    /// The members listed by a snapshot file, a salvaged database or this cluster's other
+    /// histories.
     other_entries: Vec<&'s ListedMember>,
 }
 
@@ -55,10 +56,10 @@ impl<'s> Membership<'s> {
     pub(super) fn new(survey: &'s Survey<'s>, lineages: &Lineages) -> Self {
         let by_member = lineages.by_member.iter().copied();
         let members = survey.members.iter().zip(by_member);
-        let related = members
+        let possibly_same_history = members
             .clone()
             .filter(|(_, lineage)| *lineage != Lineage::Different);
-        let newest = related
+        let best_database = possibly_same_history
             .clone()
             .filter_map(|(member, lineage)| {
                 let is_verified = lineage == Lineage::Same && member.has_log_of_database();
@@ -66,19 +67,19 @@ impl<'s> Membership<'s> {
             })
             .filter(|(_, database)| !database.members.is_empty())
             .max_by_key(|(is_verified, db)| (db.is_sound, *is_verified, db.state.applied_index));
-        let database = newest.map(|(_, db)| db).filter(|db| db.is_sound);
-        let logs: Vec<_> = related
+        let database = best_database.map(|(_, db)| db).filter(|db| db.is_sound);
+        let logs: Vec<_> = possibly_same_history
             .filter(|(_, lineage)| *lineage == Lineage::Same)
             .filter_map(|(member, _)| member.history())
             .collect();
         let mut membership = Self {
             survey,
             database,
-            entries: newest
+            entries: best_database
                 .map_or(&survey.live_list, |(_, db)| &db.members)
                 .clone(),
             removed: database.map_or_else(Vec::new, |db| db.removed.clone()),
-            is_settled: newest.is_some_and(|(is_verified, _)| is_verified),
+            is_settled: best_database.is_some_and(|(is_verified, _)| is_verified),
             logs,
             other_entries: Vec::new(),
         };
@@ -112,8 +113,8 @@ impl<'s> Membership<'s> {
         changes
     }
 
-    /// Updates the database's member list with the changes in the logs. A change is *pending* if the
-    /// database has not applied it.
+    /// Updates the database's member list with the changes in the logs, and clears `is_settled` if
+    /// one may be unfinished. A change is *pending* if the database has not applied it.
     fn apply_changes(&mut self) {
         let applied = self.database.map(|database| database.state.applied_index);
         let changes = self.changes();
@@ -127,7 +128,7 @@ impl<'s> Membership<'s> {
                 (ChangeKind::Update, Some(entry)) if Some(change.position.index) <= commit => {
                     entry.peer_urls.clone_from(&change.peer_urls);
                 }
-                // The database records forced removals too, but no quorum agreed to them.
+                // The database also records removals by `--force-new-cluster`, which had no quorum.
                 (ChangeKind::ForcedRemove, _) => self.removed.retain(|removed| *removed != id),
                 (ChangeKind::AddVoter | ChangeKind::AddLearner, None)
                     if is_pending && !self.removed.contains(&id) =>
@@ -152,21 +153,21 @@ impl<'s> Membership<'s> {
                 _ => {}
             }
             // Until a later entry is committed, a quorum of the previous voters can still elect a leader.
-            let is_last = Some(change.position.index) >= commit;
+            let is_at_or_past_commit = Some(change.position.index) >= commit;
             self.is_settled &= match change.kind {
                 ChangeKind::Update => true,
                 ChangeKind::AddLearner => !is_pending,
                 ChangeKind::AddVoter if self.entries.len() <= 2 => {
                     !is_pending || self.joined_sole_member(id)
                 }
-                _ => !is_pending && !is_last,
+                _ => !is_pending && !is_at_or_past_commit,
             };
         }
     }
 
-    /// Whether the last change of voters makes it unsafe to count quorums. The previous voters go
-    /// on committing entries until the leader applies it, and only a further change shows when
-    /// it did. Half of an even number of voters can lack those entries.
+    /// Whether half of the current voters could all lack a committed write. After a change of
+    /// voters, the previous ones go on committing until the leader applies it, and only a further
+    /// change shows when it did. Their quorum need not overlap with half of an even number.
     pub(super) fn may_miss_previous_quorum(&self) -> bool {
         let voters = self.entries.iter().filter(|entry| !entry.is_learner);
         let has_new_voters = self.changes().last().is_some_and(|change| {
@@ -183,10 +184,10 @@ impl<'s> Membership<'s> {
     /// quorum, before and after the change.
     fn joined_sole_member(&self, added: MemberId) -> bool {
         let others = Vec::from_iter(self.entries.iter().filter(|entry| entry.id != added));
-        let [first] = others[..] else {
+        let [sole_member] = others[..] else {
             return false;
         };
-        let log = self.holder_of(first).and_then(|member| member.log);
+        let log = self.holder_of(sole_member).and_then(|member| member.log);
         log.filter(|log| log.ending == Ending::Clean)
             .is_some_and(|log| self.logs.iter().any(|it| std::ptr::eq(*it, log.history)))
     }
@@ -201,7 +202,8 @@ impl<'s> Membership<'s> {
         })
     }
 
-    /// Whether any member's database lists it as a voter that no quorum has removed.
+    /// Whether any sound database, of any history, lists `member` as a voter that no quorum
+    /// removed.
     pub(super) fn votes_elsewhere(&self, member: &MemberFacts<'_>) -> bool {
         let databases = self.survey.sound_databases();
         let removed: Vec<_> = (databases.clone().flat_map(|db| &db.removed))
@@ -263,10 +265,11 @@ impl<'s> Membership<'s> {
             } else if self.entry_of(member).is_some() {
                 continue;
             }
-            // The address from which a member has moved is explained by that member.
+            // A node without files at a listed address is one from which a member has moved.
             let has_its_address = |entry: &ListedMember| member.has_any_peer_url(&entry.peer_urls);
             let has_moved = !member.has_files && self.entries.iter().any(has_its_address);
-            // The member is not listed. The empty arms are the cases in which that proves nothing.
+            // The member is not listed. It was not left out if it moved, was removed by a quorum or
+            // appears in a logged change. Without a sound database, the list proves nothing.
             match member.wal_member_id() {
                 _ if has_moved || self.database.is_none() => {}
                 Some(id) if self.removed.contains(&id) => {}
@@ -278,8 +281,9 @@ impl<'s> Membership<'s> {
                 None => unexplained.push(position),
             }
         }
-        // A configuration often still names a machine that was removed, or that a recovery left out.
-        // Each removed id without a known address can account for one such machine.
+        // `unexplained` machines appear in no list or log. Settings often still name machines that
+        // were removed, so each removed id without a known address excuses one. An earlier
+        // recovery, which adds `REVISION_BUMP` to the revision, excuses all.
         let is_recovered = self.database.map(|db| db.state.revision) >= Some(REVISION_BUMP);
         let removed_without_address = self.removed.iter().filter(|id| {
             let mut members = self.survey.members.iter();

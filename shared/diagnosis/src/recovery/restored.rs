@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Members on which a snapshot was restored without the others.
+//! Detects members that were restored separately. Each `usize` is an index in `Survey::members`.
 
 use etcd_files::EntryKind;
 
@@ -28,14 +28,15 @@ impl Survey<'_> {
         }
     }
 
-    /// Whether each cluster id belongs to a member list that was made for the nodes that were reached.
+    /// Whether all cluster ids in the WALs stem from these nodes. Each id needs a member whose
+    /// files name another reached node, or list only that member's own node.
     pub(super) fn are_clusters_related(&self) -> bool {
-        let related = self.member_indexes_where(|at, member| {
+        let related = self.member_indexes_where(|index, member| {
             let others = self
-                .member_indexes_where(|other, facts| other != at && facts.presence.is_reached());
+                .member_indexes_where(|other, facts| other != index && facts.presence.is_reached());
             let other_nodes_urls: Vec<_> = others
                 .iter()
-                .flat_map(|at| self.members[*at].peer_urls.clone())
+                .flat_map(|index| self.members[*index].peer_urls.clone())
                 .collect();
             let stored_list = member.database.as_ref().map(|database| &database.members);
             let logged_list = member
@@ -50,10 +51,12 @@ impl Survey<'_> {
         });
         let cluster = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
         let mut ids = self.members.iter().filter_map(cluster);
-        let related_ids = Vec::from_iter(related.iter().map(|at| cluster(&self.members[*at])));
+        let related_ids =
+            Vec::from_iter(related.iter().map(|index| cluster(&self.members[*index])));
         ids.all(|id| related_ids.contains(&Some(id)))
     }
 
+    /// Whether both databases are sound, but their revisions conflict or their live data differed.
     pub(super) fn databases_differ(&self, a: usize, b: usize) -> bool {
         let databases = self.members[a]
             .sound_database()
@@ -66,12 +69,12 @@ impl Survey<'_> {
 
     /// Whether members of one history, whose databases show no fault, answered with different data.
     pub(super) fn have_reported_different_data(&self, candidates: &[Candidate]) -> bool {
-        let trusted = self.member_indexes_where(|at, _| {
-            candidates[at].history == Lineage::Same && candidates[at].database.is_some()
+        let trusted = self.member_indexes_where(|index, _| {
+            candidates[index].history == Lineage::Same && candidates[index].database.is_some()
         });
         let mut differing_members = trusted
             .iter()
-            .flat_map(|at| &self.members[*at].differs_from);
+            .flat_map(|index| &self.members[*index].differs_from);
         differing_members.any(|other| trusted.contains(other))
     }
 
@@ -88,14 +91,15 @@ impl Survey<'_> {
 }
 
 impl MemberFacts<'_> {
-    /// Whether the source is known to have every write that this member has applied.
+    /// Whether hashes show that the `--source` member has every write that this one has applied.
     pub(super) fn has_only_shared_writes(&self) -> bool {
         self.shared_revision.is_some_and(|shared| {
             self.sound_database().is_some() && self.estimated_revision() <= shared.unsigned_abs()
         })
     }
 
-    /// The number of writes since its restore, and its revision. A restored log starts at index 1.
+    /// Returns the number of writes since the member's restore, and its revision. A restore starts
+    /// the WAL at index 1, so this is `None` without all entries from there, or a sound database.
     fn since_restore(&self) -> Option<(i64, i64)> {
         let log = self
             .log

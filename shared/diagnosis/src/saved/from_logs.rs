@@ -23,13 +23,14 @@ const PEER_FAILURES: [&str; 5] = [
     "net-timeout",
 ];
 
-/// The latest log of each member, by its position in the roster.
+/// The latest log of each member, by its index in `Roster::members`.
 type LatestLogs<'l> = BTreeMap<usize, &'l MemberLog>;
 
 fn end_time(log: &MemberLog) -> Option<Timestamp> {
     log.diagnosis.window.stats.last_time
 }
 
+/// Whether both times are known, and `time` is more than `margin` after `other`.
 fn is_after(time: Option<Timestamp>, other: Option<Timestamp>, margin: SignedDuration) -> bool {
     time.zip(other)
         .is_some_and(|(time, other)| time.duration_since(other) > margin)
@@ -54,7 +55,8 @@ fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
 
 /// Whether `log` shows a leader and a member list without `peer`, while `peer` still tries to reach it.
 fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
-    let lists = |log: &MemberLog, id: Option<u64>| id.is_some_and(|id| log.voters.contains(&id));
+    let lists_as_voter =
+        |log: &MemberLog, id: Option<u64>| id.is_some_and(|id| log.voters.contains(&id));
     // The logs must overlap in time, or one may just predate an ordinary membership change.
     let are_concurrent = |loss: &Finding| {
         is_after(end_time(peer), log.leader_seen_at, SignedDuration::ZERO)
@@ -62,9 +64,9 @@ fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
                 .into_iter()
                 .any(|time| is_after(end_time(log), time, MAX_LOG_SKEW))
     };
-    lists(log, log.id)
-        && lists(peer, peer.id)
-        && !lists(log, peer.id)
+    lists_as_voter(log, log.id)
+        && lists_as_voter(peer, peer.id)
+        && !lists_as_voter(log, peer.id)
         && lost_peers(peer).any(|(id, loss)| log.id == Some(id.0) && are_concurrent(loss))
 }
 
@@ -101,7 +103,8 @@ impl Roster {
             let latest_log = latest
                 .entry(self.index_or_insert(log.id.map(MemberId), member_name(log)))
                 .or_insert(log);
-            // RKE2's journal has the lines of a temporary etcd, and the pod's log has the real member.
+            // Prefer a pod's log to RKE2's journal, whose etcd lines are from a temporary etcd.
+            // `second_hand_lines`, which another program wrote about etcd, identify that journal.
             let preference = |log: &MemberLog| {
                 let stats = &log.diagnosis.window.stats;
                 let is_shared_journal =
@@ -127,8 +130,8 @@ impl Roster {
         self.compare_voters(&latest);
     }
 
-    /// Finds a member that works apart from its former peers. It does not log their loss, so it would
-    /// otherwise be taken for dead.
+    /// Marks a member that has formed a cluster without its former peers. Only they log the broken
+    /// connection, so `mark_unreachable` would take it for dead if it ran first.
     fn detect_split(&mut self, latest: &LatestLogs<'_>) {
         let mut working = latest.clone();
         working.retain(|position, _| self.members[*position].state == SavedState::Working);
@@ -145,7 +148,8 @@ impl Roster {
         }
     }
 
-    /// Marks the members whose voters differ, because `--force-new-cluster` keeps the cluster ID.
+    /// Marks the working members whose logs list other voters than the roster. That may be a split
+    /// by `--force-new-cluster`, which the cluster ID would not show.
     fn compare_voters(&mut self, latest: &LatestLogs<'_>) {
         let voters = BTreeSet::from_iter(self.voters().filter_map(|member| member.id));
         let mut names = Vec::new();
@@ -170,7 +174,7 @@ impl Roster {
     /// leader or a majority exited.
     fn discard_outdated_leaders(&mut self, latest: &LatestLogs<'_>) {
         let is_majority_down = self.lacks_quorum_without(|state| state == SavedState::Down);
-        let losses = Vec::from_iter(latest.iter().filter_map(|(position, log)| {
+        let failed_voters = Vec::from_iter(latest.iter().filter_map(|(position, log)| {
             let member = &self.members[*position];
             let since = match member.state {
                 _ if !member.is_voter && member.id.is_some() => return None,
@@ -181,7 +185,9 @@ impl Roster {
             Some((*log, since))
         }));
         for (position, log) in latest {
-            // Whether `log` is still current, although `other` failed at the time `since`.
+            // Whether the leader in `log` is still credible after `other` failed at `since`. The
+            // log must go on past that time or show `other` being cut off, and be of the same
+            // incident.
             let outlasts = |(other, since): &(&MemberLog, Option<Timestamp>)| {
                 let continues = is_after(end_time(log), *since, MAX_LOG_SKEW)
                     || is_after(log.leader_seen_at, *since, SignedDuration::ZERO);
@@ -193,7 +199,7 @@ impl Roster {
                 (continues || saw_other_cut_off) && !is_much_older
             };
             let member = &mut self.members[*position];
-            if member.state.shows_leader() && !losses.iter().all(outlasts) {
+            if member.state.shows_leader() && !failed_voters.iter().all(outlasts) {
                 let detail = "has a log that ends too early to show its current state";
                 member.set_state(SavedState::Unknown, detail);
             }
@@ -216,6 +222,8 @@ impl Roster {
                     !cannot_reach(log, witness)
                         && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
                 };
+                // A witness without a leader may itself be isolated, so it cannot overrule
+                // `Working`.
                 let is_witness_cut_off = witness.diagnosis.no_leader_finding().is_some();
                 let member = &mut self.members[position];
                 let may_be_gone = member.state == SavedState::Unknown

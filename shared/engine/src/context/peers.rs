@@ -53,7 +53,7 @@ impl Context {
         survivors.sort_by_key(|member| {
             std::cmp::Reverse(member.observed.status.value().map(|s| s.raft_applied_index))
         });
-        // An election makes all members look unhealthy, so the lease is renewed through any of them.
+        // Any member may renew the operation's lock in etcd, as all look unhealthy in an election.
         *self.lease.endpoints.borrow_mut() =
             candidate.remaining_members().filter_map(endpoint).collect();
         self.peers = Peers {

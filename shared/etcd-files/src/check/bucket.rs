@@ -28,7 +28,7 @@ pub(crate) struct BucketTree {
     pub(crate) raw_name: Vec<u8>,
     /// The name formatted for display.
     pub(crate) name: String,
-    /// The bucket's position in etcd's walk, starting at 1.
+    /// The bucket's position among the top-level buckets, starting at 1.
     pub(crate) order: u32,
     /// The path from the file's root page to the bucket.
     pub(crate) path: Vec<TreePathStep>,
@@ -127,8 +127,8 @@ impl BucketTree {
         }
     }
 
-    /// Splits the bucket into units, and also returns the totals of the pages above them. One thread gets
-    /// a single unit, so that the order matches etcd's walk.
+    /// Splits the bucket into units, and also returns the totals of the pages above them. With one
+    /// thread, the bucket stays whole, so that pages are visited in the same order as by etcd.
     pub(crate) fn split(
         &self,
         walker: &mut Walker<'_, '_>,

@@ -14,7 +14,6 @@ pub struct FileFault {
     pub severity: Severity,
     /// A description of `kind`.
     pub words: String,
-    /// The file's name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -94,7 +93,6 @@ pub enum FileFaultKind {
     DatabaseAheadOfWal {
         /// The last entry applied to the database.
         consistent_index: u64,
-        /// The last entry of the log.
         last_index: u64,
     },
     WalMissing,
@@ -119,14 +117,12 @@ pub enum FileFaultKind {
     },
     /// The database is older than the raft snapshot, and the snapshot's `.snap.db` is missing.
     SnapshotDatabaseMissing {
-        /// The snapshot's index.
         index: u64,
         /// The last entry applied to the database.
         consistent_index: u64,
     },
     /// The `.snap.db` that etcd would start from is damaged.
     SnapshotDatabaseDamaged {
-        /// The snapshot's index.
         index: u64,
         /// The first fault in it.
         why: String,

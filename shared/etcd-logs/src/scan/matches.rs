@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Matches the catalogue's texts against a parsed record, and captures their values.
+//! Matches a parsed log record against the catalogue of signatures (known problems).
 //!
 //! A text is the pattern of one log message, and a gap is a placeholder in it, such as `{peer:hex}`.
 
@@ -74,8 +74,8 @@ fn is_excluded(text: &MessagePattern, record: &Record<'_>) -> bool {
         || !text.steps.is_empty() && !record.is_mostly_spent_in_steps(&text.steps)
 }
 
-/// Whether a zap record that lost its start or its tabs has `text` as its message. This is not used
-/// for events, because the errors in such a log may be unreadable and it must not look healthy.
+/// Whether a zap record that lost its start or its tabs has `text` as its message. Only problems
+/// are matched this way. Matching normal events too could make a garbled log look healthy.
 pub(super) fn matches_fragment(text: &MessagePattern, record: &Record<'_>) -> bool {
     let is_message = |piece: &str| {
         // Drop everything up to the end of a source location such as `server.go:123`.
@@ -92,7 +92,7 @@ pub(super) fn matches_fragment(text: &MessagePattern, record: &Record<'_>) -> bo
         && record.message.split(['"', '{', '\t']).any(is_message)
 }
 
-/// Whether `record` matches the pattern `text`. `capture` receives the values of its gaps.
+/// Whether an intact `record` matches `text`. `capture` receives the values of its gaps.
 pub(super) fn matches_record<'p>(
     text: &'p MessagePattern,
     record: &Record<'_>,

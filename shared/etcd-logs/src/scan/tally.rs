@@ -12,9 +12,9 @@ use crate::catalogue::Catalogue;
 use crate::format::{Header, Record};
 use crate::line::{sanitize, truncate};
 
-/// Peers, and likewise clients, kept per signature.
+/// The most peers, and the most clients, that a tally remembers.
 pub(super) const MAX_PEERS: usize = 32;
-/// Times kept per signature.
+/// How many of its latest lines' timestamps a tally remembers.
 const MAX_RECENT_TIMES: usize = 8;
 /// Bytes kept of a line.
 const MAX_SAMPLE_BYTES: usize = 8 * 1024;
@@ -45,13 +45,13 @@ impl Sample {
     }
 }
 
-/// The lines of one signature in one run.
+/// The lines that matched one signature between a start of etcd and its exit.
 #[derive(Clone, Debug)]
 pub(super) struct Tally {
     count: u64,
     first: Sample,
-    /// The index of each message pattern (text) that matched, with its last line, oldest first. Different
-    /// patterns capture different values.
+    /// The last line that each of the signature's patterns matched, with the pattern's index,
+    /// oldest first. One is kept for each pattern, because they capture different values.
     latest: Vec<(usize, Sample)>,
     peers: BTreeSet<String>,
     clients: BTreeSet<String>,
@@ -63,6 +63,7 @@ pub(super) struct Tally {
 }
 
 impl Tally {
+    /// Starts a tally with `line` as its first evidence. Call [`Self::add`] to count that line.
     pub(super) fn new(line: &Line<'_>, time: Option<Timestamp>, file: Option<String>) -> Self {
         Self {
             count: 0,
@@ -82,21 +83,22 @@ impl Tally {
         }
     }
 
-    /// Counts a line that matched the signature's text number `text`.
+    /// Counts a line that matched the signature's pattern at `pattern_index`.
     pub(super) fn add(
         &mut self,
         line: &Line<'_>,
         time: Option<Timestamp>,
-        text: usize,
+        pattern_index: usize,
         peer: Option<&str>,
     ) {
         self.count += 1;
         if let Some(time) = time {
             self.note_time(time);
         }
-        // Make this text's sample the last one, and then overwrite it in place to reuse its memory.
-        if self.latest.last().is_none_or(|(last, _)| *last != text) {
-            self.set_latest_sample(text, self.first.clone());
+        // Move this pattern's sample to the end, and overwrite it in place to reuse its memory.
+        let last_sample = self.latest.last();
+        if last_sample.is_none_or(|(last, _)| *last != pattern_index) {
+            self.set_latest_sample(pattern_index, self.first.clone());
         }
         if let Some((_, sample)) = self.latest.last_mut() {
             (sample.number, sample.time, sample.header) = (line.number, time, line.meta.header);
@@ -108,9 +110,9 @@ impl Tally {
         }
     }
 
-    fn set_latest_sample(&mut self, text: usize, sample: Sample) {
-        self.latest.retain(|(known, _)| *known != text);
-        self.latest.push((text, sample));
+    fn set_latest_sample(&mut self, pattern_index: usize, sample: Sample) {
+        self.latest.retain(|(known, _)| *known != pattern_index);
+        self.latest.push((pattern_index, sample));
     }
 
     pub(super) fn note_time(&mut self, time: Timestamp) {
@@ -126,7 +128,7 @@ impl Tally {
         }
     }
 
-    /// Notes that `peer` has returned, and returns whether that ends the problem for all its peers.
+    /// Notes that `peer` is reachable again. Returns whether the whole problem is now resolved.
     pub(super) fn resolve_peer(&mut self, peer: &str) -> bool {
         if self.peers.iter().any(|other| other != peer) {
             self.peers.remove(peer);
@@ -147,7 +149,7 @@ impl Tally {
     }
 
     fn merge(&mut self, mut later: Self) {
-        // Segments can overlap in time.
+        // Parts of a log can overlap in time. The tally that ends last supplies the latest samples.
         if later.last_time().is_some() && later.last_time() < self.last_time() {
             std::mem::swap(self, &mut later);
         }
@@ -155,8 +157,8 @@ impl Tally {
         self.count += later.count;
         self.has_lines_without_peer |= later.has_lines_without_peer;
         self.co_occurring.extend(later.co_occurring);
-        for (text, sample) in later.latest {
-            self.set_latest_sample(text, sample);
+        for (pattern_index, sample) in later.latest {
+            self.set_latest_sample(pattern_index, sample);
         }
         later.peers.iter().for_each(|peer| self.note_peer(peer));
         later.recent.iter().for_each(|time| self.note_time(*time));
@@ -192,6 +194,7 @@ impl Tally {
 pub(super) struct Tallies(pub(super) BTreeMap<usize, Tally>);
 
 impl Tallies {
+    /// Adds one tally to that of the same signature.
     pub(super) fn merge(&mut self, signature: usize, tally: Tally) {
         match self.0.get_mut(&signature) {
             Some(known) => known.merge(tally),
@@ -201,6 +204,7 @@ impl Tallies {
         }
     }
 
+    /// Calls [`Self::merge`] for every tally of a later part of the log.
     pub(super) fn absorb(&mut self, later: Self) {
         for (signature, tally) in later.0 {
             self.merge(signature, tally);

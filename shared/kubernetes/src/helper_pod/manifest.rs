@@ -26,7 +26,7 @@ pub struct HelperPodSpec {
     pub image: String,
     /// Whether the image may be pulled, which is only the case if the user named it.
     pub may_pull: bool,
-    /// The id of the run that creates the pod.
+    /// The id of the operation, such as a replacement, that creates the pod.
     pub run_id: String,
     /// The helper's arguments.
     pub arguments: Vec<String>,
@@ -38,7 +38,7 @@ pub struct HelperPodSpec {
     pub host_files: Vec<String>,
     /// Whether the pod can see and kill the node's processes (`hostPID`).
     pub host_pid: bool,
-    /// When the kubelet stops the pod. A pod that holds a lock has no deadline.
+    /// When the kubelet stops the pod. `None` for a pod that holds the lock on etcd's database.
     pub deadline_seconds: Option<u64>,
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Removes helper pods and their ConfigMaps.
+//! Removes helper pods and their ConfigMaps. A *run* is one operation, such as a replacement.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -28,7 +28,7 @@ pub const SOCKETS: &[&str] = &[
     "/run/k3s/containerd/containerd.sock",
 ];
 
-/// Runtimes up to containerd 1.5 support only the older version.
+/// The CRI API versions, newest first. Runtimes up to containerd 1.5 support only the older one.
 const VERSIONS: [&str; 2] = ["v1", "v1alpha2"];
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -17,10 +17,10 @@ const CONCURRENCY: usize = 8;
 pub struct MemberContainers {
     /// Inspect data of the container that has the member's name.
     pub current: Option<Value>,
-    /// Inspect data of the newest container that a run set aside.
+    /// Inspect data of the container that was set aside last.
     pub newest_set_aside: Option<Value>,
     pub newest_set_aside_name: Option<String>,
-    /// The names of all containers that runs set aside.
+    /// The names of all containers that were set aside.
     pub set_aside_names: Vec<String>,
     /// The ID of the running container that holds the database lock.
     pub lock_holder: Option<String>,

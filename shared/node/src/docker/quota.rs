@@ -34,7 +34,8 @@ impl DockerNode {
             }
             None => QuotaChange::Container {
                 old: Box::new(MemberDefinition {
-                    // This script would apply the empty join settings below, so it is left out.
+                    // `rescue_after` is a script that joins with new settings. No join happens
+                    // here.
                     rescue_after: String::new(),
                     ..self.definition(&JoinSettings::default()).await?
                 }),

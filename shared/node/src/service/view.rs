@@ -20,7 +20,7 @@ use crate::transport::HelperRunner as _;
 use crate::view::{NodeView, NodeWording, RuntimeState};
 use crate::{MemberManager as _, NodeError, data, fatal_line};
 
-/// Enough for a start and a long stack trace.
+/// Enough log lines for etcd's start-up messages and a long stack trace.
 const LOG_LINES: u32 = 1000;
 
 impl ServiceManager {
@@ -39,7 +39,7 @@ impl ServiceManager {
         let is_pod = self.rancher == Some(Distribution::Rke2);
         let mut view = NodeView {
             place: self.description(),
-            terms: self.terms(),
+            terms: self.wording(),
             runtime: match &etcd {
                 Some(etcd) if etcd.is_suspended => RuntimeState::Paused,
                 Some(_) if is_pod && service.unit.is_down() => RuntimeState::Running,
@@ -64,6 +64,7 @@ impl ServiceManager {
         };
         view.data.paths_on_node = service.paths.dirs_to_set_aside();
         view.data.locked_by_us = is_database_locked;
+        // Look for the cause of a crash. A unit with the guard drop-in was stopped on purpose.
         let has_failed =
             service.unit.get("Result") != "success" || view.runtime == RuntimeState::CrashLooping;
         if (has_failed && !service.has_guard_drop_in()) || restarted_recently(&process, now) {
@@ -91,7 +92,7 @@ impl ServiceManager {
             let problem = format!("is not {}", self.peer_urls.join(","));
             problems.push(UnitError::new("initial-advertise-peer-urls", problem));
         }
-        // A lock file means an unfinished run, which may have written a drop-in without a reload.
+        // An unfinished operation leaves its lock file, and may have written the unloaded drop-in.
         if service.unit.get("NeedDaemonReload") == "yes" && view.lock.is_none() {
             let problem = "means that its files have changed since systemd loaded them";
             problems.push(UnitError::new("NeedDaemonReload=yes", problem));
@@ -112,12 +113,13 @@ impl ServiceManager {
             server.distribution.name()
         ));
         view.notes.extend(permanent_config_note(server));
-        // The generated configuration describes the previous start, not the next one.
+        // These flags come from the etcd config file that RKE2 or k3s wrote at its last start. Only
+        // the join drop-in shows whether the next start joins the cluster.
         let flags = &mut view.settings.flags;
         flags.remove("initial-cluster-state");
         if service.has_join_drop_in() {
             flags.insert("initial-cluster-state".to_owned(), "existing".to_owned());
-            // The server recreates the directory long before etcd writes to it.
+            // The server recreates `member/` long before etcd writes to it, so require a WAL.
             view.data.member_present &= self.control.exists(&service.paths.wal()).await?;
         } else {
             match self.join_config(server).await {
@@ -128,7 +130,8 @@ impl ServiceManager {
         Ok(())
     }
 
-    /// Finds why the service exited. During the join, what the old member logged does not count.
+    /// Finds the log line that says why the service exited. Lines older than the join drop-in are
+    /// skipped, because the replaced member wrote them.
     async fn exit_log_line(&self) -> Option<String> {
         let drop_in = drop_ins::path(&self.control.name, drop_ins::JOIN_DROP_IN);
         let log = match self.control.machine().metadata(&drop_in).await {
@@ -175,7 +178,8 @@ impl ServiceManager {
         self.version.get()
     }
 
-    fn terms(&self) -> NodeWording {
+    /// Returns the systemd-specific phrases and commands for plans and refusals.
+    fn wording(&self) -> NodeWording {
         let unit = self.control.name.as_str();
         let recreate = match self.rancher {
             Some(distribution) => format!(

@@ -60,7 +60,8 @@ impl Manifests {
     }
 }
 
-/// Lists both directories, then reads the manifests, the kubelet's kubeconfig and `/etc/hosts`.
+/// Lists the kubelet's and the backup directory, then reads the manifests. The kubelet's kubeconfig
+/// and `/etc/hosts` are read too, because they show which API server the kubelet uses.
 pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     let args = [
         &["stat", names::MANIFEST_DIR][..],
@@ -77,7 +78,8 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     let mut paths_to_read: Vec<String> = Vec::new();
     for line in &lines {
         match line {
-            // This is the kubelet's directory. In a helper pod it is always a mount point, which is harmless.
+            // Only the kubelet's directory gets a `stat`. A helper pod's own mount of it is
+            // harmless.
             Outcome::Stat(stat)
                 if stat.kind != Kind::Folder
                     || (stat.mount_point == Some(true) && !runner.has_separate_mounts()) =>
@@ -124,7 +126,7 @@ fn name_in_manifest_dir(path: &str) -> Option<&str> {
     path.strip_prefix(names::MANIFEST_DIR)?.strip_prefix('/')
 }
 
-/// Reads files, and skips those that no longer exist.
+/// Returns the path and text of each file that still exists.
 async fn read_files(
     runner: &dyn HelperRunner,
     paths: &[String],

@@ -62,8 +62,8 @@ pub trait HelperRunner {
     /// The output of `program --version` in the helper's image, without etcd's environment variables.
     async fn program_version(&self, program: &str) -> Result<String, NodeError>;
 
-    /// Starts a lock holder (`lock FILE`) that outlives this process, and returns its first output. If
-    /// one is already running, it returns no lines.
+    /// Starts a lock holder: a helper that keeps etcd's database locked (`lock FILE`) and outlives
+    /// this process. Returns its first output, or no lines if one is already running.
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError>;
 
     async fn has_lock_holder(&self) -> Result<bool, NodeError>;

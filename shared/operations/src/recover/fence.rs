@@ -26,8 +26,8 @@ enum Response {
 impl Recovery {
     /// Refuses if the cluster has a quorum, unless it may be split into groups with different data.
     ///
-    /// `evidence` is what the members' files show. The first call passes `None`, because they have not
-    /// been read yet. It lets a suspected split pass, so that the files can decide in the second call.
+    /// A recovery calls this twice: with `None`, and then with what the members' files show. The
+    /// first call lets a suspected split or a `--source` pass, so that the files can decide.
     pub(crate) fn check_quorum_is_lost(&self, evidence: Option<&Evidence>) -> Result<(), Failure> {
         let view = ClusterView::new(&self.observation);
         let may_be_split = match evidence {
@@ -108,7 +108,7 @@ impl Recovery {
         }
     }
 
-    /// Checks whether a member responds. A member known only from files was not observed, so it is dialed.
+    /// Checks whether a member responds. Only a member that the observation lacks is dialed.
     async fn probe(&self, member: &Member) -> Response {
         if let Some(observed) = member.find_in(&self.observation) {
             let is_running = observed.answered()

@@ -25,7 +25,7 @@ const SETTLE_SECONDS: u32 = 15;
 /// An operation on a cluster that has a quorum.
 #[async_trait(?Send)]
 pub(crate) trait ClusterOperation: Operation {
-    /// The members as last observed, divided into the target and the others.
+    /// The members as last observed, divided into the one to change (the target) and the others.
     fn candidate(&self) -> Candidate<'_>;
 
     /// All refusals that apply, with the overridden ones marked.
@@ -75,7 +75,7 @@ pub(crate) trait MemberOperation: ClusterOperation {
     /// The member's node as last observed.
     fn view(&self) -> &NodeView;
 
-    /// The entries that are still to be removed, the target's first.
+    /// The members that are still to be removed from etcd's list, the target first.
     fn removals(&self) -> Vec<MemberId>;
 
     /// The configuration that the member had before it was stopped, once it is saved.
@@ -86,12 +86,12 @@ pub(crate) trait MemberOperation: ClusterOperation {
     /// The settings with which the member would join again.
     fn new_start(&self) -> JoinSettings;
 
-    /// The record on the node with which another machine can take the run over.
+    /// The record to leave on the node, if any, so that another machine can resume the operation.
     fn record(&self, _: &MemberDefinition) -> Option<RunRecord> {
         None
     }
 
-    /// Whether the process on the node is already the successor of the old member.
+    /// Whether the node already runs the successor: the new member that replaces the old one.
     fn runs_successor(&self) -> bool;
 
     /// Whether the data on the node already belongs to that successor.

@@ -328,7 +328,7 @@ fn flags_text(member: &MemberView<'_>) -> Option<String> {
     (!words.is_empty()).then(|| words.join(" "))
 }
 
-/// Compares the observed cluster id with the one that the process's flags would create.
+/// Explains whether the unexpected id `got` comes from the member's flags or from existing data.
 pub(super) fn explain_cluster_id(
     member: &MemberView<'_>,
     expected: ClusterId,
@@ -368,7 +368,7 @@ fn wrong_member(member: &MemberView<'_>, listed: &ListedMember, header: Response
     finding.with_evidence(source, evidence)
 }
 
-/// Explains a mismatch from the ids in an unhealthy member's log.
+/// Like [`explain_cluster_id`], but takes the unexpected id from the member's log.
 pub(super) fn explain_from_log(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -17,7 +17,7 @@ pub(crate) const FAMILY: Family = Family {
 const MIN_RESTARTS: u64 = 3;
 /// Three times the kubelet's longest back-off.
 const RECENT_SECONDS: i64 = 900;
-/// A run that lasted longer was probably ended by a reboot or an upgrade.
+/// A container that ran for longer was probably stopped by a reboot or an upgrade.
 const SHORT_RUN_SECONDS: i64 = 3600;
 const DATA_INTACT_NOTE: &str =
     "These stops leave the data intact, so do not restore or replace anything.";
@@ -144,8 +144,8 @@ fn explain_stops(
     Some(finding)
 }
 
-/// Whether SIGTERM recently ended a short run. After SIGTERM, the exit code is 0 in a container and 143
-/// (128 + 15) elsewhere.
+/// Whether SIGTERM recently stopped an etcd that had not been running for long. After SIGTERM, the
+/// exit code is 0 in a container and 143 (128 + 15) elsewhere.
 fn was_stopped_recently(view: &ClusterView<'_>, termination: &Termination) -> bool {
     let run = termination.started_at.zip(termination.finished_at);
     run.is_some_and(|(started, finished)| {

@@ -146,7 +146,7 @@ pub(super) fn are_tested(view: &ClusterView<'_>, member: &MemberView<'_>) -> boo
                 }
             )
     };
-    // Each of n members has 2n - 2 links. The 2 is added on the left to avoid an underflow.
+    // A member has a link to and from each of the n - 1 others, so all of them number 2n - 2.
     tested_links(view).iter().filter(is_complete).count() + 2 == 2 * view.listed().count()
 }
 
