@@ -80,14 +80,12 @@ impl ShownError {
         Self::new(Kind::Refused, message)
     }
 
-    /// Adds a cause below the sentence.
     #[must_use]
     pub fn caused_by(mut self, cause: impl fmt::Display) -> Self {
         self.causes.push(cause.to_string());
         self
     }
 
-    /// Adds a hint that tells the user what to do next.
     #[must_use]
     pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.hints.push(hint.into());
@@ -101,7 +99,6 @@ impl ShownError {
         self
     }
 
-    /// The class, which determines the exit code.
     pub fn kind(&self) -> Kind {
         self.kind
     }

@@ -92,7 +92,7 @@ impl Cluster {
         self.backend.node(request, &options.health_command()).await
     }
 
-    /// Reads the lock in etcd from a member that has a quorum.
+    /// Reads who holds the etcd key that excludes concurrent operations. `None` if it is free.
     pub async fn lock_holder(
         &self,
         observation: &Observation,
@@ -239,7 +239,7 @@ impl Cluster {
         }
     }
 
-    /// Asks the members again, HashKV included, and gives each connection much more time.
+    /// Probes the known members once, compares their data, and allows slow connections.
     pub async fn observe_with_long_timeout(&self) -> Result<Observation, ShownError> {
         let discovery = self.discovery.borrow().clone();
         let Some(discovery) = discovery else {

@@ -68,8 +68,7 @@ pub fn render_text(assessment: &Assessment, options: ReportOptions) -> String {
     out
 }
 
-/// Renders the member table. A narrow terminal omits the least important columns, except with `-o
-/// wide`.
+/// Renders the member table. Unless `wide` is set, optional columns are dropped until it fits.
 fn member_table(
     assessment: &Assessment,
     wide: bool,

@@ -23,7 +23,7 @@ enum Route {
 }
 
 impl<'a> MaintenanceClient<'a> {
-    /// Connects to one member. Fails unless the run may change the cluster.
+    /// Connects to one member. Fails after Ctrl-C, or if the operation has lost its lock.
     pub async fn connect(context: &'a Context, endpoint: &str) -> Result<Self, Failure> {
         context.check_before_change().await?;
         let route = match context.cluster.etcdctl() {

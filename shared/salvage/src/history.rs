@@ -2,7 +2,9 @@
 
 //! Merges the records of all pages into one history, in which each record has its evidence.
 //!
-//! A record is linked if a verified tree (see `roots`) leads to it. The history shows up to which
+//! A record is *linked* if a verified tree (see `roots`) leads to it. It is *confirmed* if it
+//! matches a WAL entry or is linked in a file that is no mere backup, and *torn* if its content is
+//! taken to be wrong. An *anchor* ties a WAL entry to a revision. The history shows up to which
 //! revision the data is complete, and which revisions may be lost.
 
 use std::ops::RangeInclusive;
@@ -60,7 +62,7 @@ impl<'a> History<'a> {
         });
         let primary = primary.or(best).ok_or(SalvageError::NoRecords)?;
         // A sound file that ends before the compaction is merely old, so it counts as a backup.
-        let source = |database: &Database| {
+        let evidence_of_linked = |database: &Database| {
             let mut deciding = inputs.authoritative_databases().chain([primary]);
             let is_deciding = deciding.any(|db| std::ptr::eq(db, database));
             let tree = &database.verified.tree;
@@ -72,14 +74,16 @@ impl<'a> History<'a> {
             }
         };
         let databases = &inputs.databases;
-        let all = databases.iter().flat_map(|db| copies(db, source(db)));
+        let all = databases
+            .iter()
+            .flat_map(|db| copies(db, evidence_of_linked(db)));
         let mut history = Self {
             records: best_copies(all.collect(), databases, &timeline)?,
             timeline,
             compact_revision,
             primary,
         };
-        // A later compaction says nothing about the records that this history must have.
+        // A file that was compacted later lacks records that this history needs, so skip it.
         let comparable = inputs
             .authoritative_databases()
             .filter(|db| db.verified.compact_revision <= compact_revision);
@@ -145,6 +149,7 @@ impl<'a> History<'a> {
         }
     }
 
+    /// Marks the records at `first..end` as omitted by a tree, if a compaction can explain that.
     fn mark_skipped(&mut self, first: usize, end: usize) {
         for found in self.records.get_mut(first..end).unwrap_or_default() {
             if found.record.revision.main <= self.compact_revision {
@@ -217,16 +222,17 @@ impl<'a> History<'a> {
                 next_linked = index;
             }
         }
-        let mut until = 0;
+        // The records between two remaining neighbors are the ones that their leaf omits.
+        let mut skipped_until = 0;
         for (index, found) in self.records.iter_mut().enumerate() {
-            if index < until && found.record.revision.main <= self.compact_revision {
+            if index < skipped_until && found.record.revision.main <= self.compact_revision {
                 found.skip_evidence = found.skip_evidence.max(SkipEvidence::ByUnlinkedLeaf);
             }
-            until = until.max(successors[index]);
+            skipped_until = skipped_until.max(successors[index]);
         }
     }
 
-    /// The last record that is confirmed, or that continues the confirmed ones from `revision` on.
+    /// The last record from `revision` on that the WAL matches, or that closely follows another.
     pub fn last_plausible_record(&self, mut revision: i64) -> Option<&FoundRecord<'a>> {
         let later = self.records[self.position(Revision::first_of(revision))..].iter();
         later.fold(None, |last, found| {
@@ -330,7 +336,7 @@ fn anchor_records(inputs: &Inputs, wanted: RecordEvidence) -> impl Iterator<Item
         .map(|(record, _)| record)
 }
 
-/// The records of a database. Those that its verified trees link get the source `linked`.
+/// Pairs each record with its evidence, which is `linked` if a verified tree leads to it.
 fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = SourcedRecord<'_>> {
     let pages = &database.pages;
     let positions = pages.nodes.values().flat_map(|node| match node {

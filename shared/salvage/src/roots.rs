@@ -19,7 +19,7 @@ use crate::tree::{MAX_DEPTH, Tree};
 
 /// The roots that are tried in one file. Each commit frees one, but bbolt soon reuses those pages.
 const MAX_ROOTS: usize = 64;
-/// bbolt keeps a branch a quarter full, so more leaves than this precede an inner branch.
+/// An inner branch, unless leftmost, follows more leaves than this: branches stay a quarter full.
 const MIN_SIBLING_LEAVES: usize = 16;
 
 /// What the verified trees of one file show.
@@ -42,7 +42,7 @@ pub(crate) struct VerifiedTrees {
 struct SubtreeEvidence {
     leaves: usize,
     /// The number of records whose put is in a log, and the highest index of such a put.
-    logged: usize,
+    logged_puts: usize,
     last_index: u64,
     /// The highest revision of a put. Only a put repeats its revision in its value, so only that is
     /// safe from a flipped bit.
@@ -57,7 +57,7 @@ impl SubtreeEvidence {
     fn add(self, other: Self) -> Self {
         Self {
             leaves: self.leaves + other.leaves,
-            logged: self.logged + other.logged,
+            logged_puts: self.logged_puts + other.logged_puts,
             last_index: self.last_index.max(other.last_index),
             highest_put: self.highest_put.max(other.highest_put),
             highest: self.highest.max(other.highest),
@@ -70,7 +70,7 @@ pub(crate) struct RootVerifier<'a> {
     pub pages: &'a Pages,
     /// The list of the newest meta page comes first.
     pub lists: &'a [BucketList],
-    /// For each record, the index of the first entry that puts its value, or 0.
+    /// For each record, the index of the first WAL entry that puts its value, or 0 if none does.
     pub put_indexes: &'a [u64],
     /// The revisions at which the logs request a compaction.
     pub compactions: &'a [i64],
@@ -90,13 +90,12 @@ impl RootVerifier<'_> {
             .fold(SubtreeEvidence::default(), |total, root| total.add(root.1));
         let stored_compaction = self.stored_compaction(&roots);
         let compact_revision = stored_compaction.max(total.compacted);
-        // `compact_revision` is proven. Trees are judged by the highest compaction that is
-        // possible.
+        // `compact_revision` is proven, but trees are judged by the highest possible compaction.
         let compaction = self
             .possible_compactions(total.highest_put)
             .fold(compact_revision, i64::max);
 
-        // Walk and repair each tree.
+        // Walk each tree. A lost page may be replaced by a version whose puts the WAL confirms.
         let (in_use, inner_pages) = (self.oldest_in_use(), self.named_inner_pages());
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
             Some(Node::Leaf { records, .. }) => {
@@ -107,7 +106,7 @@ impl RootVerifier<'_> {
             }
             _ => evidence_by_page
                 .get(&page)
-                .is_some_and(|evidence| evidence.logged > 0),
+                .is_some_and(|evidence| evidence.logged_puts > 0),
         };
         let trees = roots.iter().map(|&(page, evidence)| {
             let mut tree = Tree::walk(self.pages, page, compaction);
@@ -119,7 +118,7 @@ impl RootVerifier<'_> {
             (tree, evidence)
         });
 
-        // Choose the best tree, and add what the others show.
+        // Choose the most complete tree, then the newest. The other trees can still add records.
         let best = trees.clone().max_by_key(|(tree, evidence)| {
             let lists = self.lists_with_root(tree.root);
             let list_rank = lists.map(|list| (list.trust, list.consistent_index)).max();
@@ -160,8 +159,9 @@ impl RootVerifier<'_> {
         requested.filter(move |revision| *revision <= reached && !self.is_sound)
     }
 
-    /// Extends the tree's last run to its list's compact revision, unless the list may be outdated. A commit
-    /// holds whole transactions, and a compaction can remove the last of them.
+    /// Extends the revisions that the tree's last leaf covers to the end of its last transaction,
+    /// as a commit holds only whole ones. A compaction can remove the newest records, so it also
+    /// covers its list's compact revision, unless that list may be outdated.
     fn extend_last_run(&self, tree: &mut Tree, stored_compaction: i64) {
         let lists = self.lists_with_root(tree.root);
         let end = lists.map(|list| list.compact_revision).max();
@@ -176,8 +176,7 @@ impl RootVerifier<'_> {
         }
     }
 
-    /// Marks the records that `tree` vouches for, and the keys on which it differs from the best
-    /// tree.
+    /// Marks the records that `tree` vouches for, and the keys on which the best tree disagrees.
     fn add_version(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
         let (records, best) = (&self.pages.records, &verified.tree);
         let (is_best, intact) = (tree.root == best.root, best.intact_until());
@@ -193,11 +192,12 @@ impl RootVerifier<'_> {
         }
         // Compare the keys that exist at the compaction, if `tree` is intact up to there.
         let is_old = |position: &usize| records[*position].revision.main <= compaction;
-        let [ours, theirs] = [best, tree].map(|tree| tree.records().take_while(is_old));
-        if is_best || tree.intact_until().main <= compaction || ours.clone().eq(theirs.clone()) {
+        let [in_best, in_tree] = [best, tree].map(|tree| tree.records().take_while(is_old));
+        if is_best || tree.intact_until().main <= compaction || in_best.clone().eq(in_tree.clone())
+        {
             return;
         }
-        let [ours, theirs] = [ours, theirs].map(|positions| {
+        let [in_best, in_tree] = [in_best, in_tree].map(|positions| {
             let mut live = vec![None; self.key_count];
             for record in positions.map(|position| &records[position]) {
                 live[record.key.position()] = Some(record).filter(|r| !r.revision.is_tombstone);
@@ -205,7 +205,7 @@ impl RootVerifier<'_> {
             live
         });
         let revision = |record: Option<&Record>| record.map(|record| record.revision);
-        for (a, b) in ours.into_iter().zip(theirs) {
+        for (a, b) in in_best.into_iter().zip(in_tree) {
             if revision(a) != revision(b) {
                 verified.ambiguous_keys.extend(a.or(b).map(|r| r.key));
             }
@@ -237,7 +237,7 @@ impl RootVerifier<'_> {
             roots.iter().map(|root| metric(&root.1)).fold(0, u64::max)
         };
         let most_leaves = max_over_roots(|evidence| evidence.leaves as u64);
-        let most_logged = max_over_roots(|evidence| evidence.logged as u64);
+        let most_logged = max_over_roots(|evidence| evidence.logged_puts as u64);
         let last_index = max_over_roots(|evidence| evidence.last_index);
         let newest_list = self.lists.first();
         let current = newest_list.filter(|list| list.trust == Trust::CurrentMeta);
@@ -245,12 +245,14 @@ impl RootVerifier<'_> {
         // Where the real branches are lost, an imitated one must not win for lack of a rival.
         let min_rival_leaves = (self.pages.nodes.len() / 2).min(MIN_SIBLING_LEAVES);
         let most_leaves = most_leaves.max(min_rival_leaves as u64);
-        // A root needs half the best count of logged puts or leaves, the last put, or the meta
-        // page.
+        // Keep a root that has at least half as many logged puts or leaves as the best one, holds
+        // the newest logged put, or is named by the current meta page.
         roots.retain(|(page, evidence)| {
-            let is_logged = evidence.logged > 0
-                && (2 * evidence.logged as u64 >= most_logged || evidence.last_index == last_index);
-            let is_current = current == Some(*page) && (most_logged == 0 || evidence.logged > 0);
+            let is_logged = evidence.logged_puts > 0
+                && (2 * evidence.logged_puts as u64 >= most_logged
+                    || evidence.last_index == last_index);
+            let is_current =
+                current == Some(*page) && (most_logged == 0 || evidence.logged_puts > 0);
             let is_large = 2 * evidence.leaves as u64 >= most_leaves;
             evidence.leaves > 0 && (is_logged || is_current || is_large)
         });
@@ -262,8 +264,7 @@ impl RootVerifier<'_> {
         roots
     }
 
-    /// Sums the evidence of the leaves below `page`, skipping children that do not fit their
-    /// parent.
+    /// Sums the evidence of the leaves below `page`. Skips children outside their parent's range.
     fn subtree_evidence(
         &self,
         page: u64,
@@ -282,7 +283,7 @@ impl RootVerifier<'_> {
                     let Revision {
                         main, is_tombstone, ..
                     } = record.revision;
-                    evidence.logged += usize::from(index > 0);
+                    evidence.logged_puts += usize::from(index > 0);
                     evidence.last_index = evidence.last_index.max(index);
                     let skips = previous
                         .replace(main)
@@ -290,7 +291,8 @@ impl RootVerifier<'_> {
                     evidence.highest = main;
                     if !is_tombstone {
                         evidence.highest_put = main;
-                        // The empty record of `--bump-revision` can follow any revision.
+                        // A skipped revision, or the empty record of `--bump-revision`, shows a
+                        // compaction.
                         if (skips && !record.follows_gap) || record.bytes == 0 {
                             evidence.compacted = main - 1;
                         }
@@ -328,8 +330,8 @@ impl RootVerifier<'_> {
             .fold(0, i64::max)
     }
 
-    /// The first revision of `tree`, if its top page is a root. An inner branch looks the same, and
-    /// an outdated list can name one, but it lacks the records before it.
+    /// The first revision of `tree`, or `None` if its top page may be just an inner branch, which
+    /// an outdated list can name too. Live records before it (`in_use`) give such a branch away.
     fn first_revision_if_root(
         &self,
         tree: &Tree,
@@ -339,15 +341,15 @@ impl RootVerifier<'_> {
         let node = self.pages.nodes.get(&tree.root)?;
         let (first, _) = self.pages.revision_range(node)?;
         let earlier_leaves = in_use.partition_point(|revision| *revision < first);
-        // The list matches the tree if the file has no logged put between their two indexes.
+        // A list is of the tree's commit if it applied the tree's last put, and no later one here.
         let is_same_commit = |list: &BucketList| {
             let later = evidence.last_index + 1..=list.consistent_index;
             (self.is_sound && list.trust == Trust::CurrentMeta)
-                || ((evidence.logged > 0 || !self.has_meta)
+                || ((evidence.logged_puts > 0 || !self.has_meta)
                     && evidence.last_index <= list.consistent_index
                     && !self.put_indexes.iter().any(|index| later.contains(index)))
         };
-        let is_named = self.lists_with_root(tree.root).take(MAX_ROOTS).any(|list| {
+        let is_listed_as_root = self.lists_with_root(tree.root).take(MAX_ROOTS).any(|list| {
             (node.is_branch() && earlier_leaves < MIN_SIBLING_LEAVES)
                 || (!tree.has_gap && is_same_commit(list))
         });
@@ -361,7 +363,7 @@ impl RootVerifier<'_> {
         };
         let first_record = self.pages.records_of(node).first();
         let has_start = first_record.is_none_or(|record| !record.follows_gap);
-        (has_start && (is_named || (earlier_leaves == 0 && is_lowest()))).then_some(first)
+        (has_start && (is_listed_as_root || (earlier_leaves == 0 && is_lowest()))).then_some(first)
     }
 
     /// For each leaf, its oldest put that no page shows to be replaced or deleted. Sorted.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Writes a data directory in which etcd replays the log on the base, the keys at one revision.
+//! Writes a data directory in which etcd replays WAL entries on the *base*: the salvaged keys at
+//! one revision.
 //!
 //! The log is a new one, of a cluster with a single member. The replay therefore needs no raft
 //! snapshot, and knows no address that it could connect to.
@@ -222,6 +223,7 @@ impl Salvage {
         Ok(())
     }
 
+    /// Rebuilds a record whose value is in the WAL, at the given positions of entry and write.
     fn record_from_log(
         &self,
         base_record: &BaseRecord,
@@ -241,22 +243,23 @@ impl Salvage {
         Ok(record.encode_to_vec())
     }
 
-    /// Encodes the requests of the replay. Those that read a compacted revision are made to fail.
+    /// Encodes the requests to replay. One that read a compacted revision failed in the cluster, so
+    /// it is made to fail again.
     fn requests(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
         self.entries_to_replay().into_iter().flat_map(move |(log, entries)| {
             let stored_compaction = self.plan.compact_revision;
             let is_requested_after_base = entries
                 .iter()
                 .any(|e| matches!(e.request, Request::Compact { revision } if revision == stored_compaction));
-            // `compacted` follows the cluster's compact revision at each entry. `reachable` is the highest
-            // revision that the cluster can have had by then, and etcd rejects a compaction beyond it.
-            let (mut compacted, mut reachable) =
+            // Track the cluster's compact revision at each entry. etcd rejected a compaction beyond
+            // `reachable`, the highest revision that the cluster can have had by then.
+            let (mut compact_revision, mut reachable) =
                 (if is_requested_after_base { 0 } else { stored_compaction }, self.plan.revision);
             log.indexed_entries().filter_map(move |(index, entry)| {
                 if let Request::Compact { revision } = entry.request
                     && revision <= reachable
                 {
-                    compacted = compacted.max(revision);
+                    compact_revision = compact_revision.max(revision);
                 }
                 if index <= self.plan.applied_index
                     || !entry.request.is_replayed()
@@ -266,7 +269,7 @@ impl Salvage {
                 }
                 reachable += i64::from(entry.request.changes_keys());
                 Some(log.load(entry).map(|loaded| {
-                    let failing = encode_failing_reads(&loaded.data, compacted).unwrap_or_default();
+                    let failing = encode_failing_reads(&loaded.data, compact_revision).unwrap_or_default();
                     [loaded.data, failing].concat()
                 }))
             })

@@ -76,13 +76,14 @@ impl Tree {
                 }
             }
             Some(Node::Branch(children)) => {
-                for (position, &(entry, child)) in children.iter().enumerate() {
+                for (position, &(child_start, child)) in children.iter().enumerate() {
                     let next = children.get(position + 1).map(|child| child.0).or(next);
-                    let is_last_before = next.is_none_or(|next| next.main > compact_revision);
-                    if entry.main <= compact_revision && is_last_before {
-                        self.path.push(entry);
+                    let ends_after_compaction =
+                        next.is_none_or(|next| next.main > compact_revision);
+                    if child_start.main <= compact_revision && ends_after_compaction {
+                        self.path.push(child_start);
                     }
-                    match pages.fits_parent_range(child, entry, next) {
+                    match pages.fits_parent_range(child, child_start, next) {
                         true => self.descend(pages, child, next, compact_revision, depth + 1),
                         false => self.has_gap = true,
                     }
@@ -102,7 +103,7 @@ impl Tree {
     }
 
     /// Returns a rank for the tree: whether it is intact up to the compact revision, and then how
-    /// many revisions it covers up to there.
+    /// many revisions it covers up to there. Those before a root's first revision count as covered.
     pub fn coverage(&self, compact_revision: i64) -> (bool, i64) {
         let end = compact_revision + 1;
         let runs = self.runs.iter();

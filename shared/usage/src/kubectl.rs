@@ -45,7 +45,7 @@ pub(crate) fn show_managed_fields(object: &Object) -> Option<String> {
     ))
 }
 
-/// Returns a command that deletes the accumulated objects, or `None` if they cannot be selected safely.
+/// Returns a command that deletes `group`'s objects, or `None` if they cannot be selected safely.
 pub(crate) fn delete(
     resource: &str,
     namespace: Option<&str>,
@@ -69,7 +69,7 @@ pub(crate) fn delete(
         }
         _ => return None,
     };
-    // Only a sample was decoded, so the command itself must spare the objects of other writers.
+    // `top` decoded only some of the objects, so the command must spare those of other creators.
     let creator = group
         .creator
         .as_ref()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! `cleanup`: deletes the leftovers, such as old data, that earlier runs set aside on a node.
+//! `cleanup`: deletes what earlier operations (runs) set aside on a node, such as old data.
 
 use std::io::{self, IsTerminal as _};
 

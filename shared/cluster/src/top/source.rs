@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Chooses the member to read, or else the API server's metrics.
+//! Collects key usage for `top` from one member, or else from the API server's metrics.
 
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
@@ -18,8 +18,8 @@ use super::scan;
 use crate::access::{Origin, Settings, kube_options, open};
 use crate::observe::{ObserveOptions, observe};
 
-/// Analyses a running cluster. A `sample` of zero measures no rates. `progress` receives the number of keys
-/// read so far. The caller must add flags such as `--endpoints` to the commands that the report suggests.
+/// Counts a cluster's keys, and measures write rates for the time `sample` unless it is zero.
+/// `progress` receives the number of keys read. The caller adds access flags to suggested commands.
 pub fn read_cluster(
     settings: Settings,
     sample: Duration,

@@ -166,8 +166,7 @@ impl ClusterView<'_> {
             );
         }
         text += " Do not remove, replace or wipe any member.";
-        // Count the voters that could form a quorum: not known to be damaged, and responding or
-        // seen.
+        // A voter is present if it may still have its data, and responds or has a known process.
         let present = self.voters().filter(|m| {
             !m.has_lost_its_data() && (m.answers_as_listed || m.observed.process.is_some())
         });
@@ -176,11 +175,13 @@ impl ClusterView<'_> {
             text += " If the members cannot be brought back, recover the cluster.";
         }
         // The dry run copies files, so the cheaper health check comes first if a process was not seen.
-        let is_unseen = down.clone().any(|m| m.observed.process.is_none());
+        let is_any_process_unseen = down.clone().any(|m| m.observed.process.is_none());
         let paused = down.filter(|m| m.process_state() == ProcessState::Paused);
         let commands = paused
             .filter_map(|member| builder.unpause_command(member.observed.process.as_ref()?))
-            .chain((!needs_file_check || is_unseen).then(|| builder.next_health_command()))
+            .chain(
+                (!needs_file_check || is_any_process_unseen).then(|| builder.next_health_command()),
+            )
             .chain((needs_file_check || too_few_present).then(|| self.recover_dry_run_command()));
         Remedy::new(text, commands)
     }
@@ -286,7 +287,8 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
     Some(refusal.with_commands(candidate.health_command()))
 }
 
-/// Refuses to give up a healthy voter while a survivor's data has been deleted or moved.
+/// Refuses to give up a healthy voter while a survivor's data is displaced (deleted or moved). A
+/// target whose own data is displaced or wrong is no loss, so it may go.
 pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> {
     let target = candidate.view.member_of(&candidate.target)?;
     let is_healthy_voter = target.is_voter() && target.health.is_healthy();

@@ -9,7 +9,8 @@ use crate::script::chain_if_any;
 use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback};
 
 impl<'a> ClusterView<'a> {
-    /// One procedure for all members that have moved, because its steps depend on each other.
+    /// Returns one remedy for all moved members, because its steps depend on each other. A
+    /// distribution's own procedure is preferred, then a required manual step, then commands.
     pub(crate) fn address_change_remedy(
         &self,
         moves: &[(&MemberView<'a>, AddressChange)],
@@ -175,8 +176,7 @@ impl<'a> ClusterView<'a> {
     ) -> String {
         let changes = moves.iter().map(|(_, change)| change);
         let all = changes.filter(|change| !is_loopback(&change.old));
-        // If a node took another's old address, substitutions would cascade. Use only `own_change`
-        // then.
+        // If a node took another's old address, substitutions would cascade, so use only its own.
         let is_chained = all
             .clone()
             .any(|a| all.clone().any(|b| a.new.as_ref() == Some(&b.old)));

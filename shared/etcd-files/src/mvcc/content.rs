@@ -98,7 +98,7 @@ pub(crate) fn scan_keys(
     threads: usize,
 ) -> KeyScan {
     let compact = compaction.revision();
-    // The hash treats revisions up to this one as compacted.
+    // The caller may ask for the hash as it would be after a later compaction.
     let hash_compacted = hash_options.compacted_at.unwrap_or(0).max(compact);
     // Keys cannot be counted at a compacted revision.
     let count_revision = hash_options.at.filter(|&at| at >= hash_compacted);
@@ -384,22 +384,22 @@ fn crc_without(checkpoints: &[(u32, u32)], left_out: &[u64], end: CrcAndBytes) -
         kept_crc = append_crc(kept_crc, range_crc, bytes);
         kept_bytes += bytes;
     };
-    let mut from = (0, 0);
+    let mut kept_range_start = (0, 0);
     let mut before = (0, 0);
     for (record, &(crc, bytes)) in checkpoints.iter().enumerate() {
         let after = (crc, u64::from(bytes));
         let word = left_out.get(record / 64).copied().unwrap_or(0);
         if word & (1 << (record % 64)) != 0 {
-            append_range(from, before);
-            from = after;
+            append_range(kept_range_start, before);
+            kept_range_start = after;
         }
         before = after;
     }
-    append_range(from, end);
+    append_range(kept_range_start, end);
     (kept_crc, kept_bytes)
 }
 
-/// The revisions of a unit.
+/// The range of revisions in a unit, and what is needed to derive its part of the hash.
 #[derive(Clone)]
 struct UnitSpan {
     unit: usize,

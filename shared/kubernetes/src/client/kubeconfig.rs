@@ -16,8 +16,7 @@ use net::{Pem, TlsMaterial, ca_certificates, fingerprint};
 use super::proxy::proxy_to;
 use crate::{KubeError, KubeOptions};
 
-/// The kubeconfig of a run that checks many contexts. It is parsed once, because parsing it for each
-/// context would take quadratic time.
+/// The kubeconfig of a check of many contexts. Parsing it again for each would take quadratic time.
 #[derive(Clone)]
 pub struct Fleet(Arc<Kubeconfig>);
 

@@ -67,6 +67,7 @@ impl StaticPodNode {
         self.cache.borrow_mut().data = None;
     }
 
+    /// Reads the manifests anew. The first call also fills [`Cache::restarts_kubelet`].
     pub(super) async fn manifests(&self) -> Result<Manifests, NodeError> {
         let manifests = manifest_files::read(self.runner.as_ref()).await?;
         if self.cache.borrow().restarts_kubelet.is_none() {

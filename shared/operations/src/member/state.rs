@@ -3,7 +3,7 @@
 //! The observed state of a member that is being replaced or removed, and what follows from it.
 //!
 //! That member is the target, and its entry is its item in etcd's member list. The successor is the
-//! new member that a replacement adds on the same node.
+//! new member that a replacement adds on the same node. A run is one resumable operation.
 
 use std::sync::Arc;
 
@@ -36,8 +36,7 @@ pub struct ReplacementState {
     pub foreign_lock: Option<LockHolder>,
     /// How many writes only this member has, after `--force-new-cluster` removed it.
     pub unreplicated_writes: usize,
-    /// A summary of the target's files before the run began, if they may differ from the cluster's
-    /// data.
+    /// A summary of the target's files before the run, if they may differ from the cluster's data.
     pub(crate) file_summary: Option<crate::member_files::forced::DivergedFileSummary>,
     /// `None` until the run has begun.
     pub unfinished_run: Option<UnfinishedRun>,
@@ -116,6 +115,7 @@ impl ReplacementState {
         }
     }
 
+    /// Adopts `run` as this process's own, so that its lock in etcd no longer counts as foreign.
     pub(crate) fn continue_run(&mut self, run: &Run) {
         self.unfinished_run = Some(UnfinishedRun::from_run(run));
         self.foreign_lock.take_if(|holder| holder.run == run.run);
@@ -259,7 +259,7 @@ impl ReplacementState {
             return self.node.data.in_container_layer || !view.has_wrong_data(entry.id);
         }
         if self.node.data.in_container_layer {
-            // The log cannot be read there, but a new container can only have the new member's data.
+            // The WAL is unreadable inside a container, but a re-created one has only new data.
             return self.has_join_settings();
         }
         self.data_matches_entry() && !self.has_died()
@@ -341,7 +341,7 @@ impl ReplacementState {
             && (self.is_old_data_gone() || self.data_matches_entry())
     }
 
-    /// Whether the process is, or will be at its next start, the member that the entry waits for.
+    /// Whether the node's etcd is the successor, or will be at its next start.
     pub(crate) fn runs_successor(&self) -> bool {
         let state = self.process_state();
         self.is_joining()

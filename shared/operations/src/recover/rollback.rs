@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rolls a recovery back. That is possible until the new cluster accepts a write, or later if its
-//! only member was destroyed.
+//! Rolls a recovery back. A recovery swaps restored data into the *first member*, and starts it as
+//! a new cluster. That can be undone until it accepts a write, or if `--destroyed` names it while
+//! it is the only member.
 
 use base::error::ShownError;
 use base::shell::quote;
@@ -139,7 +140,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// Restores the saved definition on each node that this run has locked, and releases the locks.
+    /// Restores the saved container, manifest or unit on each locked node, and unlocks the node.
     pub(crate) async fn undo(&mut self) -> Result<(), Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
@@ -180,7 +181,7 @@ impl Recovery {
             if self.has_new_data(node) {
                 // The restored data is kept, because somebody may have started etcd and written to it.
                 node.manager.stop().await?;
-                // The name must differ from that of the old data, even within the run's first second.
+                // Names carry a timestamp in seconds. Adding one avoids the name of the old data.
                 let later = Timestamp::now() + SignedDuration::from_secs(1);
                 node.manager.set_aside(&stamp(later)).await?;
             }

@@ -54,7 +54,7 @@ impl Operation for Removal {
         self.describe_plan()
     }
 
-    /// Returns no steps for a new run that finds neither a member entry nor a node.
+    /// Lists the steps. There are none if a new removal finds neither a listed member nor its node.
     fn steps(&self) -> Steps<Self> {
         let (run, node) = (self.context.run(), self.context.node.clone());
         if run.old_id.is_none() && node.is_none() && run.begun_at.is_none() {
@@ -108,6 +108,7 @@ impl Operation for Removal {
         self.rollback_refusal().is_none()
     }
 
+    /// Refuses once the member (`old_id`) may have left the list, or its data may be set aside.
     fn rollback_refusal(&self) -> Option<Refusal> {
         let run = self.context.run();
         // A list that no quorum confirmed may be older than the removal.
@@ -138,6 +139,7 @@ impl Operation for Removal {
         Ok((Outcome::RolledBack, sentence))
     }
 
+    /// Rolls back after a refusal. Returns `None`, leaving the removal open, if that is unsafe.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
         if self.restart_hazard().is_some() {
             return Ok(None);
@@ -164,6 +166,7 @@ impl ClusterOperation for Removal {
         }
     }
 
+    /// Returns the cluster's blockers, and those of the node and of whatever manages it.
     fn refusals(&self) -> Vec<Refusal> {
         let (candidate, options) = (self.candidate(), &self.context.options);
         // If a new member has taken the old one's place, nothing is left to remove or to block.

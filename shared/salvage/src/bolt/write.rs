@@ -106,7 +106,7 @@ impl<'a> BoltWriter<'a> {
         self.out.flush()
     }
 
-    /// Writes and empties `node`.
+    /// Writes `node` as the next page and empties it. Returns the entry for its parent branch.
     fn write(&mut self, node: &mut Node, kind: PageKind, holds_buckets: bool) -> io::Result<Child> {
         let page = self.next_page;
         let mut bytes = node.encode(page, kind, holds_buckets)?;
@@ -162,6 +162,7 @@ impl<'w, 'a> BucketWriter<'w, 'a> {
             }
             let (mut branch, mut parents) = (Node::default(), Vec::new());
             for (position, (key, page)) in level.iter().enumerate() {
+                // Start another branch only if enough children are left for it.
                 if branch.is_full(key.len()) && level.len() - position >= MIN_ELEMENTS {
                     parents.push(self.file.write(&mut branch, kind, holds_buckets)?);
                 }

@@ -48,15 +48,16 @@ impl Opener {
         TopologyCache::in_home()?.find(keys)
     }
 
-    /// `seeds` are the endpoints to probe first. The context is a key only if it selected this cluster.
+    /// Returns the keys under which this cluster's members are cached. `seeds` are the endpoints to
+    /// probe first. The kubeconfig context is a key only if it selected this cluster.
     pub(super) fn cache_keys(&self, seeds: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
         let context = self.context.as_ref();
         let context = context.filter(|_| self.settings.is_selected_by_context(self.via));
         CacheKeys::new(context, seeds, tls)
     }
 
-    /// Starts querying the user's Docker engines, if any, for the cluster at `seeds`. `nodes` are the names
-    /// and addresses with which patterns are expanded.
+    /// Starts querying the user's Docker engines for the cluster at `seeds`. `None` without
+    /// engines. `nodes` are the names and addresses that expand patterns such as `{address}`.
     pub(super) fn query_engines(
         &mut self,
         config_sender: &mpsc::UnboundedSender<ContainerConfig>,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The options for user-defined networks. The first network uses plain options. The others use the
-//! long form of `--network` if it is supported, or else `docker network connect`.
+//! The `docker run` options for user-defined networks. The first network uses plain options. The
+//! others use the long form, `--network name=…,alias=…`, or else `docker network connect`.
 
 use serde_json::{Map, Value};
 

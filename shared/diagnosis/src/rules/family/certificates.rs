@@ -222,11 +222,10 @@ fn foreign_issuers(ports: &[Port<'_>], kind: &str, findings: &mut Vec<Finding>) 
     let any_verified = ports.iter().any(|p| p.tls.verified.is_ok());
     for port in &ports {
         let Some(leaf) = port.leaf() else { continue };
-        // Different intermediates of one CA are acceptable.
+        // Another issuer is fine if the certificate verifies: it is an intermediate of the same CA.
         let has_other_issuer = majority_issuer.is_some_and(|issuer| issuer != leaf.issuer)
             && port.tls.verified.is_err();
-        // Two CAs can have the same name, in which case only the failed verification shows the
-        // difference.
+        // Two CAs can have the same name. Then only the failed verification tells them apart.
         let error = port.tls.verified.as_ref().err();
         let has_unknown_ca = any_verified && error.is_some_and(|reason| says_unknown_ca(reason));
         if !has_other_issuer && !has_unknown_ca {

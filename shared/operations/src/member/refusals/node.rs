@@ -15,7 +15,7 @@ const MB: u64 = 1_000_000;
 /// One WAL segment and the preallocated next one (`SegmentSizeBytes` in etcd's wal.go).
 const WAL_BYTES: u64 = 2 * 64 * MB;
 
-/// Refuses if another run holds the lock in etcd, or the lock file on the node.
+/// Refuses if another operation (a run) holds the lock key in etcd, or the lock file on the node.
 pub(super) fn check_other_run(state: &ReplacementState, options: &Options) -> Option<Refusal> {
     let node = &state.node;
     let own_run = state.unfinished_run.as_ref().map(|run| &run.run);
@@ -46,7 +46,7 @@ pub(super) fn check_version(
 ) -> Option<Refusal> {
     let place = &state.node.place;
     let Some(installed) = state.node.etcd_version else {
-        // A resumed run checked it at its start, and the pod may be gone since.
+        // A resumed run checked the version when it began, and the pod may be gone since.
         let is_needed =
             state.unfinished_run.is_none() && state.process_state() != ProcessState::Absent;
         let sentence = format!("cannot run `etcd --version` for {place}");
