@@ -29,7 +29,7 @@ const REVIEWED_FIRST: [&str; 7] = [
 /// Why a key should be reviewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReviewReason {
-    /// The only reason that a complete result can have.
+    /// The only reason that does not make the salvage count as incomplete.
     OtherCopy,
     Unlinked,
     Disputed,
@@ -105,6 +105,7 @@ impl Salvage {
         out.flush()
     }
 
+    /// Writes the unconfirmed records, one on each line: key, revision, action and base64 value.
     fn write_withheld(&self, path: &Path) -> io::Result<()> {
         let mut out = BufWriter::new(create_private_file(path)?);
         for record in &self.plan.keys.withheld {

@@ -19,7 +19,8 @@ const RESOURCE_ROWS: usize = 6;
 const OBJECT_ROWS: usize = 3;
 const SUMMARY_BAR_WIDTH: usize = 78;
 
-/// Renders the report for a terminal of this `width`. Without one, only extreme names are shortened.
+/// Renders the report for a terminal of this `width`. Without a width, only very long names are
+/// shortened. `plain` omits bars and wrapping, for screen readers.
 pub fn render(report: &Report, width: Option<usize>, plain: bool) -> String {
     let screen = Screen {
         report,
@@ -243,7 +244,7 @@ impl Screen<'_> {
     }
 }
 
-/// One row for each namespace with a fifth of the resource, and one for the rest.
+/// Returns a row for each namespace with over a fifth of the resource's size, and one for the rest.
 fn resource_rows(resource: &Resource) -> Vec<(String, KeyGroupUsage)> {
     let (total, all) = (&resource.total, &resource.namespaces);
     let large_count = all

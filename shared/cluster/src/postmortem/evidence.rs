@@ -28,7 +28,7 @@ pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
     sentences.into_iter().flatten().chain(faults).collect()
 }
 
-/// Describes the check of a database.
+/// Describes a database's first faults and its lost objects, or says that it is sound.
 pub(super) fn describe_database(report: &DbReport) -> Vec<String> {
     if is_sound(report) {
         return vec![

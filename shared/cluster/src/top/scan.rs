@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Counts a member's keys, one page at a time, and its writes.
+//! Counts a member's keys with paged range requests, and its writes with a watch.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -69,7 +69,7 @@ pub(super) async fn count_keys(
             sizes.push((&pair.key[..], current_bytes));
         }
         let resource = tally.resource_prefix(sizes.last().map_or(&[][..], |last| last.0));
-        // Some releases stop counting at the limit.
+        // Some etcd releases cap `count` at the request's limit, so `more` must be counted too.
         let min_keys_in_range = sizes.len() as u64 + u64::from(response.more);
         let keys_in_range = response.count.unsigned_abs().max(min_keys_in_range);
         pager.advance(&sizes, keys_in_range, resource);

@@ -99,8 +99,9 @@ pub(super) fn env_name(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(name, _)| name)
 }
 
-/// Returns the user's variables and the image's variables that the container lacks. The user's are
-/// the shortest prefix of `result` that merges with `image` to give `result`, or else all of it.
+/// Returns the variables that the user set, and those of `image` that the container lacks. `result`
+/// is the container's environment. The engine appends the image's variables, so the user's are the
+/// shortest prefix that reproduces `result`, or else all of it.
 pub(super) fn requested_env(result: &[String], image: &[String]) -> (Vec<String>, Vec<String>) {
     for length in 0..=result.len() {
         let request = &result[..length];

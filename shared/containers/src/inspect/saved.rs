@@ -14,8 +14,8 @@ use super::{EngineFacts, InspectError, InspectSource, referred_ids};
 /// The size limit of saved output. One container takes about 10 KiB.
 pub const MAX_SAVED_BYTES: usize = 64 * 1024 * 1024;
 
-/// Reads the containers in saved output. Their images come from `images`, or from the same output
-/// as `docker inspect CONTAINER IMAGE` prints them. `origin` names the input in errors.
+/// Reads the containers in saved output. Their images are looked up in `images` and in the output
+/// itself, where `docker inspect CONTAINER IMAGE` puts them. `origin` names the input in errors.
 pub fn parse_containers(
     bytes: &[u8],
     origin: &str,

@@ -87,7 +87,7 @@ impl RunSpec {
         if self.uses_podman { "podman" } else { "docker" }
     }
 
-    /// Whether one `docker run` is not enough.
+    /// Whether `docker network connect` commands are needed too.
     pub fn needs_script(&self) -> bool {
         !self.connects.is_empty()
     }
@@ -153,12 +153,10 @@ impl RunSpec {
         word.replace('\0', "")
     }
 
-    /// Records a setting that the command cannot reproduce.
     pub(super) fn add_loss(&mut self, field: &str, why: impl Into<String>) {
         self.losses.push(Loss::new(field, why));
     }
 
-    /// Records an omission that does not affect how the container runs.
     pub(super) fn add_harmless_loss(&mut self, field: &str, why: impl Into<String>) {
         self.losses.push(Loss::harmless(field, why));
     }

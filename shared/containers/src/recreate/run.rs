@@ -168,7 +168,7 @@ const CREATE_ATTEMPTS: u32 = 4;
 const NEXT_STAMP_DELAY: Duration = Duration::from_millis(1100);
 
 /// Creates the new container under a temporary name, and returns the timestamp in that name.
-/// Retries with a later timestamp if a killed or finished run used the same second.
+/// Retries with a later timestamp if an earlier re-creation used the same second.
 async fn create_new_container(
     engine: &Engine,
     plan: &Plan,
@@ -269,7 +269,7 @@ async fn swap_containers(
     }
 }
 
-/// Renames or copies the old container, disables its restart policy and stops it.
+/// Renames the old container (or copies it, with `--rm`), disables its restarts and stops it.
 async fn retire_old_container(
     engine: &Engine,
     plan: &Plan,
@@ -318,7 +318,6 @@ async fn retire_old_container(
     Ok(())
 }
 
-/// Starts the new container and waits until it is ready.
 async fn start_new_container(
     engine: &Engine,
     plan: &Plan,

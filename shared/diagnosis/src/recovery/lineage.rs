@@ -2,8 +2,9 @@
 
 //! Whether the members' files record one history.
 //!
-//! etcd derives its ids from the peer URLs and the cluster token alone. Members that were wiped,
-//! restored or forced therefore keep their ids, but their terms and indexes count other entries.
+//! etcd derives its ids from the peer URLs and the cluster token alone. A member therefore keeps
+//! its ids after a wipe, a restore or `--force-new-cluster`, although the same raft term and index
+//! then name a different entry. A log is a member's write-ahead log.
 
 use etcd_files::{EntryKind, LogEntry, WalHistory};
 
@@ -12,7 +13,7 @@ use super::survey::{MemberFacts, Survey};
 
 /// How each member's files relate to those of the reference member.
 pub(super) struct Lineages {
-    /// The requested member, or else the one that a recovery would follow.
+    /// The position of the member that the others are compared with. `None` if none has a log.
     pub reference: Option<usize>,
     pub by_member: Vec<Lineage>,
 }
@@ -40,8 +41,8 @@ impl Survey<'_> {
         self.relative_to(largest.map(|(member, _)| member))
     }
 
-    /// A member shares the history if it has an entry in common with one that does, and
-    /// contradicts none of them.
+    /// Classifies every member, starting with only `reference` accepted as `Same`. A member is
+    /// accepted if its log shares an entry with an accepted member's, and contradicts none of them.
     fn relative_to(&self, reference: Option<usize>) -> Lineages {
         let mut by_member = vec![Lineage::Unverified; self.members.len()];
         let mut accepted = Vec::from_iter(reference);
@@ -92,8 +93,8 @@ impl MemberFacts<'_> {
         }
     }
 
-    /// Its revision or, if its database is damaged, an estimate of that from its log. The index is
-    /// no measure, because health checks also raise it.
+    /// Returns the member's revision, or estimates it from the log if the database is damaged. The
+    /// raft index alone would overstate it, because health checks also raise the index.
     pub(super) fn estimated_revision(&self) -> u64 {
         let databases = self.sound_database().map(|database| database.state);
         let revisions = databases.iter().chain(&self.live).map(|db| db.revision);
@@ -108,8 +109,8 @@ impl MemberFacts<'_> {
         revision.or_else(estimate).unwrap_or(0)
     }
 
-    /// Whether it may hold writes that `history` lacks. If `history` is `None` or shares no past
-    /// with this member's log, any write counts.
+    /// Whether this member may hold writes that `history` lacks. If `history` is `None` or shares
+    /// no past with this member's log, any write counts.
     pub(super) fn has_writes_outside(&self, history: Option<&WalHistory>) -> bool {
         let pair = self.history().zip(history);
         if let Some((own, other)) = pair.filter(|(own, other)| share_their_past(own, other)) {
@@ -122,8 +123,8 @@ impl MemberFacts<'_> {
     }
 }
 
-/// The number of writes in the log of member `id` that `cluster` lacks, because `--force-new-cluster`
-/// removed that member. After a regular removal, whatever only that member has was never committed.
+/// Counts the writes in `own`, the log of member `id`, that `cluster` lacks. Returns 0 unless
+/// `--force-new-cluster` removed that member, because otherwise they were never committed.
 pub fn writes_lost_by_force(
     own: &WalHistory,
     cluster: &WalHistory,
@@ -168,22 +169,24 @@ fn compare_logs(a: &WalHistory, b: &WalHistory) -> Lineage {
 /// Whether `log` conflicts with the entries of `other`, so that one raft cluster cannot have written both.
 fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
     let (end, commit) = (log.end(), other.commit());
-    // A leader has every entry that was committed up to its term, and passes them on before its own.
-    let last_final_index = match end.term >= commit.term {
+    // The logs must agree up to this index. If `log` has reached the term of `other`'s commit, its
+    // leader had all of those committed entries. Otherwise only what both have committed counts.
+    let must_agree_until = match end.term >= commit.term {
         true => commit.index,
         false => commit.index.min(log.commit().index),
     };
     // A leader also writes only one entry for each index.
     let is_replaced = |(index, own): (u64, LogEntry)| {
         let theirs = other.entry(index).filter(|theirs| *theirs != own);
-        theirs.is_some_and(|theirs| theirs.term == own.term || index <= last_final_index)
+        theirs.is_some_and(|theirs| theirs.term == own.term || index <= must_agree_until)
     };
     // An entry of a later term must come after every entry that was already committed.
     let ends_too_early = end.term > commit.term && end.index <= commit.index;
     ends_too_early || log.entries().any(is_replaced)
 }
 
-/// `Generic` entries do not count, because unrelated histories can have identical ones.
+/// Whether the logs have an identical entry at one index. Bootstrap entries and a new leader's
+/// empty entry (`Generic`) do not count, because unrelated histories can have the same ones.
 fn share_an_entry(a: &WalHistory, b: &WalHistory) -> bool {
     a.entries()
         .any(|(index, entry)| entry.kind != EntryKind::Generic && b.entry(index) == Some(entry))

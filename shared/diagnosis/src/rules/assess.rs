@@ -12,7 +12,6 @@ use super::skipped::skipped_checks;
 use super::summary::summary;
 use super::{ClusterView, FAMILIES, member_health, outage};
 
-/// Applies all rules to an observation.
 pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
     let mut findings = merge_by_cause(&view, view.check_all());
@@ -51,6 +50,7 @@ fn verdict_of(view: &ClusterView<'_>, findings: &[Finding]) -> Verdict {
     if view.quorum_is_lost() {
         return Verdict::QuorumLost;
     }
+    // Slowness or a known cause explains why no member serves, so the verdict is not `Unknown`.
     if view.is_slow() || outage::cause(view, findings).is_some() {
         return Verdict::Degraded;
     }
@@ -68,7 +68,7 @@ fn verdict_of(view: &ClusterView<'_>, findings: &[Finding]) -> Verdict {
     }
 }
 
-/// The first, hence worst, finding about a member.
+/// Returns the id of the worst finding about a member. `findings` is sorted worst first.
 fn top_finding(findings: &[Finding], member: &MemberObservation) -> Option<String> {
     let subject = Subject::Member {
         id: member.id(),

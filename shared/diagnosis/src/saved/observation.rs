@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Presents saved evidence as an observation, so that the rules of a live check can judge it.
+//! Presents saved logs and etcdctl output as an observation, so that the rules of a live check can
+//! judge them. A `Roster` holds the members that those files mention.
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ use crate::model::{
 use crate::rules::catalogue;
 use crate::view::ClusterView;
 
-/// The prefixes of the rules that need only statuses and alarms. The others would describe requests
-/// that were never made.
+/// The id prefixes of the rules that need only statuses and alarms. Rules outside these two lists
+/// would report on probes that were never sent.
 const STATUS_RULES: &[&str] = &[
     "alarm-",
     "db-",

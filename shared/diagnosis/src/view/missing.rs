@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Members that the settings of the others name, but the member list does not.
+//! Finds members that are in another member's `--initial-cluster`, but not in the member list.
 
 use base::shell::quote;
 
@@ -8,14 +8,14 @@ use super::{ClusterView, MemberView, Target, host, is_loopback, parse_initial_cl
 use crate::model::Via;
 use crate::script::bracket_ipv6;
 
-/// A member that only settings name. Those may be old, so another machine can have its address.
+/// A member known only from that flag, which may be so old that another machine has the address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissingMember {
     pub name: String,
     pub host: String,
     /// The member whose `--initial-cluster` names it.
     pub named_by: String,
-    /// The access flag that would reach its node in the same way as that member's.
+    /// The `--ssh` or `--docker-host` flag for its node, modelled on how `named_by` was reached.
     flag: Option<String>,
 }
 

@@ -79,8 +79,8 @@ pub(crate) fn truncated_page_messages(
         _ => {}
     }
     predictions.dedup();
-    for text in &mut predictions {
-        text.is_uncertain = true;
+    for message in &mut predictions {
+        message.is_uncertain = true;
     }
     predictions
 }

@@ -88,8 +88,8 @@ impl PrefixTally {
     }
 }
 
-/// Returns a key's first two segments, or three if the second is an API group, as in
-/// `/registry/example.com/widgets/`. A key without `/` has an empty prefix.
+/// Returns a key up to its third slash, as in `/registry/pods/`, or its fourth after an API group,
+/// as in `/registry/example.com/widgets/`. With fewer slashes, it ends at the last one, if any.
 fn prefix_of(key: &[u8]) -> &[u8] {
     let mut slashes = key
         .iter()

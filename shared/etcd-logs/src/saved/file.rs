@@ -2,9 +2,10 @@
 
 //! Reads one file and passes each record to the timeline of its member.
 //!
-//! A label is the pod, host or container that a line's prefix names. A timeline puts the lines of one
-//! label in time order, and yields the scanned segments of the log. A candidate is a catalogue pattern
-//! that a line may match, according to a quick search for its literal text.
+//! A wrapper is what a container runtime or supervisor put around a line, and a label is the pod,
+//! host or container that it names. A timeline sorts the lines of one label into segments: scanned
+//! lines of one member, in time order. An export is a log saved as JSON, CSV or journal fields. A
+//! candidate is a catalogue pattern that a quick text search suggests for a line.
 
 use std::io::Read;
 
@@ -228,7 +229,7 @@ impl FileReader<'_> {
     }
 }
 
-/// Sorts records by the label of their wrapper.
+/// Sends each record to the timeline of its label.
 struct Router<'c> {
     catalogue: &'c Catalogue,
     template: Scanner<'c>,
@@ -236,7 +237,7 @@ struct Router<'c> {
     /// The timeline of the previous record.
     current: usize,
     line_number: u64,
-    /// The number of words in front of the previous record.
+    /// The number of words, such as a time and a host, before the previous record on its line.
     prefix_words: usize,
     joiner: SplitLineJoiner,
 }

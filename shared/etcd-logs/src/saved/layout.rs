@@ -27,6 +27,7 @@ impl Layout {
     pub(super) fn detect(block: &str) -> Self {
         let lines: Vec<&str> = block.lines().take(2000).map(strip_border).collect();
         let widest = lines.iter().map(|line| width(line)).max().unwrap_or(0);
+        // Journal entries and CSV rows span or fill lines by their own rules, so leave them alone.
         let is_export = lines
             .iter()
             .take(5)
@@ -59,8 +60,9 @@ impl Layout {
         // Repeats of one message have the same length anyway. Different messages rarely do.
         let has_width_limit = incomplete > 0 || message_prefixes.len() > 2;
         let are_most_continued = continued * 2 > full_width_lines;
-        let has_continued_text = continued > 1 && !message_prefixes.is_empty();
-        if are_most_continued && (has_width_limit || has_continued_text) {
+        // Only records that are not JSON add to `message_prefixes`.
+        let has_wrapped_plain_text = continued > 1 && !message_prefixes.is_empty();
+        if are_most_continued && (has_width_limit || has_wrapped_plain_text) {
             Self::Wrapped(widest)
         } else if has_width_limit {
             Self::Truncated(widest)
@@ -97,7 +99,8 @@ pub(super) fn is_continuation(line: &str) -> bool {
         && !starts_record(line)
 }
 
-/// Where a second record starts in `text`. Web forms drop line breaks, and so does a power failure.
+/// Returns the offset of a second log record in the line `text`, if there is one. Web forms drop
+/// line breaks, and so does a power failure.
 #[inline]
 pub(super) fn find_next_record(text: &str, may_have_panic: bool) -> Option<usize> {
     /// The length of `2021-07-30 06:56:50.766417 E `.

@@ -191,8 +191,8 @@ fn root_cause(error: &(dyn Error + 'static)) -> String {
 }
 
 impl KubeError {
-    /// Whether the API server is reachable and rejected the request, or belongs to a managed control plane.
-    /// Status 429 only asks the client to slow down.
+    /// Whether the API server answered with a 4xx status, or a provider manages the control plane.
+    /// Status 429 does not count, because it only asks the client to slow down.
     pub fn is_rejection(&self) -> bool {
         matches!(self, Self::Answered { code, .. } if (400..500).contains(code) && *code != 429)
             || matches!(self, Self::Managed { .. })

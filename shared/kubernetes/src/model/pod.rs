@@ -103,7 +103,7 @@ impl EtcdPod {
     }
 }
 
-/// Interprets a pod. Returns `None` if none of its containers runs etcd.
+/// Finds a pod's etcd container by name or command, and describes it. `None` if there is none.
 pub fn etcd_pod(pod: &Pod) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
     let by_name = spec.containers.iter().find(|c| c.name == "etcd");
@@ -111,7 +111,7 @@ pub fn etcd_pod(pod: &Pod) -> Option<EtcdPod> {
     etcd_pod_with_container(pod, container)
 }
 
-/// Interprets a pod whose etcd container is known. Returns `None` if the pod has no spec.
+/// Describes the etcd that runs in `container`. Returns `None` if the pod has no spec.
 pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
     let mut environment = command_line::environment(pod, container);

@@ -19,7 +19,6 @@ use crate::{KubeError, KubeTarget};
 /// The buffer size of each stream.
 const BUFFER_BYTES: usize = 256 * 1024;
 
-/// The result of a command in a pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExecOutput {
     pub stdout: Vec<u8>,
@@ -36,7 +35,6 @@ impl ExecOutput {
     }
 }
 
-/// Identifies a container in a pod.
 pub struct ContainerRef<'a> {
     pub namespace: &'a str,
     pub pod: &'a str,
@@ -51,11 +49,11 @@ impl ContainerRef<'_> {
     async fn with_timeout<T>(
         &self,
         target: &KubeTarget,
-        deadline: Duration,
+        time_limit: Duration,
         call: impl Future<Output = Result<T, KubeError>>,
     ) -> Result<T, KubeError> {
-        let result = timeout(deadline, call).await;
-        result.map_err(|_| target.timeout_error(&self.describe_exec(), deadline))?
+        let result = timeout(time_limit, call).await;
+        result.map_err(|_| target.timeout_error(&self.describe_exec(), time_limit))?
     }
 
     /// Waits for the exec's exit code, if any, and message. Fails if the kubelet was unreachable.
@@ -126,11 +124,11 @@ pub async fn exec_pipe(
     target: &KubeTarget,
     container: &ContainerRef<'_>,
     command: &[&str],
-    deadline: Duration,
+    time_limit: Duration,
 ) -> Result<DuplexStream, KubeError> {
     let started = start(target, container, command, Stdin::Open);
     container
-        .with_timeout(target, deadline, started)
+        .with_timeout(target, time_limit, started)
         .await
         .map(pipe)
 }
@@ -140,7 +138,7 @@ pub async fn exec_agent(
     target: &KubeTarget,
     container: &ContainerRef<'_>,
     command: &[&str],
-    deadline: Duration,
+    time_limit: Duration,
 ) -> Result<Arc<dyn Machine>, KubeError> {
     let connect = async {
         let mut process = start(target, container, command, Stdin::Open).await?;
@@ -160,7 +158,7 @@ pub async fn exec_agent(
             }
         }
     };
-    container.with_timeout(target, deadline, connect).await
+    container.with_timeout(target, time_limit, connect).await
 }
 
 /// Runs a command without input, and waits for it to exit.
@@ -168,7 +166,7 @@ pub async fn exec(
     target: &KubeTarget,
     container: &ContainerRef<'_>,
     command: &[&str],
-    deadline: Duration,
+    time_limit: Duration,
 ) -> Result<ExecOutput, KubeError> {
     let run = async {
         let mut process = start(target, container, command, Stdin::Closed).await?;
@@ -183,7 +181,7 @@ pub async fn exec(
             message,
         })
     };
-    container.with_timeout(target, deadline, run).await
+    container.with_timeout(target, time_limit, run).await
 }
 
 /// Reads until the stream ends or fails.

@@ -148,8 +148,8 @@ impl Unit {
         }
         let restart_count = self.get("NRestarts").parse().ok();
         let started_at = self.time("ExecMainStartTimestamp");
-        // systemd forgets when a run ended once it starts the next, which it does within seconds.
-        // While it retries, the latest start therefore serves as the end of the previous run.
+        // systemd forgets the exit time when it restarts the process, which it does within seconds.
+        // While it retries, the latest start time therefore stands in for the exit time.
         let is_retrying = active == "activating" && restart_count > Some(0);
         let pid = self.values("MainPID").find(|pid| *pid != "0");
         ProcessObservation {

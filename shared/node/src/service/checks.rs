@@ -50,7 +50,8 @@ pub(super) fn check(service: &Service, running: Option<&EtcdConfig>) -> Result<(
             return Err(UnitError::new(format!("{property}="), problem));
         }
     }
-    // The first file is the unit itself. systemd applies its drop-ins in the order of their file names.
+    // A replacement writes its settings to `JOIN_DROP_IN`, and systemd applies drop-ins in the
+    // order of their file names. The first file is skipped, because it is the unit itself.
     let mut drop_in_paths = service.unit.files().skip(1);
     let sorts_later = |path: &str| file_name(path) > JOIN_DROP_IN;
     if let Some(later) = drop_in_paths.find(|path| sorts_later(path) && path.starts_with("/etc/")) {
@@ -94,7 +95,7 @@ fn check_etcd(
             return Err(UnitError::new(flag, problem));
         }
     }
-    // Build the files for joining with empty settings, only to find out whether that is possible.
+    // Check that the join drop-in can be built for this unit. The result is discarded.
     drop_ins::join_files(service.unit.name(), etcd, &JoinSettings::default()).map(drop)
 }
 

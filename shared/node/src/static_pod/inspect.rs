@@ -33,13 +33,12 @@ impl StaticPodNode {
         let (runtime, runtime_text) = state(&manifests, pod.as_ref());
         let mut view = NodeView {
             place: self.display_name(),
-            terms: terms(),
+            terms: wording(),
             runtime,
             runtime_text,
             restarts_by_itself: !manifests.active.is_empty(),
             obstacles: manifests.obstacles.clone(),
-            // A manifest from an earlier replacement may be years old, so it is never offered as a
-            // template.
+            // A manifest from an earlier replacement may be years old, so it is never offered.
             set_aside_definition: None,
             has_current_definition: manifests.current().is_some(),
             dependent_api_server: manifests.api_servers.dependent_address(&self.node),
@@ -114,7 +113,7 @@ impl StaticPodNode {
         Ok(inspection)
     }
 
-    /// Remembers the manifest of the first inspection, on which the plan is based.
+    /// Keeps the first manifest that was read, because the operation was planned from it.
     fn remember_initial_manifest(&self, text: &str) {
         let mut cache = self.cache.borrow_mut();
         cache
@@ -193,7 +192,8 @@ fn edit_obstacle(manifest: &Manifest, place: &str) -> Option<Obstacle> {
     Some(Obstacle::new(RefusalId::ConfigFile, sentence, remedy))
 }
 
-fn terms() -> NodeWording {
+/// Returns the names and advice that messages use for a static pod.
+fn wording() -> NodeWording {
     NodeWording {
         process: "static pod".to_owned(),
         recreate: None,

@@ -17,7 +17,7 @@ use super::record::{Choices, MemberRecord, Record};
 use crate::member_files::files::CopyDirectory;
 
 impl Recovery {
-    /// Reads every member's files and checks every refusal. Nothing is changed.
+    /// Plans a new recovery from the members' files, with any reasons to refuse. Changes nothing.
     pub async fn open(environment: Environment, choices: Choices) -> Result<Self, ShownError> {
         let run = Run::new(Kind::Recover, "recovery");
         let record = Record {
@@ -45,7 +45,8 @@ impl Recovery {
             pin_addresses(&mut environment.settings, &record.members);
         }
         let mut context = environment.context(environment.cluster(), run.clone());
-        // Lock out other processes of the run first, because opening a node takes over their helpers.
+        // Opening the journal locks out any other process that runs this recovery. Do that first,
+        // because opening a node would take over that process's node helpers.
         context.open_journal()?;
         let mut recovery = Self::observe(context, record).await?;
         recovery

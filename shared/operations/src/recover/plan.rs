@@ -65,7 +65,7 @@ impl Recovery {
     pub(crate) async fn prepare(&mut self, plan: &mut Plan) -> Result<(), Failure> {
         self.check_snapshot().await?;
         // Refuse a working cluster early. The check is repeated once the files can show a split.
-        self.check_quorum_is_lost(None)?;
+        self.check_quorum_is_lost(/* evidence */ None)?;
         self.read_members().await?;
         // Reject unknown or reachable members in `--destroyed`. `reopen` does so for a resumed run.
         if !self.context.has_begun() {
@@ -82,14 +82,14 @@ impl Recovery {
         self.check_nodes()?;
         self.check_certificates(&evidence)?;
         plan.salvage = self.expected_salvage()?;
-        // An unreached member that still responds is reported first. Otherwise a refusal could suggest
-        // `--destroyed` or `--accept-data-loss` while the old cluster is running.
+        // A refusal about unreached nodes suggests `--destroyed` or `--accept-data-loss`. That is
+        // unsafe while etcd on such a node still responds, so report a responding member first.
         let source = match self.choose_source(&evidence) {
             Err(failure) if !is_about_unreached(&failure) => return Err(failure),
             source => self.check_unreached_are_silent().await.and(source)?,
         };
         plan.source = Some(self.describe_source(source));
-        plan.loss = Some(evidence.loss(source, None));
+        plan.loss = Some(evidence.loss(source, /* replayed */ None));
         self.record.first = self.choose_first_member(source)?;
         let first = self.first_member();
         let rejoining = self.members.iter().filter(|member| rejoins(member));
@@ -124,7 +124,7 @@ impl Recovery {
         refuse(refusal.with_commands(processes.filter_map(|p| start_command(&self.observation, p))))
     }
 
-    /// The source, unless the members' files give a reason to refuse.
+    /// Chooses and stores the data to restore, or returns the first reason to refuse.
     pub(crate) fn choose_source(&mut self, evidence: &Evidence) -> Result<Source, Failure> {
         self.check_recovery_is_needed(evidence)?;
         let blocker = evidence.blocker(self.record.choices.accept_data_loss);
@@ -198,7 +198,8 @@ impl Recovery {
         ))
     }
 
-    /// Prefers the oldest etcd version, which the others can join, and then the node that has the database.
+    /// Returns the position of the member that starts the new cluster. Prefers the oldest etcd
+    /// version, which the others can join, and then the node that has the source's database.
     fn choose_first_member(&self, source: Source) -> Result<usize, Failure> {
         let possible = self.reached_nodes().filter_map(|(position, node)| {
             let (member, view) = (&self.members[position], &node.view);

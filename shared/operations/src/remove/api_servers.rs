@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the API servers that use the member, and whether the whole Kubernetes API depends on it.
+//! Finds the API servers that use the member being removed, and whether one of them is the
+//! control-plane endpoint, the address at which all nodes and users reach the Kubernetes API.
 
 use diagnosis::model::{ApiServer, EtcdConfig, NodeObservation, Observation, Refusal, RefusalId};
 use engine::Context;
@@ -20,7 +21,7 @@ pub(super) enum ApiClients {
     /// The control-plane endpoint could not be read.
     #[default]
     Unknown,
-    /// That server is the control-plane endpoint according to `source`.
+    /// Everyone, because it is the control-plane endpoint `url`, which was read from `source`.
     All {
         url: String,
         source: String,
@@ -40,10 +41,10 @@ impl Removal {
     async fn find_api_clients(&self) -> Option<ApiClients> {
         let server = self.state.node.dependent_api_server?;
         let candidate = self.candidate();
-        let listed = candidate.member().and_then(|m| m.observed.node.clone());
+        let kube_node = candidate.member().and_then(|m| m.observed.node.clone());
         let mut node = NodeObservation {
             name: self.record.node.clone(),
-            ..listed.unwrap_or_default()
+            ..kube_node.unwrap_or_default()
         };
         node.addresses.extend(self.member_hosts());
         node.addresses.push(server.ip().to_string());
@@ -98,7 +99,7 @@ impl Removal {
     /// Says what stops working together with the member.
     pub(super) fn dependents_warning(&self) -> Option<String> {
         let (node, view) = (&self.record.node, &self.state.node);
-        // RKE2 and k3s run etcd and the kubelet in one service.
+        // `joins_itself` marks RKE2 and k3s, which run etcd and the kubelet in one service.
         if view.joins_itself {
             return Some(format!(
                 "The whole server on {node} stops with its member, including the node's kubelet."
@@ -153,7 +154,7 @@ impl Removal {
         Vec::from_iter(std::collections::BTreeSet::from_iter(hosts))
     }
 
-    /// The nodes whose API server still names the removed member. `None` if no flags were read.
+    /// Lists the nodes whose `--etcd-servers` has the member. `None` if no API server was found.
     pub(super) fn stale_api_servers(&self) -> Option<Vec<&str>> {
         let hosts = self.member_hosts();
         let is_old = |url: &String| {

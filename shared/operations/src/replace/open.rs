@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the member, its node and its unfinished run, and observes them. Nothing is changed.
+//! Opens a replacement: finds and observes the member and its node, and changes neither. A run is
+//! one replacement. Its journal is on the machine that started it, and a record on the node lets
+//! another machine take it over. A definition is the member's container, manifest or unit.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -93,7 +95,7 @@ impl LocatedMember {
         let cluster = environment.cluster();
         let resumed_run = same_name().find(|_| takes_over);
         let hint = |observation: &Observation| {
-            // Both the entry and the container can be gone, for example after `docker system prune`.
+            // A resumed run's member can be unlisted and have no container, as after a prune.
             let is_of_this_cluster =
                 |run: &&Run| matches_cluster(&run.cluster, observation.cluster_id);
             let run = resumed_run.filter(|_| observation.has_current_list());
@@ -234,7 +236,8 @@ impl Replacement {
         }
     }
 
-    /// With `takes_over`, `name` may also be a run id, or a member whose run began on another machine.
+    /// Locates the member and opens its node. With `takes_over`, `name` may also be a run id, or a
+    /// member whose run began on another machine.
     async fn find(
         environment: Environment,
         name: &str,
@@ -311,7 +314,8 @@ async fn open_node(
     run: &Run,
     options: &mut Options,
 ) -> Result<Box<dyn MemberManager>, ShownError> {
-    // A command that only reads must not take over the helpers of a process that is still running.
+    // Opening a node takes over the node helpers with the same run id. If another process is still
+    // executing this run, use a new id, so that a read-only command does not disturb it.
     let helper_run = match is_in_use(&options.runs_dir, &run.run)? {
         true => Run::new(Kind::Node, member_name).run,
         false => run.run.clone(),
@@ -346,7 +350,7 @@ async fn open_node(
     }
 }
 
-/// Repeats the parts of the first observation that a busy cluster can spoil.
+/// Observes again if a TLS handshake timed out, or the members' hashes could not be compared.
 async fn retry_incomplete_probes(
     cluster: &Cluster,
     state: &mut ReplacementState,
@@ -364,7 +368,7 @@ async fn retry_incomplete_probes(
     Ok(())
 }
 
-/// Corrects what the journal says about an unfinished run, and returns the saved definition.
+/// Updates an unfinished run from the observed `state`. Returns its saved definition, if any.
 fn update_run(
     run: &mut Run,
     state: &ReplacementState,
@@ -410,8 +414,8 @@ fn check_same_cluster(
     }
 }
 
-/// Says how to add a member that only old settings name. The user must confirm its address, which may
-/// now belong to another machine.
+/// Says how to add a member that is only in another member's `--initial-cluster`. The user must
+/// confirm its address, which may now belong to another machine.
 fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> {
     let view = ClusterView::new(observation);
     let mut missing = view.missing_members().into_iter();
@@ -428,7 +432,8 @@ fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> 
     ))
 }
 
-/// How to re-create a process that disappeared during a run, from the definition in the journal.
+/// Names the journal's script that re-creates a process that disappeared during a run: with its old
+/// settings if the old member `is_listed`, or else with its new ones.
 fn rescue_hint(run: &Run, is_listed: bool) -> Option<String> {
     // The scripts exist only if this machine has the run's journal, with a saved definition.
     run.last_at?;
@@ -444,7 +449,8 @@ fn rescue_hint(run: &Run, is_listed: bool) -> Option<String> {
     ))
 }
 
-/// Whether a voter has taken the old member's place, and the run's files are gone from the node.
+/// Whether another machine has finished the run: the local journal is idle, a new voter has taken
+/// the old member's place, and the run's lock and record are gone from the node.
 fn is_finished_elsewhere(run: &Run, state: &ReplacementState) -> bool {
     let idle = run
         .last_at

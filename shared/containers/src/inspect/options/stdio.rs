@@ -18,7 +18,7 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
     emit,
 };
 
-/// The four flags of `Config` that options set together.
+/// The values of `AttachStdin`, `AttachStdout`, `AttachStderr` and `StdinOnce` in `Config`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Streams {
     stdin: bool,

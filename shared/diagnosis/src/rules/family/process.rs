@@ -263,7 +263,8 @@ fn state_finding(
     Some(advise_start(view, member, process, finding, command))
 }
 
-/// Adds `command`, the usual next step in this state, or the advice for a start that is not safe.
+/// Adds `command`, which starts or unpauses the process or shows its log. If a start would be
+/// unsafe, warns against it instead.
 fn advise_start(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -304,7 +305,8 @@ fn advise_start(
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
-    // With force-new-cluster, the warning above must stay, and `command` is already `None`.
+    // Without a quorum, only its files show whether a start is safe. With force-new-cluster, keep
+    // the warning above instead. `command` is then already `None`.
     if is_down && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
         return match view.quorum_is_lost() {
             true => finding.with_remedy(
@@ -372,7 +374,7 @@ fn out_of_memory(
     Some(finding)
 }
 
-/// A run of this length was probably ended by a reboot, and is not part of a crash loop.
+/// A process that ran this long was probably ended by a reboot, and is not in a crash loop.
 const LONG_RUN_SECONDS: i64 = 24 * 3600;
 
 /// Reports a process that runs now but may be in a crash loop.
@@ -447,7 +449,7 @@ fn unlisted_process(
     member: &MemberView<'_>,
     process: &ProcessObservation,
 ) -> Option<Finding> {
-    // Without a list nothing can be said to be missing from it.
+    // No voters means that the member list is unknown, so nothing can be missing from it.
     if view.quorum.voters == 0 || process.state != ProcessState::Running {
         return None;
     }
