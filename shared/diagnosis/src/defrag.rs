@@ -15,7 +15,7 @@ use crate::view::{ClusterView, MemberView, Target, labels};
 /// How fast a usual disk and a slow disk defragment a database.
 const USUAL_BYTES_PER_SECOND: u64 = 50_000_000;
 const SLOW_BYTES_PER_SECOND: u64 = 20_000_000;
-/// kubeadm's liveness probe allows 8 failures, 10 s apart, with a timeout of 15 s.
+/// How long kubeadm's liveness probe tolerates a pause: 8 failures, 10 s apart, and a 15 s timeout.
 const PROBE_SECONDS: u64 = 95;
 /// A Kubernetes controller exits if it cannot renew its lease in this time. k3s runs the controllers
 /// and etcd in one process (k3s#2615).
@@ -167,6 +167,7 @@ impl ClusterView<'_> {
             let remedy = "Wait for that to finish, and schedule only one job for each cluster.";
             return vec![Refusal::new(RefusalId::AnotherReplace, sentence, remedy)];
         }
+        // Reuse a replacement's checks of quorum and data. The empty target excludes no member.
         let candidate = Candidate::new(self.clone(), Target::default());
         if let Some(lost) = quorum::no_quorum_refusal(&candidate) {
             return vec![lost];
@@ -207,7 +208,7 @@ impl ClusterView<'_> {
             refuse(RefusalId::MemberUnhealthy, &sentence, remedy);
         }
         blockers.extend(self.full_learner_refusal());
-        // NOSPACE blocks a replacement, so differing data must not also block the defragmentation.
+        // Differing data calls for a replacement, which NOSPACE blocks until a defragmentation.
         if !self.has_nospace_alarm() {
             blockers.extend(candidate.data_mismatch_refusal());
         }
@@ -244,7 +245,7 @@ impl ClusterView<'_> {
             .or(if_behind.filter(|_| self.is_behind(member)))
     }
 
-    /// The refusal to rewrite the only copy of the data when no snapshot can be taken.
+    /// Refuses to rewrite the data of a sole voter. Call it only if no snapshot can be taken.
     pub fn defrag_without_snapshot(&self) -> Option<Refusal> {
         let refusal = Refusal::new(
             RefusalId::SnapshotFailed,

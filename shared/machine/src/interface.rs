@@ -12,7 +12,7 @@ use docker_client::{Engine, TunnelStream};
 use etcd_api::Stream;
 use jiff::Timestamp;
 
-/// The node helper's name in the process list. A later run finds the holder of the database lock by it.
+/// The node helper's process name, used to find a helper that holds etcd's database lock.
 pub const HELPER_NAME: &str = "kubectl-etcd-node-helper";
 /// The path at which the node helper reads the input of [`Machine::run_helper`].
 pub const HELPER_INPUT: &str = "/proc/self/fd/0";

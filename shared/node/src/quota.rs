@@ -89,7 +89,7 @@ pub(crate) fn quota_refusal(place: &str, why: impl std::fmt::Display) -> NodeErr
     Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy).into()
 }
 
-/// Replaces the number `old` wherever a line assigns it to the flag or the variable. `None` if no line does.
+/// Changes `old` to `bytes` in each line that sets the quota. `None` if nothing changes.
 pub(crate) fn replace_quota_value(text: &str, old: &str, bytes: u64) -> Option<String> {
     let edit = |line: &str| {
         let (_, rest) = line

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Works out from the log what became of each key, without knowing the earlier state.
+//! Infers from the WAL what became of each key after its newest record in the damaged databases.
 //!
 //! Kubernetes states the revision that it expects a key to have. A client can only know a revision
 //! that the key has had, so the first write with the highest expected revision is the one that
@@ -105,6 +105,7 @@ pub(crate) fn guess_key_states(
             }
         }
     }
+    // A revoked lease also deletes keys that no later entry names.
     for key in keys.ids() {
         let guess = guesser.current_guess(key);
         if guess.outcome != Outcome::Unknown {
@@ -147,21 +148,25 @@ impl Guesser<'_> {
         let guess = self.current_guess(key);
         let newest = self.newest[key.position()];
         let (lowest, highest) = key_write.bounds;
-        let revision = newest.map_or(0, |found| found.record.revision.main);
-        let put = newest.filter(|found| !found.record.revision.is_tombstone);
+        let record_revision = newest.map_or(0, |found| found.record.revision.main);
+        let stored_put = newest.filter(|found| !found.record.revision.is_tombstone);
         let content = match key_write.action {
+            // This put keeps the key's value or lease, so the log does not show the result.
             Action::Put(None) => return Guess::default(),
             Action::Put(content) => *content,
             Action::Delete | Action::DeleteUntil(_) => None,
         };
-        // A write from before the key's newest record, at `revision`, cannot be its last one.
-        if highest <= revision {
+        // A write from before the key's newest record cannot be its last one.
+        if highest <= record_revision {
             return Guess::default();
         }
-        if lowest < revision && put.is_some_and(|found| Some(found.record.content) == content) {
+        // A put with the record's content and a fitting revision is taken to have written it.
+        if lowest < record_revision
+            && stored_put.is_some_and(|found| Some(found.record.content) == content)
+        {
             return Guess {
                 outcome: Outcome::MatchesNewestRecord,
-                min_revision: revision,
+                min_revision: record_revision,
                 is_certain: false,
             };
         }
@@ -169,25 +174,25 @@ impl Guesser<'_> {
         if content.is_some_and(|content| self.revoked.contains_key(&content.lease)) {
             return guess;
         }
-        let is_later = lowest >= revision || guess.outcome == Outcome::MatchesNewestRecord;
-        let exists = put.is_some_and(|found| !found.is_compacted());
+        let is_newer = lowest >= record_revision || guess.outcome == Outcome::MatchesNewestRecord;
+        let exists = stored_put.is_some_and(|found| !found.is_compacted());
         // `Revision(0)` requires that the key does not exist. Returning `guess` treats the write as failed.
-        let (floor, is_certain) = match (key_write.condition, guess.outcome) {
+        let (min_revision, is_certain) = match (key_write.condition, guess.outcome) {
             (Condition::Other, _) => return Guess::default(),
-            (Condition::None, _) => (lowest + 1, is_later),
-            (Condition::Revision(0), Outcome::Deleted { .. }) if content.is_some() => (0, is_later),
+            (Condition::None, _) => (lowest + 1, is_newer),
+            (Condition::Revision(0), Outcome::Deleted { .. }) if content.is_some() => (0, is_newer),
             (Condition::Revision(0), Outcome::Unknown) if content.is_some() && !exists => {
-                (0, is_later)
+                (0, is_newer)
             }
             (Condition::Revision(0), _) => return guess,
             (_, Outcome::Deleted { is_unconditional }) if is_unconditional => return guess,
             (Condition::Revision(expected), _) => {
                 // A write that expects an older revision matters only if it led to the deletion.
-                let is_stale = expected < revision && (put.is_some() || is_later);
+                let is_stale = expected < record_revision && (stored_put.is_some() || is_newer);
                 if is_stale || expected < guess.min_revision || expected >= highest {
                     return guess;
                 }
-                (expected + 1, expected == revision && exists)
+                (expected + 1, expected == record_revision && exists)
             }
         };
         let outcome = match content {
@@ -202,7 +207,7 @@ impl Guesser<'_> {
         };
         Guess {
             outcome,
-            min_revision: floor.max(guess.min_revision),
+            min_revision: min_revision.max(guess.min_revision),
             is_certain: is_certain || guess.is_certain,
         }
     }

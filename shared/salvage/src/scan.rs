@@ -47,10 +47,10 @@ pub(crate) fn scan_pages(
     database: u16,
     keys: &mut KeyInterner,
     memory: &mut MemoryBudget,
-    watch: ProgressCallback<'_>,
+    on_progress: ProgressCallback<'_>,
 ) -> Result<Pages, SalvageError> {
     let file_bytes = bolt.source.len();
-    watch(Progress::PhaseStarted {
+    on_progress(Progress::PhaseStarted {
         part: CheckPhase::AllPages,
         bytes: file_bytes,
     });
@@ -69,7 +69,7 @@ pub(crate) fn scan_pages(
     let (mut run, mut start, mut claimed_bytes) = (Vec::new(), 2, 0);
     for page in 2..file_bytes.div_ceil(bolt.page_bytes).min(MAX_PAGES) {
         if page % PROGRESS_PAGES == 0 {
-            watch(Progress::Bytes(PROGRESS_PAGES * bolt.page_bytes));
+            on_progress(Progress::Bytes(PROGRESS_PAGES * bolt.page_bytes));
         }
         let offset = page * bolt.page_bytes;
         let length = bolt.page_bytes.min(file_bytes - offset);
@@ -116,6 +116,7 @@ impl Scan<'_> {
         let records = &self.pages.records[first..];
         self.memory
             .reserve(records.len() * RECORD_BYTES, self.keys)?;
+        // Search from the page after the last record that may be intact.
         let last = records.iter().rfind(|record| record.flaw < Flaw::Certain);
         let end = last.map_or(0, |last| last.offset + u64::from(last.bytes) - file_offset);
         let mut start = (end as usize).next_multiple_of(self.page_bytes);
@@ -145,6 +146,7 @@ impl Scan<'_> {
         }
     }
 
+    /// Records a branch if its layout is valid and its keys are ascending revisions.
     fn read_branch(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
         let first = BranchElement::parse(bytes, 0)?;
         // `alarm` sorts first among etcd's buckets, so this branch can be the root of a bucket list.
@@ -166,6 +168,7 @@ impl Scan<'_> {
         Some(())
     }
 
+    /// Records a leaf of a bucket list, and reads etcd's `key` bucket if it is stored inline there.
     fn read_bucket_list(&mut self, page: u64, count: u16, bytes: &[u8]) -> Option<()> {
         self.pages.bucket_lists.push(page);
         let mut elements = (0..count).map_while(|index| LeafElement::parse(bytes, index));
@@ -228,7 +231,7 @@ impl Scan<'_> {
         Some(())
     }
 
-    /// Whether a record's last page is its own. Garbage after the record shows another leaf's page.
+    /// Whether the bytes after a record fit this leaf. If not, its last page was overwritten.
     fn has_intact_end(
         &self,
         bytes: &[u8],
@@ -318,17 +321,17 @@ fn repair_pointers(pages: &mut Pages) {
         let Node::Branch(children) = node else {
             continue;
         };
-        for (position, &(entry, child)) in children.iter().enumerate() {
+        for (position, &(first_revision, child)) in children.iter().enumerate() {
             let next = children.get(position + 1).map(|next| next.0);
             if repairs.len() < MAX_REPAIRS
-                && !pages.fits_parent_range(child, entry, next)
+                && !pages.fits_parent_range(child, first_revision, next)
                 && children.iter().filter(|other| other.1 == child).count() > 1
             {
-                let kind = pages.nodes.get(&child).map(Node::is_branch);
+                let child_is_branch = pages.nodes.get(&child).map(Node::is_branch);
                 let mut fitting = pages.nodes.iter().filter(|(page, node)| {
                     *page != parent
-                        && Some(node.is_branch()) == kind
-                        && pages.fits_parent_range(**page, entry, next)
+                        && Some(node.is_branch()) == child_is_branch
+                        && pages.fits_parent_range(**page, first_revision, next)
                 });
                 let only = fitting.next().filter(|_| fitting.next().is_none());
                 repairs.push((*parent, position, only.map_or(child, |(page, _)| *page)));

@@ -78,8 +78,8 @@ impl Pager {
             .is_some()
     }
 
-    /// Plans the next request after a response. `keys` are the returned keys with their sizes, `in_range`
-    /// counts the keys in the whole requested range, and `resource` is the prefix of the last key's resource.
+    /// Plans the next request. `keys` are the returned keys with their sizes, and `in_range` counts
+    /// all keys of the requested range. `resource` is the last key's Kubernetes resource prefix.
     pub fn advance(&mut self, keys: &[(&[u8], u64)], in_range: u64, resource: &[u8]) {
         let Some(page) = self.next.take() else { return };
         let count = keys.len() as u64;
@@ -91,12 +91,14 @@ impl Pager {
             keys.first()
                 .map(|(key, _)| crate::keys::truncate_key(key).to_vec()),
         );
-        let (start, mut end) = match (keys.last().filter(|_| in_range > count), page.end) {
+        let last_key_if_more = keys.last().filter(|_| in_range > count);
+        let (start, mut end) = match (last_key_if_more, page.end) {
             // The range has more keys. Appending a zero byte gives the first possible key after `last`.
             (Some((last, _)), end) => {
                 self.pages_back = 1;
                 let start = [last, &[0][..]].concat();
-                // Sixteen times the last quarter of this page is about four pages.
+                // End the range about four pages ahead: 16 times the span of this page's last
+                // quarter.
                 let (recent_key, _) = keys[keys.len().saturating_sub(1) * 3 / 4];
                 let nearer_end =
                     extrapolate_end(recent_key, &start, 16).filter(|_| in_range > FEW_KEYS);
@@ -116,8 +118,9 @@ impl Pager {
         end = end.filter(|_| self.keys_left > FEW_KEYS);
         let mut limit = self.limits.keys;
         if !self.is_small_database {
-            let mean = keys.iter().map(|it| it.1).sum::<u64>() / count.max(1);
-            let expected_key_bytes = keys.last().map_or(0, |it| it.1).max(mean).max(1);
+            // Request as many keys as should fit in `limits.bytes`, but raise the limit gradually.
+            let mean_bytes = keys.iter().map(|it| it.1).sum::<u64>() / count.max(1);
+            let expected_key_bytes = keys.last().map_or(0, |it| it.1).max(mean_bytes).max(1);
             let max_limit = limit.min(page.limit * u64::from(GROWTH_FACTOR));
             limit = (self.limits.bytes / expected_key_bytes).clamp(1, max_limit);
             // The sizes in one resource say nothing about the next.
@@ -135,6 +138,7 @@ impl Pager {
 
 /// Returns a range end about `factor` times as far after `start` as `start` is after `earlier`.
 /// For example, `pod-a7` and `pod-d2` are three letters apart, which is rounded up to give `pod-h`.
+/// Returns `None` if no suitable byte of `start` can be raised.
 fn extrapolate_end(earlier: &[u8], start: &[u8], factor: u8) -> Option<Vec<u8>> {
     let pairs = earlier.iter().zip(start);
     let common_prefix_bytes = pairs.take_while(|(a, b)| a == b).count();

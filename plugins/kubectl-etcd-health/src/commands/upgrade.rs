@@ -38,7 +38,7 @@ pub async fn check_running_cluster(
     Ok(print(&report, args.output == Json, printer))
 }
 
-/// Checks the files that the `db` command has inspected.
+/// Reports what would break in an upgrade of the files that the `db` command has inspected.
 pub fn check_inspected_files(
     path: &Path,
     wal_dir: Option<&Path>,

@@ -17,15 +17,15 @@ use super::reference_list::ReferenceList;
 /// A peer endpoint and the result of its TLS handshake.
 pub type PeerTls = (Endpoint, Probe<TlsObservation>);
 
-/// Matches probe results, processes and nodes to the listed members, without I/O. `named` are the
-/// endpoints that the user gave.
+/// Matches probe results, processes and nodes to the members in `list`, without I/O. Processes and
+/// responding servers that match no member follow the listed members in the result.
 pub(crate) fn assign(
     list: &ReferenceList,
     mut probes: Vec<EndpointProbes>,
     mut processes: Vec<ProcessObservation>,
     peer_tls: &[PeerTls],
     kubernetes: Option<&KubernetesObservation>,
-    named: &[Endpoint],
+    user_endpoints: &[Endpoint],
 ) -> Vec<MemberObservation> {
     let endpoints = endpoints_by_member(&list.members);
     let answers = take_member_answers(list, &endpoints, &mut probes);
@@ -67,10 +67,10 @@ pub(crate) fn assign(
         });
     }
     for answer in probes {
-        // A silent address may only be a guess from flags. It is kept if the user named it, or if
-        // there is no member list to report instead.
+        // An endpoint without a response header was silent, and may only be a guess from flags. It
+        // is kept if the user named it, or if there is no member list to report instead.
         let is_named_but_unlisted =
-            has_address(named, &answer.endpoint) && !is_listed(list, &answer.endpoint);
+            has_address(user_endpoints, &answer.endpoint) && !is_listed(list, &answer.endpoint);
         if answer.header().is_some() || list.members.is_empty() || is_named_but_unlisted {
             let label = answer.endpoint.authority();
             members.push(MemberObservation {
@@ -89,8 +89,8 @@ fn is_listed(list: &ReferenceList, endpoint: &Endpoint) -> bool {
     members.any(|member| has_address(&member_endpoints(member, port), endpoint))
 }
 
-/// Matches responses to members by id first and by address second. A foreign server at a member's
-/// address is therefore matched only if no response has that member's id.
+/// Moves each member's result out of `probes`, matching by id first and by address second. A
+/// foreign server at a member's address is thus matched only if no response has that member's id.
 fn take_member_answers(
     list: &ReferenceList,
     endpoints: &[Vec<Endpoint>],

@@ -29,7 +29,7 @@ struct Cause {
 /// that evidence may then be outdated.
 pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Refusal> {
     let is_running = member.process_state() == ProcessState::Running;
-    if let Some(refusal) = would_fail_refusal(view, member, is_running)
+    if let Some(refusal) = refusal_for_first_cause(view, member, is_running)
         && !has_regained_access(member)
     {
         return Some(refusal);
@@ -61,7 +61,7 @@ fn has_regained_access(member: &MemberView<'_>) -> bool {
     member.process_state() == ProcessState::Exited && has_access && was_denied_permission
 }
 
-/// The blocker form of [`would_fail`]. It allows for a resumed run, and skips the ownership checks.
+/// Like [`would_fail`], but for a replacement that may be resumed. It ignores file ownership.
 fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     // The old member is gone, so a refusal would protect nothing and its log is outdated.
     if candidate.is_resumed && candidate.removes.is_none() {
@@ -70,7 +70,7 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, member) = (&candidate.view, candidate.member()?);
     // A replacement observes the process only once, so that state is outdated once it has begun.
     let is_running = candidate.process == ProcessState::Running && !candidate.is_resumed;
-    let mut refusal = would_fail_refusal(view, member, is_running)?;
+    let mut refusal = refusal_for_first_cause(view, member, is_running)?;
     refusal.remedy += " If its data is also damaged, replace it after that.";
     // A stopped member's log keeps its last error until the next start, so the start command goes first.
     let process = member.observed.process.as_ref()?;
@@ -82,7 +82,7 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
 }
 
 /// Refuses an unhealthy member for the first cause found in its runtime, node, address or network.
-fn would_fail_refusal(
+fn refusal_for_first_cause(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     is_running: bool,
@@ -102,6 +102,7 @@ fn would_fail_refusal(
         member.label(),
         cause.description
     );
+    // A precaution exists if the member has no data, and could form an empty cluster if started.
     let next = match view.repair_precaution(member) {
         Some(_) => {
             "Do not start it afterwards. If only the old error in its log remains, override this refusal."
@@ -142,7 +143,7 @@ fn moved_node_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<C
     })
 }
 
-/// Returns the cause that the health check reports from the member's log, if it has this origin.
+/// Returns the cause in the member's log, if it still applies and its fault lies at `origin`.
 fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Option<Cause> {
     let log = member.log()?;
     let cause = log.diagnosis.cause.as_ref()?;

@@ -39,7 +39,7 @@ pub struct MemberFacts<'a> {
     pub skips_fsync: bool,
     /// What the running process reports. It can be ahead of the files.
     pub live: Option<Database>,
-    /// The positions of the members of its cluster whose data differed from its own while both ran.
+    /// The positions in `Survey::members` of the peers whose data differed while both ran.
     pub differs_from: Vec<usize>,
     /// The revision up to which hashes showed that the `--source` member has all of its writes.
     pub shared_revision: Option<i64>,
@@ -61,6 +61,7 @@ pub struct LogFacts<'a> {
     pub ending: Ending,
     /// See [`Log::replayable_from`](super::Log::replayable_from).
     pub replayable_from: Option<u64>,
+    /// Whether the log holds every write ever made, so that a replay needs no database.
     pub has_full_history: bool,
 }
 
@@ -85,7 +86,7 @@ pub struct SalvageFacts {
     pub is_complete: bool,
     /// At least this many revisions appear in the damaged files, but not in the rebuilt database.
     pub missing_revisions: u64,
-    /// Whether a log holds writes that it lacks.
+    /// Whether a log holds writes that the rebuilt database lacks.
     pub leaves_out_writes: bool,
 }
 
@@ -100,8 +101,8 @@ impl MemberFacts<'_> {
         self.peer_urls.iter().any(|url| peer_urls.contains(url))
     }
 
-    /// Whether `entry` lists only addresses that this node lacks. A host name other than localhost never
-    /// counts as lacking, because it may resolve to the new address.
+    /// Whether none of the peer hosts in `entry` is an address of this node. False if one is a host
+    /// name other than localhost, because that name may resolve to this node.
     pub(super) fn has_moved_from(&self, entry: &ListedMember) -> bool {
         let is_elsewhere = |host: &String| {
             (host == "localhost" || host.parse::<IpAddr>().is_ok())

@@ -48,9 +48,8 @@ pub(crate) fn claim_page(
     };
     let offset = context.page_offset(id);
     let (high_water, file_pages) = (context.high_water, context.file_pages);
-    // Reject a page that is past the end of the file, or that bbolt has not allocated (at or past
-    // the high-water mark). etcd reads an unallocated page anyway, so its header decides the
-    // message.
+    // Reject a page past the end of the file, or an unallocated one (from the high-water mark on).
+    // etcd reads an unallocated page anyway, so its header decides the message.
     if id >= context.page_limit() {
         let messages = if id >= file_pages {
             EtcdMessage::page_beyond_file(id, context.page_bytes)
@@ -82,6 +81,7 @@ pub(crate) fn claim_page(
         let is_id_in_use = header.id != id && context.visited.get(header.id);
         panic_messages::for_page_header(id, header, context.high_water, is_id_in_use, &stack())
     };
+    // The meta pages and the free list's page are reserved, and cannot be part of a tree.
     if context.is_reserved(id) {
         return fail(FaultKind::ReservedPage, messages());
     }

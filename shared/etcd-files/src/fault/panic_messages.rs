@@ -101,9 +101,9 @@ impl EtcdMessage {
     }
 }
 
-/// Predicts the messages of etcd's start-up walk (`db.freepages`) when it finds `header` at page
-/// `id`. `is_id_in_use` is whether another page uses the id in the header. `stack` lists the pages from
-/// the bucket's root to this one.
+/// Predicts the messages of etcd's start-up walk (`db.freepages`) for `header` at page `id`.
+/// `high_water` is the first unallocated page, and `is_id_in_use` is whether another page uses the
+/// id in the header. `stack` lists the pages from the bucket's root to this one.
 pub(crate) fn for_page_header(
     id: u64,
     header: PageHeader,
@@ -115,7 +115,7 @@ pub(crate) fn for_page_header(
     // Old bbolt versions trust the id in the header.
     let old_message = |problem: &str| {
         let text = format!("page {}: {problem}", as_go_int(header.id));
-        EtcdMessage::for_old_bbolt(freepages_message(&text, None))
+        EtcdMessage::for_old_bbolt(freepages_message(&text, /* stack */ None))
     };
     if header.id > high_water {
         messages.push(old_message(&format!("out of bounds: {high_water}")));
@@ -151,7 +151,7 @@ pub(crate) fn for_page_header(
 pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdMessage> {
     let text = format!("page {}: multiple references", as_go_int(id));
     vec![
-        EtcdMessage::for_old_bbolt(freepages_message(&text, None)),
+        EtcdMessage::for_old_bbolt(freepages_message(&text, /* stack */ None)),
         EtcdMessage::for_new_bbolt(freepages_message(&text, Some(stack))),
     ]
 }

@@ -70,7 +70,7 @@ pub(crate) fn find_disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
     faults
 }
 
-/// The snapshot etcd starts from: the newest one that can be read.
+/// The newest raft snapshot whose file can be read.
 pub(crate) fn newest_usable_snapshot(snapshots: &[RaftSnapshot]) -> Option<&RaftSnapshot> {
     snapshots.iter().rfind(|snapshot| snapshot.index.is_some())
 }

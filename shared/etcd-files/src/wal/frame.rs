@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decodes and encodes the frames in which a WAL segment stores its records.
+//! Decodes and encodes the frames in which a WAL file (a segment) stores its records.
 
 use std::io;
 

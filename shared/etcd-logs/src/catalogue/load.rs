@@ -24,7 +24,7 @@ pub struct Catalogue {
     pub(crate) prefilter: Prefilter,
 }
 
-/// A text that may be in a line, because the prefilter found its key.
+/// A pattern (an entry of `texts`) that may match a line, because the prefilter found its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Candidate {
     /// The indexes of a signature and of one of its texts.

@@ -71,10 +71,11 @@ impl Catalogue {
                 blames_peer |= signature.origin == Origin::Connection && !hit.peers.is_empty();
                 blame_remote(finding, hit);
             }
+            // The first finding is the cause. A later echo does not count as damage.
             let is_cause_or_independent = position == 0 || !signature.echo;
             is_damaged |= finding.severity > Severity::Warning && is_cause_or_independent;
         }
-        // The verdict was computed before the severities above were lowered.
+        // The verdict predates the lowered severities, so lower it too if nothing severe is left.
         if !is_damaged {
             diagnosis.verdict = diagnosis.verdict.min(Verdict::Warning);
         }

@@ -120,7 +120,7 @@ pub(super) struct CsvHeader {
 }
 
 impl CsvHeader {
-    /// The table that `line` starts, if one of its columns holds log lines.
+    /// Parses `line` as column names. Returns `None` unless one of the columns holds log lines.
     pub(super) fn from_header(line: &str) -> Option<Self> {
         // A very long line, or one with JSON or a time, is not a list of column names.
         if line.len() > 16 * 1024 || line.contains(['{', ':']) {
@@ -129,7 +129,7 @@ impl CsvHeader {
         let separator = line.chars().find(|c| [',', ';', '\t'].contains(c))?;
         let table = Self {
             separator,
-            columns: cells(line, separator).collect(),
+            columns: split_cells(line, separator).collect(),
         };
         // Read as a row, the header yields an entry only if it names a message column.
         table.parse_row(line).is_some().then_some(table)
@@ -137,14 +137,14 @@ impl CsvHeader {
 
     pub(super) fn parse_row(&self, row: &str) -> Option<Entry> {
         let mut entry = Entry::default();
-        for (name, value) in self.columns.iter().zip(cells(row, self.separator)) {
+        for (name, value) in self.columns.iter().zip(split_cells(row, self.separator)) {
             entry.add_field(name, &value);
         }
         entry.message.get().is_some().then_some(entry)
     }
 }
 
-fn cells(row: &str, separator: char) -> impl Iterator<Item = String> {
+fn split_cells(row: &str, separator: char) -> impl Iterator<Item = String> {
     let mut quoted = false;
     row.split(move |c| {
         quoted ^= c == '"';

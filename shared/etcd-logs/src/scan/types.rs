@@ -20,7 +20,7 @@ pub struct Evidence {
     pub file: Option<String>,
     /// The line number, from 1.
     pub line: u64,
-    /// The time in the line or its wrapper.
+    /// The time in the line, or in the wrapper that a collector such as journald put around it.
     pub time: Option<Timestamp>,
     /// The shortened message, without secrets and control characters.
     pub text: String,
@@ -73,7 +73,7 @@ impl Hit {
 pub enum ExitReporter {
     /// etcd, the Go runtime or the kernel.
     Etcd,
-    /// k3s or RKE2.
+    /// k3s or RKE2, which run etcd.
     Host,
     /// systemd, which does not know why the process exited.
     Supervisor,
@@ -86,7 +86,7 @@ pub struct Failure {
     pub evidence: Evidence,
     /// The line's `error` field. If systemd wrote the line, this is etcd's last message.
     pub error: Option<String>,
-    /// Who wrote that line.
+    /// Who wrote the fatal line.
     pub writer: ExitReporter,
     /// Whether the line is a Go crash or was followed by one.
     pub panicked: bool,
@@ -204,7 +204,7 @@ pub struct Scan {
     pub leader_seen_at: Option<Timestamp>,
     /// The IDs of the voting members, if raft listed them.
     pub voters: Vec<u64>,
-    /// Up to four panics of that run.
+    /// Up to four panics of the diagnosed run.
     pub panics: Vec<PanicTrace>,
     pub identity: Identity,
     /// Whether the log ends in the first lines of a further start.

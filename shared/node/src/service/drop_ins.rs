@@ -52,7 +52,7 @@ pub(super) fn path(unit: &str, name: &str) -> String {
     format!("/etc/systemd/system/{unit}.d/{name}")
 }
 
-/// Lists the join files, with the drop-in first so that it never refers to a removed file.
+/// Lists the join files in removal order. The drop-in is first, because it refers to the others.
 pub(super) fn join_paths(unit: &str) -> Vec<String> {
     [JOIN_DROP_IN, JOIN_ENVIRONMENT, JOIN_CONFIG]
         .map(|name| path(unit, name))
@@ -127,7 +127,7 @@ pub(super) fn join_files(
         let command = program.chain(&command_line.command);
         // systemd expands `%` and `$` unless they are doubled.
         let command: Vec<_> = command
-            .map(|word| quoted(word).replace('%', "%%").replace('$', "$$"))
+            .map(|word| systemd_quote(word).replace('%', "%%").replace('$', "$$"))
             .collect();
         // The empty assignment discards the unit's own command.
         lines += &format!("ExecStart=\nExecStart={}\n", command.join(" "));
@@ -151,11 +151,11 @@ fn environment_overrides(old: &[String], new: &[String]) -> String {
             variables.insert(name, value);
         }
     }
-    let line = |(name, value): (&str, &str)| format!("{name}={}\n", quoted(value));
+    let line = |(name, value): (&str, &str)| format!("{name}={}\n", systemd_quote(value));
     variables.into_iter().map(line).collect()
 }
 
-fn quoted(text: &str) -> String {
+fn systemd_quote(text: &str) -> String {
     let escaped = text.replace('\\', "\\\\").replace('"', "\\\"");
     format!("\"{}\"", escaped.replace('\n', "\\n"))
 }

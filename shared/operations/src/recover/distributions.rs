@@ -19,6 +19,7 @@ pub(crate) fn has_own_procedure(observation: &Observation) -> bool {
 }
 
 /// Reads a node's RKE2 or k3s settings. Returns `None` if it was not reached or has no readable unit.
+/// `target` has the member's name and URLs, and `stamp` is the timestamp for backup file names.
 pub(crate) async fn read_server(
     node: &DiscoveredNode,
     target: &Target,
@@ -83,12 +84,13 @@ pub(crate) fn refusal<'a>(
     if servers.iter().any(|s| s.is_provisioned_by_rancher) {
         return Some(refusal_with(reset::RESTORE_IN_RANCHER.to_owned()));
     }
+    let is_rke2_or_k3s = distribution.joins_automatically();
     let best = evidence.best_intact_member();
     let source_advice = match best {
         Some(best) => format!("{} is the most advanced member with intact files", best.name),
         None if evidence.candidates.iter().any(|member| member.presence.is_reached()) => {
             let mut refusal = refusal_with("no member that was read has intact files, so restore a backup with that procedure".to_owned());
-            if distribution.joins_automatically() {
+            if is_rke2_or_k3s {
                 refusal.steps = reset::restore_steps(distribution, "UNCOMPRESSED_SNAPSHOT");
             }
             return Some(refusal);
@@ -99,7 +101,7 @@ pub(crate) fn refusal<'a>(
         "{source_advice}. Copy every data directory first, because the procedure can lose the latest writes. Next, {text}"
     );
     let mut refusal = refusal_with(remedy).with_commands(commands);
-    if distribution.joins_automatically() {
+    if is_rke2_or_k3s {
         refusal.steps = best
             .and_then(|best| reset::steps(&best.name, &evidence.candidates, &servers))
             .unwrap_or_else(|| reset::general_steps(distribution, ""));

@@ -41,8 +41,8 @@ impl Recovery {
         let path = self.snapshot_path("");
         match (source.log, source.base) {
             (Some(_), _) => {
-                let end = self.stage_for_replay(source).await?;
-                let revision = self.replay_to_snapshot(end, &path).await?;
+                let last_index = self.stage_for_replay(source).await?;
+                let revision = self.replay_to_snapshot(last_index, &path).await?;
                 Ok((path, revision))
             }
             (None, BaseData::Member(member)) => {
@@ -59,11 +59,11 @@ impl Recovery {
                 Ok((path, base.revision))
             }
             // Move the unpacked snapshot out of `copy_directory`, which is deleted at exit.
-            (None, _) if self.unpacked_snapshot().exists() => {
+            (/* log */ None, _) if self.unpacked_snapshot().exists() => {
                 fs::rename(self.unpacked_snapshot(), &path).map_err(local_error(&path))?;
                 Ok((path, base.revision))
             }
-            (None, _) => Ok((self.snapshot_file().unwrap_or(path), base.revision)),
+            (/* log */ None, _) => Ok((self.snapshot_file().unwrap_or(path), base.revision)),
         }
     }
 
@@ -100,6 +100,7 @@ impl Recovery {
         checked: &DatabaseSummary,
         path: &Path,
     ) -> Result<(), ShownError> {
+        // Cut off the space that bbolt has preallocated.
         let file = fs::File::options().write(true).open(copy);
         (file.and_then(|file| file.set_len(checked.used_bytes))).map_err(local_error(copy))?;
         let found = check_database(copy, &self.context).await?;
@@ -112,7 +113,8 @@ impl Recovery {
         fs::rename(copy, path).map_err(local_error(path))
     }
 
-    /// Restores the data as a cluster of one member, and returns its id.
+    /// Restores the data as a cluster of one member, and returns the new cluster id. The revision
+    /// is bumped far above any that clients may have seen, so that it never goes backwards.
     pub(crate) async fn restore(&self, data: &RecoveredData) -> Result<ClusterId, ShownError> {
         // Clients may have seen the revision of a damaged database, unless that number is garbage.
         let revisions = self.databases().filter_map(|database| database.revision);
@@ -150,7 +152,7 @@ impl Recovery {
     ) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let staged = workspace.scratch_path(STAGED_DATABASE);
-        // The tool adds this amount to the revision of the last record.
+        // `snapshot restore` adds this amount to the revision of the database's last record.
         let amount = revision - replayed.last_record.unwrap_or(0);
         let bump = format!("--bump-revision={amount}");
         let restore = async {
@@ -191,7 +193,7 @@ impl Recovery {
         workspace.remove_scratch().await
     }
 
-    /// Applies the `--snapshot-dir` of a resumed run, which may differ because the first one was full.
+    /// Redirects an unsaved snapshot to the `--snapshot-dir` of `resume`. The old one may be full.
     pub(super) async fn update_snapshot_path(&mut self) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let path = self.snapshot_path("");

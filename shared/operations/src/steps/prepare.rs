@@ -18,7 +18,7 @@ use super::{ClusterOperation, MemberOperation};
 /// The cluster is observed again after this time, because the user may have been slow to confirm.
 const MAX_OBSERVATION_AGE: SignedDuration = SignedDuration::from_secs(10);
 
-/// Checks every refusal.
+/// Checks every reason to refuse the operation, and observes the cluster again if necessary.
 pub struct Observe {
     pub effect: String,
 }
@@ -52,7 +52,7 @@ impl<O: ClusterOperation> Step<O> for Observe {
     }
 }
 
-/// Takes the lock in etcd, and writes the lock file on the node.
+/// Locks out other operations, with a key in etcd and a file on the node.
 pub struct Lock {
     /// The directory of the lock file, if the operation changes a node.
     pub data_dir: Option<String>,
@@ -203,8 +203,8 @@ impl<O: MemberOperation> Step<O> for Save {
     }
 }
 
-/// The definition that the member had before its latest run, if that run left it stopped. Only that
-/// definition has the original restart policy. `runs` are the member's runs, the newest first.
+/// The configuration that the latest operation on a member saved, if it left the member stopped.
+/// Only that copy has the original restart policy. `runs` are those operations, the newest first.
 fn definition_before_stop<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<MemberDefinition> {
     // A run that was refused early has saved nothing and changed nothing.
     let mut saved = runs.filter_map(|run| Some((run, load_definition(&run.folder).ok()??)));

@@ -14,7 +14,7 @@ use etcd_files::{FileSource, Meta, Source as _};
 
 use crate::overflow::matching_header;
 
-/// The pages that are read for each possible page size.
+/// About this many pages are sampled for each size when the page size must be guessed.
 const SAMPLED_PAGES: u64 = 2048;
 /// No real tree is this deep, but a damaged one can contain a cycle.
 const MAX_DEPTH: usize = 32;
@@ -53,7 +53,7 @@ impl BoltFile {
         self.buckets_at(meta.root.root)
     }
 
-    /// Reads the list of buckets whose root is `page`.
+    /// Like [`Self::buckets`], but for the list of buckets whose root is `page`.
     pub fn buckets_at(&self, page: u64) -> io::Result<BucketRecords> {
         // A bucket's value is its root page and a sequence number, which does not matter here.
         self.read_bucket(&[page.to_le_bytes(), [0; 8]].concat())
@@ -83,14 +83,14 @@ impl BoltFile {
             // An inline bucket has no root page. Its leaf follows the header.
             0 => {
                 let inline = bucket.get(BucketHeader::BYTES..).unwrap_or_default();
-                visit_leaf(0, inline, &mut walk.last_key, walk.visit)
+                visit_leaf(/* page */ 0, inline, &mut walk.last_key, walk.visit)
             }
-            root => walk.page(root, 0),
+            root => walk.page(root, /* depth */ 0),
         }
     }
 }
 
-/// The page size at which the most pages carry their own number.
+/// Guesses the page size: the one at which the most page headers state their own position.
 fn likely_page_bytes(source: &FileSource) -> u64 {
     let count_headers = |page_bytes: &u64| {
         let pages = source.len() / page_bytes;
@@ -149,6 +149,7 @@ impl Walk<'_> {
     }
 }
 
+/// Visits a leaf's records. Each key must sort after `last_key`, the key visited before it.
 fn visit_leaf(page: u64, node: &[u8], last_key: &mut Vec<u8>, visit: Visit<'_>) -> io::Result<()> {
     let damaged = || damaged_page_error(page);
     let header = PageHeader::parse(node).filter(|header| {

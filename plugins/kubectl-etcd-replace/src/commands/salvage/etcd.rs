@@ -35,7 +35,7 @@ pub fn download_hint(cluster: Option<MinorVersion>) -> String {
     format!("download etcd with `{command}`, and add `--etcd-binary {directory}/etcd`")
 }
 
-/// Refuses an etcd that would misread an entry of the replay.
+/// Refuses an etcd that is too old to read every entry of the log correctly.
 pub async fn check_version(etcd: &Path, salvage: &Salvage) -> Result<(), ShownError> {
     let output =
         tokio::time::timeout(VERSION_TIMEOUT, command(etcd).arg("--version").output()).await;

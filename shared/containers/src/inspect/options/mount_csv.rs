@@ -33,6 +33,7 @@ const SECTION_KEYS: &[(&str, &[&str])] = &[
 ];
 
 /// Adds the option for one mount. `has_bind_recursive` allows `bind-recursive`, which needs Docker 25.
+/// A setting that the option cannot express is recorded in `spec` as a loss.
 pub(super) fn emit(mount: &Value, has_bind_recursive: bool, spec: &mut RunSpec) {
     let target = text(&mount["Target"]);
     for key in unknown_keys(mount) {

@@ -40,11 +40,12 @@ pub struct Server {
     pub reset_command: Vec<String>,
     /// The settings that `reset_command` omits, because they can hold credentials.
     pub omitted: Vec<String>,
+    /// Whether `token` or `token-file` is set.
     pub has_token: bool,
     pub has_data: bool,
     pub has_manifest: bool,
     pub is_provisioned_by_rancher: bool,
-    /// The time in the names of moved files.
+    /// The timestamp in the names of the backups that the steps make.
     pub stamp: String,
 }
 
@@ -86,8 +87,7 @@ impl Server {
         self.step(&action, &commands)
     }
 
-    /// Sets this server's data aside and joins it at `url`. `recovered` are the servers already
-    /// joined.
+    /// The step that sets the data aside and joins at `url`. The `recovered` servers are back.
     fn join_step(&self, url: &str, recovered: &[&Self]) -> String {
         let file = format!("{}/{JOIN_CONFIG}", self.drop_in_directory);
         let leads_to_recovered = |value: &str| recovered.iter().any(|other| other.url == value);
@@ -132,7 +132,7 @@ fn sudo(words: &[&str]) -> String {
     format!("sudo {}", join(words.iter().copied()))
 }
 
-/// Resets the cluster on the member `best` and joins the rest. `None` if its settings are unread.
+/// The steps that reset the member `best` and join the rest. `None` if `servers` lacks `best`.
 pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<Vec<String>> {
     let first = *servers.iter().find(|server| server.name == best)?;
     let url = first.url.clone();

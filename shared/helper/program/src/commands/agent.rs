@@ -46,6 +46,7 @@ struct Process {
 }
 
 struct Agent {
+    /// Indexed by channel, the number by which frames refer to a process.
     processes: [Option<Process>; CHANNELS],
     input: &'static mut [[u8; INPUT_WINDOW]; CHANNELS],
     buffer: [u8; MAX_PAYLOAD],
@@ -88,7 +89,7 @@ impl Agent {
         if has_frame { self.receive() } else { Ok(()) }
     }
 
-    /// Returns whether a frame is waiting, and which sockets can be read.
+    /// Waits for I/O. Returns whether stdin has a frame, and which process sockets can be read.
     fn wait(&self) -> Result<(bool, [[bool; 2]; CHANNELS])> {
         // SAFETY: descriptor 0 is never closed by this program.
         let stdin = unsafe { rustix::stdio::stdin() };
@@ -173,6 +174,7 @@ impl Agent {
         let read = |bytes: &mut [u8]| read_stdin(bytes)?.then_some(()).ok_or(Errno::PIPE);
         let mut header = [0; 6];
         read(&mut header)?;
+        // `number` is the payload's length or, in an ACK, the number of bytes consumed.
         let (kind, channel, number) = frames::parse(header);
         if matches!(kind, frames::START | frames::DATA) {
             read(self.buffer.get_mut(..number).ok_or(Errno::TOOBIG)?)?;

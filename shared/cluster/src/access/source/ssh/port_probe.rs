@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Shortens the wait for a machine that is off.
+//! Gives up early on an ssh login to a machine that is off.
 //!
 //! The ssh timeout is three times etcd's dial timeout. While ssh tries, a node that was already reached dials
 //! the machine's etcd ports. If those time out, the login is abandoned, and they are not dialled again.
@@ -49,8 +49,8 @@ impl ReachedNode {
         address.parse::<IpAddr>().is_ok().then_some(address)
     }
 
-    /// Stores an early sample of a member's metrics. It takes seconds to see whether the peers
-    /// still hear from a silent member, and this lets those seconds pass during the dial.
+    /// Stores a sample of the metrics of `host`. Seeing whether peers still hear from a silent
+    /// member takes two samples, seconds apart. Taking the first during the dial saves that time.
     async fn sample(&self, settings: &Settings, host: String) -> Option<()> {
         let tunnel = DiscoveredNodes::default();
         tunnel.set(vec![self.node.clone()]);
@@ -78,7 +78,7 @@ impl ReachedNode {
 #[derive(Default)]
 pub(super) struct PortProbe {
     first: watch::Sender<Option<ReachedNode>>,
-    /// The hosts of all logins.
+    /// Every host to which an ssh login has been attempted.
     hosts: watch::Sender<Vec<String>>,
 }
 
