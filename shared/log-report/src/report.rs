@@ -27,7 +27,8 @@ pub struct Report {
 }
 
 impl Report {
-    /// Builds the report. `members` must be sorted worst first.
+    /// Builds the report from logs, which must be sorted worst first, and saved etcdctl `outputs`.
+    /// `is_bundle` says whether they come from a support bundle.
     pub(crate) fn new(
         catalogue: &Catalogue,
         mut members: Vec<MemberLog>,

@@ -89,8 +89,8 @@ impl Salvage {
         if affected.is_empty() {
             return Ok(BTreeSet::new());
         }
-        // Several requests can ask for the same put, so count its requests minus its records. Only 0 shows
-        // that all of them succeeded.
+        // Several requests can ask for the same put. For each put, subtract the records written
+        // from the requests made. Only a difference of 0 shows that all those requests succeeded.
         let puts = affected.iter().flat_map(|request| request.puts());
         let mut unwritten: HashMap<_, i64> = puts.map(|put| (put, 0)).collect();
         for put in self.replayed_requests().flat_map(Request::puts) {

@@ -4,7 +4,8 @@
 //!
 //! The planner prefers the last commit of a database with an undamaged tree. Otherwise it rebuilds
 //! a base from the records on all pages, or replays the log from its first entry. A base from the
-//! pages ends at an anchor, which is a revision whose log entry is known.
+//! pages ends at an anchor, which is a revision whose log entry is known. A bucket list is one
+//! version of bbolt's root bucket. `Inputs::logs` begins with the most advanced log.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -28,8 +29,8 @@ use crate::review::ReviewReason;
 use crate::salvage::Replay;
 use crate::settle::{BaseKeyInputs, BaseKeys, select_base_keys};
 
-/// Records beyond the end of a log cannot be verified, and are dropped. If there are more than
-/// this, the log is dropped instead.
+/// Records beyond the end of a log cannot be verified, and are dropped. A log that would cost more
+/// revisions than this is not used.
 const MAX_DROPPED_REVISIONS: i64 = 1000;
 /// The most bases that are tried in one log. Each has a different version of the authentication data.
 const MAX_BASES: usize = 32;
@@ -82,7 +83,8 @@ fn has_unlogged_put(history: &History<'_>, anchor: &Anchor, revision: i64) -> bo
 }
 
 impl Planner<'_> {
-    /// Chooses a plan. Prefers a whole tree that the best log continues to one rebuilt from pages.
+    /// Tries the last commits, the pages and a whole log, in that order. An inexact plan from the
+    /// pages is returned only if no log can be replayed from its first entry.
     pub fn best_plan(&self) -> Result<Plan, SalvageError> {
         let is_exact = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::AtIndex(_));
         let databases = self.databases_newest_first();
@@ -122,13 +124,14 @@ impl Planner<'_> {
         logs.filter(move |(_, log)| Some(log.last_term_and_index()) == best)
     }
 
-    /// Whether `entries` can lead from `revision` close enough to the highest one.
+    /// Whether replaying `entries` from `revision` can stay within [`MAX_DROPPED_REVISIONS`].
     fn reaches_highest_revision(&self, revision: i64, entries: &[Entry]) -> bool {
         revision + count_writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.confirmed_revision()
     }
 
     /// Plans from the last commit of `database`. Returns `None` if that commit cannot be a base.
     fn plan_from_last_commit(&self, database: &Database) -> Result<Option<Plan>, SalvageError> {
+        // A restore restarts the raft indexes, so those of an older file do not match the logs.
         if !database.has_comparable_indexes || database.last_commit_lists().next().is_none() {
             return Ok(None);
         }
@@ -181,15 +184,15 @@ impl Planner<'_> {
                     }
                 } else if logged_writes > stored_revisions {
                     // Some of these requests failed, or their records are lost. A replay shows which.
-                    let earlier = self.base_at_anchor(history, 0, *anchor);
+                    let anchor_base = self.base_at_anchor(history, /* position */ 0, *anchor);
                     if can_replay
                         && !since_anchor.iter().any(|entry| entry.is_overwritten)
                         && anchor.revision >= history.compact_revision
-                        && earlier.auth != AuthState::Lost
+                        && anchor_base.auth != AuthState::Lost
                     {
                         return Some(Plan {
                             is_complete: base.is_complete,
-                            ..earlier
+                            ..anchor_base
                         });
                     }
                     let has_damaged_commit = !database.is_sound && database.bolt.meta.is_some();
@@ -216,13 +219,13 @@ impl Planner<'_> {
             base.log_position.is_some() || lists.all(|other| other.consistent_index <= index);
 
         // Decide whether the authentication data is as new as the keys.
-        let is_behind = base.log_position.is_none()
+        let has_later_records = base.log_position.is_none()
             && !database.is_sound
             && history
                 .last_plausible_record(revision)
                 .is_some_and(|last| last.record.revision.main > revision);
         base.auth = match &stored {
-            Some((auth_index, _)) if *auth_index >= index && !is_behind => {
+            Some((auth_index, _)) if *auth_index >= index && !has_later_records => {
                 AuthState::AtIndex(index)
             }
             Some(_) => AuthState::Outdated,
@@ -234,9 +237,9 @@ impl Planner<'_> {
         Some(base)
     }
 
-    /// Plans a replay from the first write, which needs no database. A log that begins with a restore needs
-    /// the restored backup. The newest one is assumed, unless the pages already give a base
-    /// (`pages_match_log`).
+    /// Plans a replay from the log's first entry, or returns `None` if no log allows one. The base
+    /// is empty, unless the log begins with a restore. Then the newest backup is assumed to be the
+    /// restored one. That guess is not made if the pages already give a base (`pages_match_log`).
     fn plan_from_whole_log(&self, pages_match_log: bool) -> Result<Option<Plan>, SalvageError> {
         let whole_log = self
             .best_logs()
@@ -295,8 +298,8 @@ impl Planner<'_> {
         Ok(Some(plan))
     }
 
-    /// Builds the base from the records on all pages. `is_retry` chooses the newest base, even if it is
-    /// incomplete, because a shorter replay has fewer comparisons that a lost key can fail.
+    /// Builds the base from the records on all pages. `is_retry` chooses the newest base, even if
+    /// it is incomplete: a shorter replay has fewer transactions that may depend on a lost key.
     pub fn plan_from_pages(&self, is_retry: bool) -> Result<Plan, SalvageError> {
         for (position, log) in self.inputs.logs.iter().enumerate() {
             let history = History::build(self.inputs, None, Some(log))?;
@@ -308,10 +311,10 @@ impl Planner<'_> {
             let end = history.complete_until().filter(|_| !is_retry);
             let exact = usable.clone().filter(|anchor| Some(anchor.revision) <= end);
             // Try one anchor for each version of the authentication data, because some may be lost.
-            let mut tried = 0..0;
+            let mut tried_entries = 0..0;
             let anchors = exact.chain(usable).filter(|anchor| {
-                !tried.contains(&anchor.entry) && {
-                    tried = auth::unchanged_auth_range(&log.entries, anchor.entry);
+                !tried_entries.contains(&anchor.entry) && {
+                    tried_entries = auth::unchanged_auth_range(&log.entries, anchor.entry);
                     self.reaches_highest_revision(anchor.revision, &log.entries[anchor.entry + 1..])
                 }
             });
@@ -323,6 +326,7 @@ impl Planner<'_> {
                 return Ok(self.add_keys_and_leases(&history, base));
             }
         }
+        // No log has a usable anchor, so accept a last commit even if its tree is damaged.
         let newest = self.databases_newest_first().next();
         self.plan_from_last_commit(newest.ok_or(SalvageError::NoRecords)?)?
             .map_or_else(|| self.plan_without_log(), Ok)
@@ -418,7 +422,7 @@ impl Planner<'_> {
         };
         plan.keys = select_base_keys(&key_inputs);
         if key_inputs.is_complete && !plan.keys.is_confirmed() {
-            // Now that something is known to be lost, the guesses from the log are worth their risk.
+            // The base is incomplete after all. Select again, now allowing guesses from the log.
             key_inputs.is_complete = false;
             let mut doubts = std::mem::take(&mut plan.keys).doubts;
             plan.keys = select_base_keys(&key_inputs);

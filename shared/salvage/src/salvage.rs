@@ -93,9 +93,9 @@ impl Salvage {
         }
     }
 
-    /// After a replay that failed its verification, moves the base to the newest record that
-    /// matches a log entry. Returns `false` and keeps the plan if the new one would change nothing,
-    /// fail the authentication check or need a newer etcd.
+    /// Plans again after a replay failed its verification, from the newest record that matches a
+    /// log entry. Returns `false` and keeps the old plan if there is no new one, or if that would
+    /// change nothing, fail the authentication check or need a newer etcd.
     pub fn retry(&mut self) -> bool {
         let is_retry = true;
         let plan = self.planner().plan_from_pages(is_retry).ok();
@@ -115,6 +115,7 @@ impl Salvage {
         is_safe
     }
 
+    /// Returns what the input files require of the result's authentication data after the replay.
     pub(crate) fn auth_requirements(&self) -> AuthRequirements {
         let state = match self.plan.auth {
             AuthState::AtIndex(index) if self.plan.log_position.is_some() => {
@@ -130,6 +131,7 @@ impl Salvage {
         )
     }
 
+    /// Fails if the plan would leave the authentication data lost, outdated or wrongly disabled.
     fn check_expected_auth(&self) -> Result<(), SalvageError> {
         let is_final = !self.replayed_requests().any(Request::changes_auth);
         self.auth_requirements()
@@ -191,7 +193,7 @@ impl Salvage {
         (self.options.replay == Replay::Possible).then(|| &self.inputs.logs[position])
     }
 
-    /// The log that is replayed, and its entries after the base.
+    /// Returns the log and its entries after the base. `None` if a replay is impossible or useless.
     pub(crate) fn entries_to_replay(&self) -> Option<(&Log, &[Entry])> {
         let log = self.continuing_log()?;
         let entries = &log.entries[log.count_until(self.plan.applied_index)?..];

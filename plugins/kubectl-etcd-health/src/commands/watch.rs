@@ -30,7 +30,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
     let settings = cluster::access::settings(&args.access)?;
     loop {
         let round = async {
-            // A watch skips the hashes, because they make etcd read the whole database.
+            // A watch does not compare data hashes, which make etcd read the whole database.
             let result = assess_cluster(args, settings.clone(), /* is_thorough */ false).await;
             let text = match &result {
                 Ok(assessment) => {

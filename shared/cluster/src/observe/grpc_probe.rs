@@ -12,7 +12,8 @@ use super::probe::{failed, timed};
 use super::{EndpointProbes, Prober, no_quorum};
 
 impl Prober {
-    /// Makes all gRPC calls. If the linearizable read cannot succeed, the sender gets the reason.
+    /// Requests the status, alarms, member list and both kinds of read. If the linearizable read is
+    /// abandoned for lack of a quorum, `no_quorum_sender` gets the reason.
     pub(super) async fn probe_grpc(
         &self,
         endpoint: &Endpoint,

@@ -78,8 +78,8 @@ fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
     leader_count > 1 || terms.len() > 1 || lists.len() > 1
 }
 
-/// Probes the responding members again. Without a leader, it first waits up to one call timeout for a
-/// linearizable read, and refreshes only their status if none succeeds.
+/// Probes the responding members again. For `NoLeader`, it first waits up to one call timeout for a
+/// linearizable read. If no read succeeds, it refreshes only each member's status.
 pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReason) -> Recheck {
     let answering = Vec::from_iter(probes.iter().filter(|result| result.header().is_some()));
     if reason == RecheckReason::NoLeader && !leader_found(prober, &answering).await {
@@ -101,8 +101,8 @@ pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReas
     }
 }
 
-/// Refreshes the status in each result. A slow cluster still has its leader and the term of the first
-/// responses, whereas one without a quorum has lost its leader by now.
+/// Refreshes the status in each result, to tell two cases apart. A slow cluster still has the same
+/// leader and raft term, whereas one without a quorum has lost its leader by now.
 async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
     let repeated: FuturesUnordered<_> = answering
         .iter()

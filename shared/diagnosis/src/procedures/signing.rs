@@ -30,8 +30,9 @@ impl ClusterView<'_> {
         self.reissue(member, file, /* new_hosts */ &[]).is_some()
     }
 
-    /// Returns the command that issues `file` again, if a member's node has the CA's key. If that
-    /// is another node, only the request and the certificate leave their nodes.
+    /// Returns the command that issues `file` again, if the necessary keys exist. `file.signing` is
+    /// set if the member's node has the CA's key. Otherwise another member's node signs, and only
+    /// the signing request and the certificate travel between the nodes.
     pub(super) fn reissue(
         &self,
         member: &MemberView<'_>,
@@ -91,7 +92,8 @@ impl ClusterView<'_> {
     }
 }
 
-/// Returns the command that reads a request, or the CA's certificate, and prints the new certificate.
+/// Returns the command that reads a signing request, or the CA's certificate, and prints the new
+/// certificate. That keeps the old lifetime, but lasts at least a year.
 fn sign_command(
     file: &CertificateFile,
     signing: &SigningFiles,
@@ -147,7 +149,7 @@ impl<'a> MemberView<'a> {
         hosts(&urls)
     }
 
-    /// Each certificate file that does not name all the hosts that are wanted for it, with those hosts.
+    /// Pairs each certificate file with the `wanted` hosts that it lacks. Omits complete files.
     pub(crate) fn certificates_missing_hosts(
         &self,
         wanted: impl Fn(CertificateRole) -> Vec<String>,

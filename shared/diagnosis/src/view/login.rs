@@ -47,8 +47,8 @@ impl<'a> MemberView<'a> {
 }
 
 impl<'a> ClusterView<'a> {
-    /// Whether no member's metrics show a leader, and a member that cannot serve a login reports having
-    /// none.
+    /// Whether logins fail for lack of a leader. That needs a member that cannot serve a login and
+    /// whose metrics show no leader, and no member whose metrics show one.
     pub(super) fn has_no_leader_for_login(&self) -> bool {
         let members = self.members.iter().map(|member| member.observed);
         members.clone().all(|seen| seen.has_leader() != Some(true))
@@ -85,6 +85,7 @@ impl<'a> ClusterView<'a> {
     /// The error of a learner, if no voter is known. A learner does not list the members.
     pub(crate) fn learner_only_error(&self) -> Option<&'a ProbeError> {
         let error = self.members.iter().find_map(|m| m.observed.learner_error());
+        // Only a voter checks a password or waits for a quorum, so either proves that one exists.
         let has_voter = self.quorum.voters > 0
             || self.login_error().is_some()
             || self.members.iter().any(|m| m.observed.cannot_serve_login());

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Writes the directory of a run: its append-only journal and the files beside it.
+//! Writes the append-only journal and the other files of a run (one execution of an operation).
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -142,7 +142,7 @@ impl Journal {
         Ok(entry)
     }
 
-    /// Saves the member's definition, and the two rescue scripts that re-create its process.
+    /// Saves how the member is started, and scripts that re-create it with old or new settings.
     pub fn save_definition(&self, saved: &MemberDefinition) -> Result<(), JournalError> {
         self.save_json(DEFINITION, saved)?;
         let (before, after) = (&saved.rescue_before, &saved.rescue_after);

@@ -202,8 +202,8 @@ impl Run {
         self.outcome.is_none()
     }
 
-    /// The argument of `resume` and `rollback`. Another machine can only take a replacement over by
-    /// the member's name.
+    /// The argument of `resume` and `rollback`. For a replacement (`Kind::Node`) it is the member's
+    /// name, because another machine can take the replacement over only by that name.
     pub fn resume_name(&self) -> &str {
         match self.operation {
             Kind::Node => &self.member,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decodes the records of a checked log into its history.
+//! Decodes a checked write-ahead log into a [`WalHistory`]. A segment is one `.wal` file.
 
 use std::io;
 use std::path::Path;
@@ -36,7 +36,7 @@ impl WalScan {
     /// # Errors
     /// A segment cannot be read, or has changed since the check.
     pub fn read(directory: &Path, report: &WalReport) -> io::Result<Self> {
-        // Skip the segments before the one that the member starts from only if they have a fault.
+        // etcd reads from the segment `starts_in`. Read older ones too, unless they have a fault.
         let has_old_damage = report.faults.iter().any(|fault| fault.is_before_start);
         let mut names = report.segments.iter().map(|segment| &segment.name);
         let start_segment = names.position(|name| Some(name) == report.starts_in.as_ref());
@@ -74,8 +74,8 @@ impl WalScan {
                 Some(RecordKind::Entry) => self.add_entry(&FullEntry::decode(record.data())?)?,
                 Some(RecordKind::State) => {
                     let State { term, vote, commit } = State::decode(record.data())?;
-                    let is_for_another = vote != 0 && vote != own_member_id;
-                    self.history.add_state(term, is_for_another, commit);
+                    let voted_for_another = vote != 0 && vote != own_member_id;
+                    self.history.add_state(term, voted_for_another, commit);
                 }
                 Some(RecordKind::Snapshot) => {
                     let SnapshotRecord { index, term } = SnapshotRecord::decode(record.data())?;

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Scans one member's log line by line for signatures (known problems) and events (changes of state).
-//! Each start of the process begins a new run.
+//! Scans one member's log line by line for signatures (known problems) and events (changes of
+//! state). A run is the lines from one start of etcd to the next, and run 0 precedes the first
+//! start. A wrapper is the prefix or JSON that a log collector puts around a line.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -50,7 +51,7 @@ impl Catalogue {
             } else {
                 Some(unwrapped)
             };
-            // A live check gets the exit status from the supervisor itself.
+            // Skip the supervisor's lines too: a live check asks it for the exit status directly.
             if let Some(line) = whole.filter(|line| {
                 !line.meta.is_foreign()
                     && line.meta.producer != Producer::Supervisor
@@ -81,7 +82,7 @@ pub(crate) enum OtherMember {
     Id(String),
 }
 
-/// Follows one member through a chronological segment of its log.
+/// Scans a segment: consecutive lines of one member's log, oldest first.
 pub(crate) struct Scanner<'c> {
     pub(super) catalogue: &'c Catalogue,
     /// The file name for evidence, if there are several files.
@@ -90,7 +91,7 @@ pub(crate) struct Scanner<'c> {
     pub(crate) identity: Identity,
     /// The lines before the first start. They may continue a run from an earlier segment.
     pub(super) lines_before_start: Option<Run>,
-    /// The position of the first start line among those that one start prints.
+    /// A start prints a fixed sequence of lines. This is the position of the first one seen.
     pub(super) first_step: u8,
     /// The matches in the runs before the previous one.
     pub(super) history: Tallies,
@@ -106,7 +107,7 @@ pub(crate) struct Scanner<'c> {
     collected_later: bool,
     /// Whether messages lack a time and level, as when systemd starts etcd 3.4.
     pub(super) has_bare_messages: bool,
-    /// The line count at the last such message that matched nothing, and that message.
+    /// The last bare message that matched nothing, preceded by `stats.lines` at that point.
     pub(super) last_bare_message: (u64, String),
     /// The functions of a crash are being collected.
     pub(super) is_in_stack_trace: bool,
@@ -138,8 +139,8 @@ impl<'c> Scanner<'c> {
         }
     }
 
-    /// Scans the next line. With `reject_other_members`, a line of another member is not scanned, and
-    /// the result says how that member differs.
+    /// Scans the next line and returns `None`. With `reject_other_members`, it skips a line of
+    /// another member instead, and returns how that member differs.
     #[inline]
     pub(crate) fn scan_line(
         &mut self,
@@ -152,7 +153,7 @@ impl<'c> Scanner<'c> {
             format => format.is_structured() && !line.meta.truncated,
         };
         let is_routine = header.level.is_some_and(|level| level < Level::Warning);
-        // Most lines are routine, and are counted without being parsed.
+        // Count routine lines unparsed. Candidates are the catalogue texts found in the line.
         let mut candidates = line.candidates.iter();
         if is_complete && is_routine && candidates.all(|it| self.changes_nothing(*it)) {
             self.update_stats_and_time(line);
@@ -213,8 +214,8 @@ impl<'c> Scanner<'c> {
             self.add_stack_frame(line.text);
         } else {
             for candidate in line.candidates {
-                if let Candidate::Event(event, text) = *candidate {
-                    matched |= self.apply_event(event, text, line, &record);
+                if let Candidate::Event(event, text_index) = *candidate {
+                    matched |= self.apply_event(event, text_index, line, &record);
                 }
             }
             self.run.summary.last_line = line.number;
@@ -272,7 +273,7 @@ impl<'c> Scanner<'c> {
         }
     }
 
-    /// Keeps what a line that matched nothing may say about a problem.
+    /// Records an unmatched error, or a warning with an `error` field, or else etcd's bare message.
     fn record_unmatched_line(&mut self, number: u64, record: &Record<'_>, producer: Producer) {
         let is_warning = record.header.level == Some(Level::Warning)
             && record
@@ -371,7 +372,7 @@ impl<'c> Scanner<'c> {
         if self.stats.starts == 1 {
             self.previous_run = self.lines_before_start.take();
         }
-        // If the log ends early in another start, the run before it explains the restart.
+        // If the log ends before the last start shows a result, diagnose the crash before it.
         let is_inconclusive = |index: usize| {
             let signature = &catalogue.signatures()[index];
             signature.persists || signature.is_alarm() || signature.severity < Severity::Warning

@@ -29,15 +29,16 @@ impl Job {
     /// Starts ssh in a session without a terminal.
     pub fn without_prompts(mut command: Command) -> io::Result<(Child, Self)> {
         // With `force`, the user has chosen an askpass program of their own, which is left in place.
-        let has_askpass = std::env::var_os("SSH_ASKPASS_REQUIRE").is_some_and(|v| v == "force");
-        let askpass = (!has_askpass).then(write_askpass).flatten();
+        let has_user_askpass =
+            std::env::var_os("SSH_ASKPASS_REQUIRE").is_some_and(|v| v == "force");
+        let askpass = (!has_user_askpass).then(write_askpass).flatten();
         if let Some(path) = &askpass {
             command.env("SSH_ASKPASS", path);
             command.env("SSH_ASKPASS_REQUIRE", "force");
             // Before OpenSSH 8.4, the program is only used if there is a display.
             let display = std::env::var_os("DISPLAY").unwrap_or("none".into());
             command.env("DISPLAY", display);
-        } else if !has_askpass {
+        } else if !has_user_askpass {
             command.env("SSH_ASKPASS_REQUIRE", "never");
         }
         // SAFETY: the closure makes one async-signal-safe system call and does not allocate.

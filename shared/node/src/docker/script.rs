@@ -65,6 +65,7 @@ pub struct ManualCommands<'a> {
 }
 
 impl ManualCommands<'_> {
+    /// Returns the commands for `step`. Its `stamp` is the timestamp in the names of backups.
     pub fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
         let container = self.container;
         let docker = format!("docker -H {}", quote(self.host));

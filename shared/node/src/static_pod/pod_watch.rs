@@ -46,7 +46,7 @@ pub trait PodObserver {
     /// Makes the kubelet start an API server that is in a crash-loop back-off, if that is possible.
     async fn end_back_off(&self, _: &ApiServers) {}
 
-    /// Switches to the ID of a run that is being taken over.
+    /// Adopts the ID of an interrupted operation (a run) that this process takes over.
     fn set_run_id(&self, _: &str) {}
 
     /// Removes the helper pods that earlier processes of a finished run left behind.
@@ -129,7 +129,7 @@ impl PodObserver for MirrorPodObserver {
 
     async fn remove_helper_pods(&self) {
         let run = self.run_id.borrow().clone();
-        // After a failure the pods exit at their deadline, and a later run removes them.
+        // If the removal fails, the pods exit at their deadline, and a later run removes them.
         let _ = remove_for_run(&self.target, &self.namespace, &run).await;
     }
 }

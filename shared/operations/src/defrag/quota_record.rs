@@ -41,7 +41,7 @@ pub(super) struct Change {
 }
 
 impl QuotaRecord {
-    /// The record of a run, which is empty if it has none.
+    /// Loads the record of `run`, one execution of `defrag`. It is empty if none was saved.
     pub(super) fn load(run: &Run) -> Result<Self, ShownError> {
         match run.begun_at.is_some() && run.folder.join(FILE).exists() {
             true => Ok(run.read_json(FILE)?),
@@ -49,8 +49,8 @@ impl QuotaRecord {
         }
     }
 
-    /// Continues the record of an unfinished run, or plans a quota of `wanted` bytes. A command without
-    /// `--quota` may come from cron, so it never continues the restarts.
+    /// Plans a quota of `wanted` bytes, or continues an unfinished change to it. Refuses any other
+    /// unfinished change, even if `wanted` is `None`: a `defrag` from cron must not restart etcd.
     pub(super) fn open(
         context: &Context,
         view: &ClusterView<'_>,

@@ -24,7 +24,8 @@ use super::record::MemberRecord;
 use crate::member_files::files::{self, MemberFiles, local_error, to_listed_member};
 
 impl Recovery {
-    /// Reads the files of the members that are known, and then of those that these files name.
+    /// Reads the files of the observed members. Their member lists can name further members, so
+    /// this repeats until none is new. Then it sets each member's id and role after the recovery.
     pub(crate) async fn read_members(&mut self) -> Result<(), Failure> {
         let mut unread_members = self.observed_list();
         let view = ClusterView::new(&self.observation);
@@ -72,6 +73,7 @@ impl Recovery {
         Ok(())
     }
 
+    /// Checks the files in place. Those that cannot be checked there are left to `check_copies`.
     async fn check_on_nodes(&mut self) -> Result<(), ShownError> {
         let context = &self.context;
         let members = self.members.iter_mut();
@@ -91,6 +93,7 @@ impl Recovery {
         .map(drop)
     }
 
+    /// Downloads and checks the files that were not checked on their nodes (`is_copied`).
     async fn check_copies(&mut self) -> Result<(), ShownError> {
         if !self.members.iter().any(|member| member.files.is_copied) {
             return Ok(());
@@ -206,8 +209,9 @@ impl Recovery {
         if member.workspace.is_some() {
             problems.extend(file_problems(files));
         }
-        let is_forced = view.is_some_and(|view| view.settings.is_true("force-new-cluster"));
-        if is_forced {
+        let forces_new_cluster =
+            view.is_some_and(|view| view.settings.is_true("force-new-cluster"));
+        if forces_new_cluster {
             let problem =
                 "its next start would remove all other members, because of --force-new-cluster";
             problems.push(problem.to_owned());
@@ -237,7 +241,7 @@ impl Recovery {
             database: files.database().and_then(database_facts),
             // A database that etcd is writing to can look damaged, but the writes show that it works.
             can_start: (is_sound || (files.is_changing && is_running))
-                && (is_running || !is_forced),
+                && (is_running || !forces_new_cluster),
             problems,
         }
     }
@@ -282,7 +286,7 @@ fn file_problems(files: &MemberFiles) -> Vec<String> {
 fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
     let (files, log) = (&member.files, member.files.log()?);
     let replay = log.replay.as_ref();
-    let lacks_segment = files.read_errors.iter().any(|error| error.contains("wal/"));
+    let lacks_wal_file = files.read_errors.iter().any(|error| error.contains("wal/"));
     let oldest_start = replay.and_then(|replay| Some(replay.starts.first()?.index));
     // Some releases can only replay from the log's last snapshot record, even if older snapshots exist.
     let only_start = log.last_snapshot.filter(|_| {
@@ -294,7 +298,7 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
         owner: files.log_owner()?,
         cluster_id: ClusterId(log.identity?.cluster_id),
         history: &log.history,
-        ending: match lacks_segment {
+        ending: match lacks_wal_file {
             true => log.ending.max(Ending::Cut),
             false => log.ending,
         },

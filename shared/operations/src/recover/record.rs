@@ -56,7 +56,7 @@ pub(crate) struct MemberRecord {
     /// The modification time of the member's log when the source was chosen.
     pub log_modified: Option<Timestamp>,
     pub has_joined: bool,
-    /// The revision up to which hashes showed that the data to restore has all of this member's writes.
+    /// Up to this revision, the data to restore has all of this member's writes, as hashes showed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_revision: Option<i64>,
 }

@@ -152,8 +152,8 @@ async fn download(
         .open(to);
     let mut file = file.map_err(|error| unwritable_refusal(to, &error))?;
     let progress = context.progress("saving the snapshot", Some(0));
-    // Hashing takes as long as receiving, and a sync can outlast the lock's lease, so neither may block
-    // this task.
+    // Hash and write on another thread. Hashing takes as long as receiving, and a sync that blocked
+    // this task could outlast the lease of the operation's lock in etcd.
     let (parts, mut received) = mpsc::channel::<Vec<u8>>(QUEUED_PARTS);
     let writer = tokio::task::spawn_blocking(move || {
         let mut verifier = SnapshotVerifier::default();

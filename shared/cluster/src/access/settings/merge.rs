@@ -93,8 +93,8 @@ impl std::fmt::Debug for Login {
 impl Settings {
     /// Merges the flags, the environment and the [`ContextFile`].
     ///
-    /// A kubectl, ssh or Docker flag disables etcd's connection variables, so an exported
-    /// `ETCDCTL_ENDPOINTS` never overrides `--context prod`. An etcd flag such as `--cacert` does not.
+    /// A kubectl, ssh or Docker flag disables etcd's connection variables, so `ETCDCTL_ENDPOINTS`
+    /// never overrides `--context prod`. An etcd flag such as `--cacert` leaves them in effect.
     pub fn merge(
         args: &AccessArgs,
         environment: &Environment,

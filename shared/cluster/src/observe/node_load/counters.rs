@@ -46,7 +46,8 @@ pub(super) struct CounterInterval {
 }
 
 impl CounterInterval {
-    /// Uses the node's own clock, so that a slow connection does not distort the rates.
+    /// Takes the time from the node's uptime, so that a slow connection does not distort the rates.
+    /// Returns `None` if the uptime is unknown or has not advanced.
     pub fn new(before: Counters, now: Counters) -> Option<Self> {
         let uptime = |counters: &Counters| column(counters.get("/proc/uptime")?, 0);
         let seconds = uptime(&now)? - uptime(&before)?;
@@ -141,7 +142,7 @@ impl CounterInterval {
         let writers = self.now.0.iter().filter_map(|(path, io)| {
             let pid = path.strip_prefix("/proc/")?.strip_suffix("/io")?;
             let pid: u32 = pid.parse().ok()?;
-            // A process that was not there before has written everything in the window.
+            // A new process has written all of its bytes between the two readings.
             let bytes =
                 written_bytes(io)? - self.before.get(path).map_or(Some(0.0), written_bytes)?;
             let program = self.now.get(&format!("/proc/{pid}/comm"))?.trim_end();

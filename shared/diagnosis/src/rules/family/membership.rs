@@ -169,8 +169,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     check_unlisted(view, findings);
 }
 
-/// Reports the endpoints and nodes that match no member. Advises joining one only if it is empty,
-/// or if the unlisted machines cannot be the real cluster.
+/// Reports the endpoints and nodes that the member list lacks. `view.members` includes them.
+/// Joining one is advised only if it has no data, or if they cannot be the real cluster.
 fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if view.answering_cluster().is_none() {
         return;
@@ -274,7 +274,7 @@ fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
     }))
 }
 
-/// Reports entries that no process has joined as, with advice to finish or cancel the join.
+/// Reports members that were added but never started, with advice to finish or cancel the join.
 fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member) in view.listed() {
         if listed.is_started() || member.health.is_healthy() {
@@ -448,7 +448,8 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Returns a check over ssh, because only the node shows whether its member can be added again.
+/// Returns the health command with ssh access, or `None` if the nodes are already reached. Only a
+/// node itself shows whether its member can be added again.
 fn ssh_check_command(view: &ClusterView<'_>) -> Option<String> {
     let reaches_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Docker);
     (!reaches_nodes).then(|| view.commands().over_ssh("kubectl etcd-health"))
