@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Runs a rehearsal: a replacement or a recovery on a disposable cluster in the local Docker engine.
-//! Unless `--keep` applies, everything that it created is removed, even after a failure.
+//! Runs a rehearsal: a replacement or a recovery on a disposable cluster in the local Docker
+//! engine. The cluster is removed afterwards. `--keep` keeps it, except after a signal or an `Err`.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;

@@ -67,6 +67,7 @@ struct Condition {
 }
 
 impl Condition {
+    /// Maps the member's health to the `Healthy` condition of a Kubernetes `ComponentStatus`.
     fn for_member(assessment: &Assessment, member: &MemberAssessment) -> Self {
         let reason = member.health.reason().unwrap_or_default();
         // Use the member's first finding, or else the reason why it is unhealthy.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Ties revisions to log entries. An entry carries no revision, but a value that only one entry
-//! puts and only one record holds identifies both.
+//! Ties revisions to log entries, which carry no revision themselves. If only one entry puts a
+//! value and only one database record holds it, that entry wrote the record's revision.
 //!
 //! Such a pair is an anchor. The anchors limit which entries can have written the other revisions.
 
@@ -42,8 +42,8 @@ pub(crate) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    /// Anchors the entries to the `linked` records, which a verified tree (see `roots`) leads to. An
-    /// `unlinked` record adds an anchor only if that fits between the others.
+    /// Finds the anchors of the `linked` records, which a verified bbolt tree leads to. An
+    /// `unlinked` record is less reliable, so its anchor must fit between the others.
     pub fn new<'r>(
         entries: &'a [Entry],
         keys: &'a KeyInterner,
@@ -201,8 +201,8 @@ fn precedes(a: Anchor, b: Anchor) -> bool {
     (1..=entries).contains(&(b.revision - a.revision))
 }
 
-/// Returns the revisions between which the entry at `position` took effect, if it did. Both are
-/// exclusive. `end` stands for the entry after the last one of interest.
+/// Returns exclusive bounds for the revision that the entry at `position` wrote, if it wrote one.
+/// `end` acts as the last anchor, and stands for the entry after those of interest.
 pub(crate) fn revision_bounds(anchors: &[Anchor], end: Anchor, position: usize) -> (i64, i64) {
     let index = anchors.partition_point(|anchor| anchor.entry < position);
     let next = anchors.get(index).filter(|next| next.entry < end.entry);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides whether the raft indexes of two files can be compared. A restore starts the indexes again
-//! and can keep the cluster id and the member ids, so only the content of the files shows that.
+//! Decides whether the raft indexes of two files can be compared. A restore restarts the indexes.
+//! It can keep the cluster id and the member ids, so only the files' content reveals a restore.
 
 use crate::buckets::Trust;
 use crate::database::{Database, DatabaseKind};
@@ -27,8 +27,8 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
     let applied_index = list.consistent_index;
     let puts = indexes_of_unleased_puts(best_log);
     let should_hold_logged_put = puts.first().is_some_and(|first| *first <= applied_index);
-    let last_held_put = logged_at.iter().copied().fold(0, u64::max);
-    let holds_logged_put = last_held_put > 0;
+    let last_held_put_index = logged_at.iter().copied().fold(0, u64::max);
+    let holds_logged_put = last_held_put_index > 0;
     let is_past_last_entry = applied_index > best_log.last_index();
     // A log that has lost its last entries can still record a higher commit index.
     let is_past_known_indexes = is_past_last_entry && applied_index > best_log.commit;
@@ -43,13 +43,16 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
             !(is_past_known_indexes || should_hold_logged_put)
         }
         DatabaseKind::Member => !(is_past_known_indexes && should_hold_logged_put),
-        // A file from outside a data directory needs evidence that it belongs to this history.
+        // A file from outside a data directory (`Single` is a bare database) needs evidence that it
+        // belongs to this history. If it is ahead of the log, it must hold one of the last puts.
         DatabaseKind::Single | DatabaseKind::Backup { .. } if is_past_last_entry => {
             let first_recent_put = puts.get(puts.len().saturating_sub(LAST_PUTS));
-            let holds_recent_put = first_recent_put.is_some_and(|first| last_held_put >= *first);
+            let holds_recent_put =
+                first_recent_put.is_some_and(|first| last_held_put_index >= *first);
             let may_predate_restore = best_log.is_restored && is_past_known_indexes;
             holds_recent_put && !may_predate_restore
         }
+        // Otherwise its newest put must be logged, unless it is damaged or predates all such puts.
         DatabaseKind::Single | DatabaseKind::Backup { .. } => {
             let is_put = |record: &usize| !database.pages.records[*record].revision.is_tombstone;
             let newest_put = database.verified.tree.records().rfind(is_put);

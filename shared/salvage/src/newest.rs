@@ -3,7 +3,8 @@
 //! Finds the newest record of each key. An unconfirmed record only fills a gap: it never replaces or
 //! deletes a confirmed one.
 //!
-//! A record is confirmed if a verified tree or the log vouches for it.
+//! A record is confirmed if a verified bbolt tree or the write-ahead log vouches for it.
+//! `RecordEvidence` is ordered from weak to strong. A `Fragment` is a record outside any leaf.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -91,12 +92,12 @@ impl<'a> NewestRecords<'a> {
     /// Makes `found` the newest record of its key, or notes why the key is in doubt.
     fn add(&mut self, found: FoundRecord<'a>) {
         let (record, key) = (found.record, found.record.key);
-        let current = self.live_record(key).map(|current| current.evidence);
+        let current_evidence = self.live_record(key).map(|current| current.evidence);
         let may_be_current =
             !record.revision.is_tombstone && found.skip_evidence != SkipEvidence::ByTree;
-        let is_weaker_than_current = (current >= Some(RecordEvidence::Logged)
+        let is_weaker_than_current = (current_evidence >= Some(RecordEvidence::Logged)
             && !found.is_confirmed())
-            || (current == Some(RecordEvidence::Complete)
+            || (current_evidence == Some(RecordEvidence::Complete)
                 && found.evidence < RecordEvidence::Complete
                 && found.is_compacted());
         let doubt = if found.is_torn {
@@ -106,7 +107,7 @@ impl<'a> NewestRecords<'a> {
             self.damaged_revisions.insert(key, record.revision.main);
             ReviewReason::Torn
         } else if found.evidence == RecordEvidence::Fragment
-            && (may_be_current || current >= Some(RecordEvidence::Backup))
+            && (may_be_current || current_evidence >= Some(RecordEvidence::Backup))
         {
             if found.is_compacted() {
                 return;
@@ -129,6 +130,7 @@ impl<'a> NewestRecords<'a> {
             ReviewReason::Withheld
         };
         self.doubts.insert(key, doubt);
+        // Keep the record for the user's review, unless it is certainly damaged.
         let intact_copy = found.alternative.filter(|_| found.is_torn);
         let record = intact_copy.unwrap_or(record);
         if record.flaw < Flaw::Certain {

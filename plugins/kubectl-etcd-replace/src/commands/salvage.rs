@@ -125,7 +125,7 @@ async fn rebuild<'a>(
     let draft = scratch.path().join("snapshot.db");
     let mut salvage = read_files(args, etcd, printer).await?;
     let mut summary = salvage.summary();
-    // This is asked again after each draft, because writing a draft updates the summary.
+    // A closure, because each draft updates the summary and can reveal a loss.
     let may_write = |summary: &Summary| !summary.loses_data() || args.accept_data_loss;
     if may_write(&summary) {
         (salvage, summary) = write_draft(salvage, etcd, &draft, printer).await?;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Excludes other etcd clusters on the same nodes, such as kubespray's cluster for events. They can
-//! share the target's names and hosts, but not its ports.
+//! share names and hosts with the target (the cluster being checked), but not ports.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ struct ClusterAddresses {
 /// list still shares its own address with its cluster. Entries without any address are kept.
 pub(crate) fn exclude_other_clusters(
     named: &[Endpoint],
-    cached: &[ListedMember],
+    cached_members: &[ListedMember],
     processes: &mut Vec<ProcessObservation>,
     probes: &mut Vec<EndpointProbes>,
 ) -> Option<String> {
@@ -39,7 +39,10 @@ pub(crate) fn exclude_other_clusters(
     for addresses in process_addresses.chain(probe_addresses) {
         merge_cluster(&mut clusters, addresses);
     }
-    merge_cluster(&mut clusters, ClusterAddresses::from_member_list(cached));
+    merge_cluster(
+        &mut clusters,
+        ClusterAddresses::from_member_list(cached_members),
+    );
     // Loopback addresses are not grouped, so also match a named endpoint by its member list.
     let answers = probes
         .iter()

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Blockers that concern the other members: their list, their data and their versions.
+//! Reasons to refuse a replacement that concern the other members' lists, data and versions. A
+//! [`Candidate`] is the proposed replacement, and its target is the member to replace. The
+//! remaining members stay in the member list, and the survivors are their healthy voters.
 
 use std::collections::BTreeMap;
 
@@ -143,7 +145,7 @@ pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
 }
 
 impl Candidate<'_> {
-    /// The refusal to write anything, even a lock, while the members that stay are known to differ.
+    /// Refuses any write to etcd, even this tool's lock key, while the survivors' data differs.
     pub(crate) fn data_mismatch_refusal(&self) -> Option<Refusal> {
         let differs =
             |one: &&MemberView<'_>| self.survivors().any(|m| self.view.data_differs(one, m));

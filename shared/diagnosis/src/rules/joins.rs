@@ -65,8 +65,8 @@ impl ClusterView<'_> {
         }
     }
 
-    /// Returns the `flag=value` to correct before `etcd-replace node` can run, if any. That command
-    /// identifies a process by its peer URL and name.
+    /// Returns the `flag=value` to set before `etcd-replace node` can run, if any. That command
+    /// identifies a process by its peer URL and name, so the URL must match and the name be unused.
     fn setting_to_correct(&self, member: &MemberView<'_>) -> Option<String> {
         let (entry, config) = (member.listed()?, &member.observed.process.as_ref()?.config);
         // If this flag is missing, the settings are in a file that was not read and cannot be judged.
@@ -101,6 +101,7 @@ impl ClusterView<'_> {
                 "etcd is installed there without data, and it is not in the member list",
             );
         }
+        // It may have data, so its cluster id must match: as logged, or as derived from its flags.
         let logged_cluster = member
             .log()
             .and_then(|log| log.diagnosis.identity.cluster_id.as_ref()?.parse().ok());

@@ -38,7 +38,7 @@ pub(super) const AFTER_SEPARATE_RESTORES: &[&str] = &[
 
 /// Raises the cause of an outage to critical, and hides its symptoms.
 pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    // The steps for a moved member include its certificates.
+    // The remedy for a member whose address has changed also adds it to the certificates.
     let moved_members: Vec<_> = findings
         .iter()
         .filter(|f| f.id == addresses::MOVED.id)
@@ -55,6 +55,7 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
     for finding in findings.iter_mut().filter(|f| is_outage_cause(f)) {
         finding.severity = Severity::Critical;
     }
+    // Hide access problems, external symptoms such as refused connections, and the outage itself.
     hide_consequences(findings, is_outage_cause, |finding| match finding.subject {
         Subject::Access => finding.severity > Severity::Info,
         Subject::Member { .. } => (rank::SYMPTOM..rank::STATE).contains(&finding.rank),

@@ -120,7 +120,7 @@ impl Roster {
         self.members.iter().filter(|member| member.is_voter)
     }
 
-    /// Whether too few voters are left for a quorum without those in these states.
+    /// Whether a quorum is impossible without the voters whose state satisfies `is_lost`.
     pub(super) fn lacks_quorum_without(&self, is_lost: impl Fn(SavedState) -> bool) -> bool {
         let left = self.voters().filter(|it| !is_lost(it.state)).count();
         // Without a member list, assume at least three voters, and that the unseen ones are working.

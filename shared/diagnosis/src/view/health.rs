@@ -82,9 +82,9 @@ pub(super) fn answers_as_listed(observation: &Observation, member: &MemberObserv
         && !is_split_off(observation, member)
 }
 
-/// Whether the member serves a cluster of its own under this cluster's id. A first member that is
-/// restarted with an empty data directory derives its old ids again, so only its member list shows
-/// the split.
+/// Whether the member serves a cluster of its own under this cluster's id. If the member that
+/// founded the cluster restarts with an empty data directory, it derives its old ids again. Only
+/// its member list then shows the split.
 pub(crate) fn is_split_off(observation: &Observation, member: &MemberObservation) -> bool {
     lists_only_itself(member)
         && member.header().map(|header| header.cluster_id) == observation.cluster_id

@@ -17,8 +17,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// Combines both sources. The configuration of the process takes precedence over the member
-    /// list.
+    /// Takes each value from the process's configuration, or else from the member list entry.
     pub fn new(listed: Option<&ListedMember>, process: Option<&ProcessObservation>) -> Self {
         let listed = listed.cloned().unwrap_or_default();
         let config = process.map(|p| p.config.clone()).unwrap_or_default();
@@ -130,6 +129,7 @@ impl<'a> ClusterView<'a> {
             return None;
         }
         let voter = self.voters().next().filter(|_| self.quorum.voters == 1)?;
+        // etcd derives the cluster id from the ids of the founding members.
         (Some(cluster_id([voter.id()])) == self.observation.cluster_id).then_some(voter)
     }
 

@@ -22,7 +22,7 @@ use crate::format::Record;
 use crate::line::{Format, sanitize};
 
 impl Scanner<'_> {
-    /// Whether a candidate is a routine event that has been seen before and has nothing to resolve.
+    /// Whether the candidate repeats a `Consistent` event while the run has no problem to resolve.
     #[inline]
     pub(super) fn changes_nothing(&self, candidate: Candidate) -> bool {
         let Candidate::Event(event, _) = candidate else {
@@ -62,20 +62,21 @@ impl Scanner<'_> {
         }
         let current_name = self.identity.name.as_ref()?;
         line.candidates.iter().find_map(|candidate| {
-            let Candidate::Event(event, text) = *candidate else {
+            let Candidate::Event(event, text_index) = *candidate else {
                 return None;
             };
             let event = self
                 .catalogue
                 .event(event)
                 .filter(|event| matches!(event.event, EventKind::Start | EventKind::Identity))?;
-            let name = captured_values(event.texts.get(text..=text)?, record).remove("name")?;
+            let name = captured_values(event.texts.get(text_index..=text_index)?, record)
+                .remove("name")?;
             (sanitize(&name) != *current_name).then_some(OtherMember::Name)
         })
     }
 
-    /// Applies an event to the current run if `record` contains its text, and returns whether that
-    /// explains the line.
+    /// Applies an event to the current run if `record` contains its text. Returns whether that
+    /// explains the line. A hint at the platform or at a leader is recorded, but explains nothing.
     pub(super) fn apply_event(
         &mut self,
         event_index: usize,
@@ -168,8 +169,8 @@ impl Scanner<'_> {
                 if let Some(peer) = peer {
                     self.run.mark_peer_connected(peer, time);
                 }
-                // If the ID was cut off, `None` resolves the problems of all peers, and etcd logs those
-                // that are still down again. The empty ID resolves only problems that name no peer.
+                // If the ID was cut off, `None` resolves the problems of all peers. etcd will
+                // report any that remain. The empty ID resolves only problems that name no peer.
                 let peer = peer.or((!record.truncated).then_some(""));
                 self.run
                     .resolve(catalogue, ResolvingEvent::Peer, peer, time);

@@ -100,6 +100,7 @@ impl Line {
         self.push_bytes(b":");
     }
 
+    /// Appends `value` as a quoted and escaped JSON string.
     fn push_string(&mut self, mut value: &[u8]) {
         self.push_bytes(b"\"");
         while !value.is_empty() {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Detects a dependency on the API server that stops with the target's etcd. If the tool or the node's
-//! kubelet uses that server, a replacement could neither finish nor roll back.
+//! Detects a dependency on the API server that stops with the target, the member to replace. If
+//! this tool or the node's kubelet uses that server, a replacement could neither finish nor roll
+//! back.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -36,18 +37,18 @@ impl ApiServers {
     pub(crate) fn dependent_address(&self, node: &str) -> Option<SocketAddr> {
         let address = SocketAddr::new(self.local.address.as_ref()?.parse().ok()?, self.local.port);
         self.local
-            .depends_only_on(&self.node(node))
+            .depends_only_on(&self.node_observation(node))
             .then_some(address)
     }
 
     /// Whether the kubelet loses its API server when the member on this node stops.
     pub(crate) async fn kubelet_depends_on_member(&self, node: &str) -> bool {
-        self.kubelet_server_if_dependent(&self.node(node))
+        self.kubelet_server_if_dependent(&self.node_observation(node))
             .await
             .is_some()
     }
 
-    fn node(&self, name: &str) -> NodeObservation {
+    fn node_observation(&self, name: &str) -> NodeObservation {
         NodeObservation {
             name: name.to_owned(),
             addresses: self.local.address.iter().cloned().collect(),

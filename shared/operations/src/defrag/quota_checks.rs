@@ -15,9 +15,10 @@ use super::quota_record::{Change, Voter};
 use crate::member::refusals::certificate;
 use crate::nodes::{self, ReachedNode};
 
-/// These obstacles only prevent moving the data, which a quota change does not do.
+/// An obstacle is something on a node that blocks a replacement. These only prevent moving the
+/// data, which a quota change does not do.
 const DATA_MOVE_OBSTACLES: [RefusalId; 2] = [RefusalId::DataSymlink, RefusalId::DataMountPoint];
-/// With these, the operator can still change the setting and restart the member.
+/// Obstacles that stop this tool, but allow a change and a restart by hand.
 const MANUAL_CHANGE_OBSTACLES: [RefusalId; 5] = [
     RefusalId::ComposeProject,
     RefusalId::ConfigFile,
@@ -80,6 +81,7 @@ impl Defrag {
     ) -> Result<NodeView, Failure> {
         node.manager.clear_cache();
         let node_view = node.manager.observe().await?;
+        // An operation, such as a replacement, has a lock file in the data directory.
         if let Some(holder) = &node_view.lock {
             return refuse(holder.refusal());
         }
@@ -130,8 +132,8 @@ impl Defrag {
             return self.refuse_unsafe_restart(voter, &why);
         }
 
-        // A restored snapshot can have the same ids, so only etcd's lock shows which files it uses.
-        // This precedes the obstacles, because some of them advise a manual restart.
+        // A restored copy can have the same ids, so only etcd's file lock shows that it uses this
+        // database. Check that before the obstacles, because some of them advise a manual restart.
         if node.manager.is_database_unused().await? {
             let sentence = format!(
                 "{} cannot be restarted safely: it is not using the database in \"{}\"",
@@ -158,7 +160,8 @@ impl Defrag {
         Ok(node_view)
     }
 
-    /// Plans the change of a running member.
+    /// Plans the change of a running member. Refuses if a restart is unsafe, or if the member
+    /// reports a quota other than the one in its settings.
     pub(super) async fn plan_quota_change(
         &self,
         voter: &Voter,

@@ -26,7 +26,7 @@ pub struct Request<'a> {
     pub name: &'a str,
     /// The values of `--destroyed`.
     pub destroyed: &'a [String],
-    /// Whether the user will have to type the member's name, which states the same as `--destroyed`.
+    /// Whether the user must type the member's name at a prompt, which counts as `--destroyed`.
     pub is_prompted: bool,
 }
 
@@ -188,7 +188,9 @@ impl Removal {
         }
     }
 
-    /// Opens the member's node. With `is_node_optional`, one with obstacles counts as unreachable.
+    /// Opens the member's node and marks it `Reached`. It stays `Unreachable` if no etcd is found
+    /// there or, with `is_node_optional`, if an obstacle keeps this tool from managing that etcd.
+    /// `may_use_pod` allows a helper pod, provided that the node is Ready.
     async fn open_node(
         &mut self,
         resolved: &ResolvedTarget,
@@ -224,7 +226,7 @@ impl Removal {
     }
 }
 
-/// Fails unless `--destroyed`, which guards against a typing mistake, names the same member.
+/// Fails if `--destroyed` names another member. Repeating the name guards against a typing mistake.
 fn check_destroyed(
     observation: &Observation,
     resolved: &ResolvedTarget,

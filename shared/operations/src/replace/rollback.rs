@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Undoes a replacement, after a refusal or for `rollback`.
+//! Undoes a replacement, after a refusal or for `rollback`. While the old member is still listed,
+//! its process is restored from its saved definition. Later, the new member can only be withdrawn.
 
 use diagnosis::model::{Refusal, RefusalId};
 use engine::journal::Outcome;
@@ -97,7 +98,7 @@ impl Replacement {
         Ok((outcome, sentence))
     }
 
-    /// Removes the new entry unless it already votes. The old member cannot be restored.
+    /// Stops and removes the new member. If it already votes, it stays: the outcome is `Overtaken`.
     async fn withdraw(&mut self) -> Result<Outcome, Failure> {
         if !self.state.observation.has_current_list() {
             let message = "cannot roll back, because no quorum confirmed the member list";

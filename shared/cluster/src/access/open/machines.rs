@@ -46,7 +46,7 @@ impl LocalEtcd {
 }
 
 impl Opener {
-    /// Uses the etcd on this machine.
+    /// Takes the endpoints, certificates and processes from `local`. Fails if it is `None`.
     pub(super) async fn open_local(
         mut self,
         local: Option<LocalEtcd>,
@@ -68,8 +68,8 @@ impl Opener {
         let options = self.discovery_options(/* seeds */ &[]);
         let node_survey = survey(&machine, Some(&installation), &tls, options, limit).await;
         // If the user named Docker engines, their containers are reported instead of local
-        // processes. The receiver is dropped, because the endpoints and certificates are already
-        // known.
+        // processes. Nothing receives from `config_sender`, because the endpoints and certificates
+        // are already known.
         let (config_sender, _) = mpsc::unbounded_channel();
         let seeds = node_survey.endpoints;
         let named_engines = self.query_engines(&config_sender, /* nodes */ &[], &seeds)?;

@@ -47,7 +47,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Adds the next step: promote a learner that has caught up, or else start or remove it.
+/// Adds the next step: promote a learner in sync, start a stopped one, or remove a stalled one.
 fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding) -> Finding {
     // This finding replaces the `even-voters` warning, so it must be at least as severe.
     if view.quorum.voters.is_multiple_of(2) {

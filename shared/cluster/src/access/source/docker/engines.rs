@@ -260,9 +260,9 @@ pub fn spawn(
     }
 }
 
-/// Collects the members' endpoints and chooses a client certificate, without waiting for every engine.
-/// After the first certificate, the other engines get `confirm_timeout` to show the same CA. If no
-/// container is found, this returns when the last engine has finished or timed out.
+/// Collects the members' endpoints and chooses a client certificate, without waiting for every
+/// engine. After the first valid certificate, the other engines get `confirm_timeout` to show the
+/// same CA. If no container is found, this returns when the last engine has finished or timed out.
 pub async fn collect_endpoints(
     configs: &mut mpsc::UnboundedReceiver<ContainerConfig>,
     confirm_timeout: Duration,
