@@ -126,8 +126,7 @@ impl Commands<'_> {
         format!("{command} --ssh '{{address}}'")
     }
 
-    /// Runs `command` as root on `node` over ssh, or locally if `node` is `None` or access is
-    /// local.
+    /// Builds `command` as root on `node`, over ssh unless `node` is `None` or access is local.
     pub(crate) fn on_node(&self, node: Option<&str>, command: &str) -> String {
         let Some(node) = node.filter(|_| self.0.access.via != Via::Local) else {
             return format!("sudo {command}");
@@ -180,7 +179,7 @@ impl Commands<'_> {
         }
     }
 
-    /// The destination, if the process was found with `--ssh`.
+    /// The `ssh://` address of the process's machine, if the process was found with `--ssh`.
     fn ssh_host<'p>(&self, process: &'p ProcessObservation) -> Option<&'p str> {
         (self.0.access.via == Via::Ssh && process.seen_on.starts_with("ssh://"))
             .then_some(&process.seen_on)
@@ -191,7 +190,7 @@ impl Commands<'_> {
         process.seen_on == THIS_MACHINE || self.ssh_host(process).is_some()
     }
 
-    /// A command that runs as root on the machine of a process.
+    /// Like `on_node`, for the machine of `process`. It uses ssh only if `--ssh` found the process.
     fn on_host(&self, process: &ProcessObservation, command: &str) -> String {
         self.on_node(self.ssh_host(process), command)
     }
@@ -240,7 +239,7 @@ impl Commands<'_> {
             return None;
         }
         Some(match process.kind {
-            // etcd reports readiness only with a quorum, which may need the next member's start.
+            // No quorum confirmed the member list, and a start would block until there is one.
             ProcessKind::LocalProcess if !self.0.has_current_list() => {
                 self.systemd(process, "systemctl start --no-block")
             }
@@ -310,7 +309,7 @@ impl Commands<'_> {
         self.etcdctl_with_exec_options(member, "", arguments)
     }
 
-    /// Like `etcdctl_command`, with extra options for `docker exec`.
+    /// Builds etcdctl for `docker exec` (with `options`), ssh, `kubectl exec` or this machine.
     fn etcdctl_with_exec_options(
         &self,
         member: &MemberObservation,
@@ -387,6 +386,7 @@ impl Commands<'_> {
         let api = optional_setting("ETCDCTL_API", takes_api_variable(member).then_some("3"));
         let mut variables = format!("{api}ETCDCTL_ENDPOINTS={endpoint}");
         for (name, value) in settings {
+            // A flag without a value is a boolean.
             let value = if value.is_empty() { "true" } else { &value };
             variables += &format!(" {name}={value}");
         }
@@ -486,6 +486,7 @@ impl Commands<'_> {
         self.run_docker(process, &format!("{verb} {}", quote(&process.name)))
     }
 
+    /// Builds `docker ARGUMENTS` for the engine that runs `process`.
     fn run_docker(&self, process: &ProcessObservation, arguments: &str) -> String {
         match self.ssh_host(process) {
             Some(_) => self.on_host(process, &format!("docker {arguments}")),
@@ -518,8 +519,8 @@ fn ssh(destination: &str, command: &str) -> String {
     }
 }
 
-/// Returns a writable directory without a trailing slash, so a Docker container's root is "". In a pod,
-/// it is the data directory, because only that is on the node.
+/// Where etcdctl can save a snapshot, without a trailing slash. In Docker, it is the container's
+/// root (""). Otherwise it is the data directory, which a pod shares with its node.
 fn writable_directory(process: &ProcessObservation) -> &str {
     if process.kind == ProcessKind::DockerContainer {
         return "";

@@ -11,16 +11,16 @@ use crate::model::{AlarmKind, MetricSample, Refusal, RefusalId};
 use crate::view::{ClusterView, MemberView, Target};
 
 const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
-/// The limit in etcd's FAQ. Differences below it do not matter.
+/// The WAL fsync time that etcd's FAQ still accepts. Differences below it do not matter.
 const FAST_FSYNC: Duration = Duration::from_millis(10);
 
-/// The total seconds and the number of the syncs.
+/// The total seconds and the number of WAL fsyncs since the member started.
 fn fsync_totals(sample: &MetricSample) -> Option<(f64, f64)> {
     let value = |suffix| sample.values.get(&format!("{FSYNC}_{suffix}")).copied();
     value("sum").zip(value("count"))
 }
 
-/// Returns the seconds and the number of the syncs between the member's two samples, if any.
+/// The same totals between two scrapes of the metrics. `None` after a restart, or without a sync.
 fn recent_fsync_totals(member: &MemberView<'_>) -> Option<(f64, f64)> {
     let metrics = member.observed.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
@@ -61,9 +61,9 @@ impl<'a> ClusterView<'a> {
     fn could_spread_wrong_data(&self, member: &MemberView<'_>) -> bool {
         self.has_wrong_data(member.id())
             || self.current_leader().is_some_and(|leader| {
-                let may_be_right = !self.has_wrong_data(leader.id())
+                let leader_may_be_right = !self.has_wrong_data(leader.id())
                     || self.majority_data_loss_evidence(leader).is_some();
-                may_be_right && self.data_differs(leader, member)
+                leader_may_be_right && self.data_differs(leader, member)
             })
     }
 
@@ -98,7 +98,7 @@ impl<'a> ClusterView<'a> {
         self.voters().filter(move |it| Some(it.id()) != leader)
     }
 
-    /// The fastest suitable follower that may lead. Without metrics, the time of a read decides.
+    /// The suitable follower that may lead and has the lowest fsync time. Read latency breaks ties.
     pub fn fastest_successor(
         &self,
         is_suitable: impl Fn(&MemberView<'_>) -> bool,
@@ -111,9 +111,9 @@ impl<'a> ClusterView<'a> {
             })
     }
 
-    /// Returns the reason to refuse a transfer to `successor`, which is `None` if no member could
-    /// be chosen.
+    /// The reason to refuse a transfer, if any. `successor` is `None` if no member could be chosen.
     pub fn leadership_blocker(&self, successor: Option<&MemberView<'_>>) -> Option<Refusal> {
+        // Reuse a replacement's checks of quorum and data. The empty target excludes no member.
         let candidate = Candidate::new(self.clone(), Target::default());
         if let Some(blocker) =
             quorum::no_quorum_refusal(&candidate).or_else(|| candidate.data_mismatch_refusal())

@@ -155,7 +155,7 @@ fn check_versions(report: &mut UpgradeReport, assessment: &Assessment, target: U
     }
 }
 
-/// Reports the flags that the target release no longer has.
+/// Reports removed flags. On the command line they block the upgrade. Elsewhere etcd ignores them.
 fn check_flags(report: &mut UpgradeReport, assessment: &Assessment, target: UpgradeTarget) {
     let mut removed_flags = BTreeMap::<_, Vec<&str>>::new();
     let mut without_flags = Vec::new();
@@ -282,6 +282,7 @@ impl UpgradeReport {
         self.blockers.push(item);
     }
 
+    /// Adds to `not_checked` an item so essential that the verdict is at best unknown.
     fn add_inconclusive(&mut self, item: UpgradeItem) {
         self.verdict = self.verdict.max(UpgradeVerdict::Unknown);
         self.not_checked.push(item);

@@ -49,7 +49,9 @@ pub async fn disable_restarts(engine: &Engine, id: &str) -> Result<(), EngineErr
     };
     for container in engine.list_containers(&all).await? {
         let container = container["Id"].as_str().unwrap_or_default();
-        engine.set_restart_policy(container, "no", 0).await?;
+        engine
+            .set_restart_policy(container, "no", /* maximum retries */ 0)
+            .await?;
     }
     Ok(())
 }
@@ -121,8 +123,8 @@ async fn container_ids(engine: &Engine, id: &str) -> Result<Vec<String>, EngineE
         .collect())
 }
 
-/// Returns whether a listed container belongs to the rehearsal. A helper lacks the rehearsal's
-/// label, but its `CONTAINER_LABEL` holds a run id, which contains the member's name.
+/// Whether a listed container belongs to the rehearsal. A helper container lacks its label, but
+/// `CONTAINER_LABEL` holds an operation's id, which contains the name of a rehearsal's member.
 pub fn belongs_to(entry: &Value, id: &str) -> bool {
     let labels = &entry["Labels"];
     labels[names::LABEL].as_str() == Some(id)

@@ -71,12 +71,13 @@ impl Inputs {
         for database in &mut inputs.databases {
             database.verify(&evidence, &inputs.keys);
         }
-        // Without a log, nothing shows whether a member was restored since a backup was taken.
-        let has_member = !inputs.raft_snapshots.is_empty()
+        // A restore resets raft indexes, and only a log shows whether one happened since a backup.
+        // Without a log, a backup's indexes therefore cannot be compared with a member's.
+        let has_member_files = !inputs.raft_snapshots.is_empty()
             || !inputs.empty_logs.is_empty()
             || inputs.databases.iter().any(|db| !db.is_backup());
         for backup in inputs.databases.iter_mut().filter(|db| db.is_backup()) {
-            backup.has_comparable_indexes &= !(has_member && inputs.logs.is_empty());
+            backup.has_comparable_indexes &= !(has_member_files && inputs.logs.is_empty());
         }
         inputs.check_cluster(&owners)?;
         Ok(inputs)
@@ -91,11 +92,12 @@ impl Inputs {
         memory: &mut MemoryBudget,
         watch: ProgressCallback<'_>,
     ) -> Result<(), SalvageError> {
-        let files = find_files(path, None)?;
+        let files = find_files(path, /* wal_dir */ None)?;
         if !report.changed.is_empty() || report.database.iter().any(|db| db.changed_while_read) {
             return Err(SalvageError::InUse { path: path.into() });
         }
         if let Some((path, report)) = files.database.as_ref().zip(report.database.as_ref()) {
+            // The trailer is the checksum that etcd appends to a saved snapshot.
             let kind = match &report.trailer {
                 Some(trailer) => DatabaseKind::Backup {
                     is_intact: trailer.matches(),
@@ -187,7 +189,7 @@ impl Inputs {
         Ok(())
     }
 
-    /// The databases whose raft indexes are those of the logs.
+    /// The databases whose raft indexes can be compared with the logs' indexes.
     pub fn comparable_databases(&self) -> impl Iterator<Item = &Database> {
         self.databases.iter().filter(|db| db.has_comparable_indexes)
     }
@@ -203,7 +205,7 @@ impl Inputs {
             .filter(move |db| db.has_comparable_indexes || !has_comparable)
     }
 
-    /// The highest revision that a verified tree shows.
+    /// The highest revision in a verified bbolt tree, and at least 1, as in an empty etcd.
     pub fn confirmed_revision(&self) -> i64 {
         self.authoritative_databases()
             .map(|db| db.verified.highest_revision)

@@ -117,8 +117,8 @@ fn context_name(access: &AccessArgs) -> String {
         .unwrap_or_default()
 }
 
-/// Waits for a signal, so that the helper pod can be removed before the exit. Never returns if no helper
-/// pod is used, or with `--watch`, which handles signals itself.
+/// Waits for a signal, so that the pod of `--via api-helper` can be removed before the exit. Never
+/// returns with another access method, or with `--watch`, which handles signals itself.
 async fn wait_for_interrupt(args: &CheckArgs) {
     let creates_pods = matches!(args.access.via(), Some(ViaArg::ApiHelper));
     if !creates_pods || args.watch.is_some() {

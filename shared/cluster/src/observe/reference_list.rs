@@ -38,8 +38,8 @@ pub fn choose(
             clusters.entry(header.cluster_id).or_default().push(answer);
         }
     }
-    // Drop a cluster that a recovery has replaced. Drop a lone former member too, unless it is the
-    // result of that recovery.
+    // Drop a cluster that a recovery has replaced. Also drop a one-member cluster whose member
+    // another cluster lists, unless it was recovered from that other cluster.
     let ineligible: Vec<ClusterId> = clusters
         .iter()
         .filter(|(cluster, candidate)| {
@@ -136,7 +136,7 @@ fn most_advanced_list(
     answers.retain(|answer| !all.iter().any(|other| has_split_from(answer, other)));
     let is_confirmed = answers.iter().any(|answer| has_quorum(answer));
     answers.retain(|answer| !is_confirmed || has_quorum(answer));
-    // The endpoint only breaks ties, so that every run chooses the same member.
+    // The endpoint only breaks ties, so that the choice is repeatable.
     let newest = answers.into_iter().max_by_key(|a| {
         let status = a.status.value();
         let applied = status.map(|s| (s.raft_term, s.raft_applied_index, s.raft_index));
@@ -230,8 +230,8 @@ fn from_configuration(processes: &[ProcessObservation]) -> ReferenceList {
         peer_urls: urls.get(name).cloned().unwrap_or_default(),
         is_learner: false,
     });
-    // The derived id is wrong if the members joined one at a time, so the logs have to confirm it.
-    // They must all agree, because a wiped member that starts over logs the derived id too.
+    // The derived cluster id is wrong if the members joined one at a time, so the logs must confirm
+    // it. They must all agree, because a wiped member that starts over logs the derived id too.
     let logged_ids: Vec<_> = processes.iter().filter_map(logged_cluster).collect();
     let is_confirmed = !logged_ids.is_empty() && logged_ids.iter().all(|id| *id == ids.cluster);
     ReferenceList {

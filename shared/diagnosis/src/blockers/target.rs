@@ -20,7 +20,7 @@ pub(super) const CHECKS: &[Check] = &[
 /// Refuses to replace a member that works or may work, unless its data is known to be wrong.
 fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (member, view) = (candidate.member()?, &candidate.view);
-    // There is nothing to protect in an unstarted entry, this run's new member, or wrong data.
+    // Nothing needs protecting if it never started, this replacement added it, or its data is bad.
     if !member.listed()?.is_started() || candidate.is_new_member || view.has_wrong_data(member.id())
     {
         return None;
@@ -29,11 +29,12 @@ fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     if member.displaced_database().is_some() {
         return None;
     }
-    // If the survivors differ too, the right data is unknown. `cluster::hashes_differ` refuses that case.
+    // If the other healthy voters differ among themselves, `cluster::hashes_differ` refuses.
     if view.has_diverged() && candidate.data_mismatch_refusal().is_some() {
         return None;
     }
     let read_error = member.observed.linearizable_read.error();
+    // The responder is the cluster, if any, that answers at the target's client URL.
     let state = match view.responder(&candidate.target) {
         _ if member.health.is_healthy() => "is healthy",
         _ if candidate.process != ProcessState::Running => return None,
@@ -126,6 +127,7 @@ pub(super) fn newer_data_refusal(candidate: &Candidate<'_>) -> Option<Refusal> {
     let target_revision = member
         .filter(|m| responds && !m.answers_as_listed)
         .and_then(MemberView::revision);
+    // A wiped member may have founded this cluster: it is alone, or a larger one was seen here.
     let may_have_started_over = view.sole_bootstrap_member().is_some()
         || view.observation.access.replaced_cluster_note().is_some();
     let majority_data_loss = member

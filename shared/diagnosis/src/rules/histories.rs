@@ -72,6 +72,7 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
     }
     let finding = view.advise_histories(finding);
     findings.push(finding.clone());
+    // Hide the findings that are only symptoms of the divergence.
     let effects = [
         DIVERGENCE_RULES,
         AFTER_SEPARATE_RESTORES,
@@ -86,8 +87,8 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
 }
 
 impl ClusterView<'_> {
-    /// Offers a recovery from each history. If a member is silent, its history is unknown, so this
-    /// advises the dry run instead.
+    /// Offers a recovery from each history. If a member does not answer, its history is unknown, so
+    /// this advises `recover --dry-run`, which reads the files.
     pub(super) fn advise_histories(&self, mut finding: Finding) -> Finding {
         let histories = self.histories();
         let answering = self.members.iter().filter(|m| m.observed.answered());
@@ -140,6 +141,7 @@ impl ClusterView<'_> {
         finding.with_remedy(text).with_choices(choices)
     }
 
+    /// The text above the choices. It recommends the newest history if that has every write.
     fn choice_introduction(&self) -> String {
         match self.histories().split_first() {
             Some((newest, others))

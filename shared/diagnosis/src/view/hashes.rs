@@ -11,7 +11,7 @@ use crate::model::{Alarm, AlarmKind, HashKv, MemberId, Probe};
 /// A hash and the members that reported it.
 type Group<'v> = (HashKv, Vec<&'v MemberView<'v>>);
 
-/// Hashes are comparable only at the same revision and compact revision (etcd's corrupt.go).
+/// Members grouped by their data. Hashes compare only at the same revision and compact revision.
 pub struct HashComparison<'v> {
     /// The compared members, largest group first. Members with the same hash are in different
     /// groups if their revisions show that their current data differs.
@@ -68,7 +68,7 @@ impl ClusterView<'_> {
                 group.push(member);
             }
         }
-        // Prefer a compact revision at which hashes differ, and then the one with the most members.
+        // Use one compact revision: one that reveals a difference, or else that with most members.
         let chosen = compactions.into_values().max_by_key(|groups| {
             let compared: usize = groups.values().map(|(_, group)| group.len()).sum();
             (groups.len() > 1, compared)

@@ -29,7 +29,7 @@ pub struct InspectOptions {
 
 /// Returns the size of the database at `path`, as the total for a progress bar.
 pub fn database_file_size(path: &Path) -> Option<u64> {
-    let database = find_files(path, None).ok()?.database?;
+    let database = find_files(path, /* wal_dir */ None).ok()?.database?;
     Some(std::fs::metadata(database).ok()?.len())
 }
 
@@ -53,8 +53,8 @@ pub fn inspect(
     Ok(report)
 }
 
-/// Checks a member's two directories, either of which may be missing. Unlike [`inspect`], it judges
-/// the bytes that it read even if a running member has changed the files since.
+/// Checks a member's `snap` and `wal` directories, either of which may be missing. Unlike
+/// [`inspect`], it judges what it read even if a running member has changed the files since.
 pub(crate) fn inspect_member(snap_dir: &Path, wal_dir: &Path) -> Result<FilesReport, DbError> {
     let files = Files {
         kind: FilesKind::DataDir,
@@ -254,6 +254,7 @@ fn total_segment_bytes(dir: &Path) -> u64 {
     stats.map(|stat| stat.len()).sum()
 }
 
+/// Returns the worst verdict of the database, the WAL, the raft snapshots and their comparison.
 fn verdict(report: &FilesReport) -> Verdict {
     let database = report.database.as_ref().map(|database| database.verdict);
     // If the files changed during the check, any fault may be an effect of timing.

@@ -75,8 +75,8 @@ fn parse_clock(word: &str) -> Option<u32> {
         })
 }
 
-/// The program in a tag such as `etcd[123]:`. An incomplete tag could be the start of a message, so it needs
-/// a known name or the classic syslog layout.
+/// The program in a tag such as `etcd[123]:`. A tag without the pid or the colon could start a
+/// message, so it needs a known name. Classic syslog (`is_syslog`) may omit the pid for any name.
 fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
     let tag = word.strip_suffix(':');
     let with_pid = tag

@@ -185,7 +185,8 @@ fn remove_wrapper(line: &str, depth: usize) -> Unwrapped<'_> {
         let text = line.trim_ascii();
         return Unwrapped::bare(text.into(), Header::for_unstructured(text));
     };
-    // Another program may quote a record or a panic, which must not be taken for etcd's.
+    // Stop at part of a split line, which is unwrapped once it is joined. Also stop at another
+    // program's line, because a record or panic that it quotes must not be taken for etcd's.
     if outer.partial
         || outer.meta.producer == Producer::Foreign
         || outer.meta.producer.is_other_program_about_etcd()

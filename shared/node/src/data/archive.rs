@@ -147,7 +147,7 @@ pub async fn remove_copied(
         let always_continue = |_done, _total| true;
         run_tasks(runner, &tasks, &always_continue).await?;
     }
-    // A removed file uses space until the lock holder closes it.
+    // The removed database uses space until the helper process that locks it has closed it.
     runner.stop_lock_holder().await
 }
 
@@ -185,7 +185,7 @@ pub async fn list_copies(
     Ok(found)
 }
 
-/// The directories that were set aside under `since` or later, by stamp.
+/// The directories that were set aside at `since` or later, grouped by stamp.
 async fn find_sources(
     runner: &dyn HelperRunner,
     paths: &DataPaths,

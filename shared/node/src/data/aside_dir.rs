@@ -17,7 +17,7 @@ const MARGIN_BYTES: u64 = 16_000_000;
 const BLOCK_BYTES: u64 = 4096;
 
 impl AsideDir {
-    /// The helper's path of the copy for this stamp.
+    /// Where the node helper sees the copy of the data that was set aside at the time `stamp`.
     pub fn copy_path(&self, stamp: &str) -> String {
         format!("{}/{}", self.helper_path, names::copy_dir_name(stamp))
     }
@@ -43,7 +43,7 @@ impl AsideDir {
         ]
     }
 
-    /// Whether a line is the result of one of those commands.
+    /// Whether a line of the helper's output answers one of [`Self::inspection_commands`].
     pub(super) fn is_inspection_result(&self, line: &Outcome) -> bool {
         match line {
             Outcome::Stat(stat) => stat.path == self.helper_path,

@@ -98,6 +98,7 @@ impl MemberDiskSpace {
     }
 }
 
+/// Asks the member's manager (Docker, static pod or systemd). `None` if the space is unknown.
 async fn free_on_node(
     context: &Context,
     observation: &Observation,

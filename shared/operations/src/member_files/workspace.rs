@@ -30,7 +30,7 @@ pub(crate) struct Workspace {
     pub machine: Arc<dyn Machine>,
     pub is_container: bool,
     pub paths: DataPaths,
-    /// The scratch directory. The node helper only deletes directories whose names end in `.before-STAMP`.
+    /// Its name ends in `.before-TIMESTAMP`, because the node helper deletes no other directory.
     pub scratch_dir: String,
 }
 
@@ -58,7 +58,7 @@ impl Workspace {
         ShownError::failed(format!("cannot {action} on {}", self.machine.name())).caused_by(cause)
     }
 
-    /// Returns `None` if the path does not exist.
+    /// Awaits `call`, which reads `path`, with a timeout. `None` if the path does not exist.
     async fn read_if_exists<T>(
         &self,
         path: &str,

@@ -41,7 +41,7 @@ impl Recovery {
         (0..self.members.len()).filter(differs).collect()
     }
 
-    /// The revision of `member`, if hashes show that `source` has all of its writes.
+    /// The revision of `member`, if the member at `source` has another history with all its writes.
     pub(super) fn shared_revision(&self, member: &Member, source: usize) -> Option<i64> {
         let view = ClusterView::new(&self.observation);
         let histories = view.histories();
@@ -52,7 +52,7 @@ impl Recovery {
         .then(|| own_history.revision())
     }
 
-    /// Stores the hash results for a resumed run, which cannot get hashes from stopped members.
+    /// Stores each `shared_revision` for `resume`, which cannot get hashes from stopped members.
     pub(super) fn record_shared_revisions(&mut self) {
         for position in 0..self.members.len() {
             let member = &self.members[position];
@@ -72,6 +72,7 @@ impl Recovery {
         {
             return None;
         }
+        // Work out what a recovery from each member would restore and lose.
         let sources = 0..self.members.len();
         let outcomes: Vec<_> = sources
             .map(|source| self.survey_for(Some(source)).evidence())

@@ -26,6 +26,7 @@ impl Recovery {
     pub(crate) async fn remove_destroyed(&mut self) -> Result<(), Failure> {
         let mut has_lost_new_member = false;
         for (position, member) in self.members.iter().enumerate() {
+            // The first member founds the cluster. Every other join leaves a journal of its own.
             let has_begun_join = position == self.record.first
                 || !load_runs(&self.member_runs_dir(position))?.is_empty();
             has_lost_new_member |= has_begun_join && self.was_destroyed_during_run(member);
@@ -33,6 +34,7 @@ impl Recovery {
         if !has_lost_new_member {
             return Ok(());
         }
+        // A member that still answers was not destroyed, and must not be removed.
         self.check_unreached_are_silent().await?;
         let timeout = NO_QUORUM_TIMEOUT.min(self.context.options.wait_timeout());
         let began = Instant::now();
@@ -44,7 +46,7 @@ impl Recovery {
                     let has_quorum = self.remove_destroyed_entries(&client, &list).await?;
                     Ok((list, has_quorum))
                 }
-                None if began.elapsed() >= timeout => Ok((Vec::new(), false)),
+                None if began.elapsed() >= timeout => Ok((Vec::new(), /* has_quorum */ false)),
                 None => Err(ShownError::failed("no member of the new cluster answers")),
             });
         let (list, has_quorum) = removal.await?;
@@ -104,7 +106,8 @@ impl Recovery {
         Ok(true)
     }
 
-    /// Ends the run and returns the error that says how to continue.
+    /// Ends the run, unlocks its nodes and returns the error that says how to recover again. That
+    /// recovery starts from this run's snapshot if no remaining voter has the restored data.
     async fn close_without_quorum(&mut self, list: &[ListedMember]) -> Result<ShownError, Failure> {
         let (mut waiting, mut has_voter_with_new_data) = (Vec::new(), false);
         for (position, node) in self.reached_nodes() {
@@ -152,8 +155,8 @@ impl Recovery {
         Ok(error)
     }
 
-    /// Leaves a member that has not joined with neither its old data nor settings that could create
-    /// a cluster. It keeps failing to start until it is added.
+    /// Sets aside the data of a member that has not joined, and configures it to join, so that it
+    /// cannot create a cluster. It keeps failing to start until it is added.
     async fn leave_waiting(&self, position: usize) -> Result<(), Failure> {
         let member = &self.members[position];
         let (node, _) = member.node_and_workspace()?;

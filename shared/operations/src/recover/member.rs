@@ -134,6 +134,7 @@ impl Member {
             self.unreachable_reason = Some(error.message().to_owned());
         }
         let machine = machine.and_then(Result::ok);
+        // The recovery will be refused, so open only what is needed to print that procedure.
         if distributions::has_own_procedure(request.observation) {
             if let Some(node) = &discovered {
                 self.server = distributions::read_server(node, request.target, stamp).await;
@@ -149,7 +150,7 @@ impl Member {
         let container = request.process.filter(|process| {
             process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
         });
-        // Every other way to a node needs the API server, which does not work without a quorum.
+        // Without a machine or a Docker engine, only the API server is left, and it needs a quorum.
         let address = match (&machine, container) {
             (Some(machine), _) => machine.name().to_owned(),
             (None, Some(container)) => container.seen_on.clone(),
@@ -170,6 +171,7 @@ impl Member {
             }
         };
         let view = manager.observe().await?;
+        // The node has no etcd, and no set-aside container from which to re-create one.
         if view.runtime == RuntimeState::Absent && view.set_aside_definition.is_none() {
             self.unreachable_reason = Some(view.runtime_text);
             return Ok(());
@@ -238,7 +240,7 @@ impl Member {
         pairs.collect::<Vec<_>>().join(",")
     }
 
-    /// The hosts that it advertises and the addresses of its machine, if its node was reached.
+    /// The member's advertised peer hosts and its machine's addresses. Empty without such a host.
     pub fn addresses(&self) -> Vec<String> {
         let node = self.node.iter();
         let urls = node.flat_map(|node| node.view.settings.urls("initial-advertise-peer-urls"));

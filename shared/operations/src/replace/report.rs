@@ -14,7 +14,7 @@ use super::start::start;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
 
 impl Replacement {
-    /// Builds the summary to confirm, with the failures tolerated before, during and after the run.
+    /// Builds the plan's summary, with the member failures tolerated before, during and afterwards.
     pub(super) fn describe_plan(&self) -> Summary {
         let (state, candidate, join_settings) = (&self.state, self.candidate(), self.new_start());
         let (view, name) = (&state.node, &state.target.name);
@@ -86,7 +86,7 @@ impl Replacement {
         }
     }
 
-    /// Describes the first step, and warns that unread settings may hide `--force-new-cluster`.
+    /// Describes the `Observe` step, and warns that unread settings may hide `--force-new-cluster`.
     pub(super) fn describe_checks(&self) -> String {
         let place = &self.state.node.place;
         let effect = format!("Check every member and {place}. This changes nothing.");

@@ -50,7 +50,7 @@ impl Step<Replacement> for Verify {
                 context.warn(&format!("member {name} is still unhealthy: {reason}"));
             }
         }
-        // The next member of a recovery need not wait for this node. The recovery waits for all of them.
+        // A rejoin is part of a recovery, which itself waits for all nodes to become ready.
         if replacement.is_rejoin {
             return Ok(());
         }
@@ -63,6 +63,7 @@ impl Step<Replacement> for Verify {
     }
 }
 
+/// Polls until [`verification_error`] finds nothing, and disarms the alarms of removed members.
 async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
     let progress = replacement.context.progress("checking the members", None);
     engine::poll(replacement, VERIFY_TIMEOUT_SECONDS, async |replacement| {

@@ -88,8 +88,8 @@ pub async fn open(
     let mut has_certificate = access.tls.cert.is_some() || is_plain_http;
     let mut read_error = None;
     if !has_certificate && etcd.placement != Placement::External {
-        // Start etcdctl now, so that its answers are ready if no certificate can be read. etcdctl
-        // cannot take a login, and a repair would start a helper pod instead.
+        // Start etcdctl now, so that its answers are ready if no certificate can be read. Skip it
+        // with an etcd password, which it cannot be given, and in a repair, which has a helper pod.
         if settings.via.is_none() && settings.login.is_none() && !settings.is_repair {
             etcdctl.start_probes();
         }
@@ -197,8 +197,8 @@ fn with_etcdctl(
     Ok(access)
 }
 
-/// Adds a note if there is no client certificate. Without a CA or a password it also skips
-/// verification: no secret is sent, and the server's error is more useful than one about an unknown CA.
+/// Adds a note if there is no client certificate. With neither a CA nor a password, it also skips
+/// TLS verification: no secret is sent, and the server's error says more than "unknown CA".
 fn note_missing_certificate(
     mut access: ApiAccess,
     settings: &Settings,
@@ -240,7 +240,7 @@ async fn read_certificate<'a>(
         })
         .collect();
     let (mut candidates, mut source_pods, mut first_error) = (Vec::new(), Vec::new(), None);
-    // One node's files may be broken, so read until a second pod has a valid certificate's CA.
+    // One node's files may be wrong, so read until a certificate is valid and two pods have its CA.
     while !client_certificate::is_confirmed(&candidates)
         && let Some((answer, pod)) = reads.next().await
     {

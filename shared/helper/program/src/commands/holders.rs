@@ -30,6 +30,7 @@ pub fn run(args: Command) -> i32 {
     }
 }
 
+/// Returns the number of holders before any was killed. Fails with `BUSY` if one does not exit.
 fn holders(args: Command) -> Result<u64> {
     let should_kill = args.flag(c"--end");
     let found = count_holders(args, should_kill)?;
@@ -54,7 +55,7 @@ fn count_holders(args: Command, should_kill: bool) -> Result<u64> {
     while let Some(entry) = entries.next() {
         let entry = entry?;
         let name = entry.file_name();
-        let pid = files::parse_number(name, 10).and_then(|pid| i32::try_from(pid).ok());
+        let pid = files::parse_number(name, /* radix */ 10).and_then(|pid| i32::try_from(pid).ok());
         let Some(pid) = pid.and_then(Pid::from_raw) else {
             continue;
         };

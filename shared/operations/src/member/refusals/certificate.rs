@@ -27,7 +27,7 @@ pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
     Some(Refusal::new(
         RefusalId::CertificateAddress,
         format!("the certificate of {name} is not valid: {why}"),
-        &*state.node.terms.certificates,
+        /* remedy */ &*state.node.terms.certificates,
     ))
 }
 
@@ -42,7 +42,7 @@ fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Opt
     } else {
         &survivor.client_tls
     };
-    // Give up unless our CA verified a healthy member on the same port, because it may be the wrong CA.
+    // The CA in use may be the wrong one. Trust it only if it verified a healthy member's port.
     tls.value()?.verified.as_ref().ok()?;
     let chain = Vec::from_iter(certificate.chain.iter().cloned().map(CertificateDer::from));
     let (leaf, intermediates) = chain.split_first()?;

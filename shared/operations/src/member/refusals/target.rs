@@ -57,7 +57,7 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
     Some(Refusal::new(RefusalId::NotTheMember, sentence, remedy))
 }
 
-/// Whether this run has locked the node, and so passed these checks before it changed anything.
+/// Whether the operation being resumed holds the node's lock file, and so passed these checks.
 fn was_checked_by_this_run(state: &ReplacementState) -> bool {
     let lock = state.node.lock.as_ref().zip(state.unfinished_run.as_ref());
     lock.is_some_and(|(lock, earlier)| lock.run == earlier.run)
@@ -86,7 +86,7 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
         InitialPeers::None => {}
     }
     let token = node.settings.get("initial-cluster-token");
-    let token = token.unwrap_or("etcd-cluster");
+    let token = token.unwrap_or(/* etcd's default */ "etcd-cluster");
     let processes = view.listed().flat_map(|(_, m)| &m.observed.process);
     let tokens = Vec::from_iter(processes.filter_map(|p| Some(bootstrap_ids(&p.config)?.token)));
     if !tokens.is_empty() && tokens.iter().all(|other| other != token) {

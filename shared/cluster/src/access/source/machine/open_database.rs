@@ -14,7 +14,7 @@ use super::process::read_server;
 
 /// The kernel appends this to the path of a file that was deleted.
 const DELETED: &str = " (deleted)";
-/// etcd renames a snapshot from the leader over its database, and maps it directly afterwards.
+/// The time allowed for etcd to rename a snapshot from the leader over its database and map it.
 const SWAP_TIME: Duration = Duration::from_millis(500);
 
 pub(super) struct Displaced {
@@ -39,6 +39,7 @@ pub(super) async fn find_displaced(machine: &dyn Machine) -> Vec<Displaced> {
     found.into_iter().flatten().collect()
 }
 
+/// Returns the process's database if it is displaced. `None` if it is in place or unreadable.
 async fn check_process(machine: &dyn Machine, pid: u32) -> Option<Displaced> {
     let file = format!("/proc/{pid}/maps");
     let (server, maps) = tokio::join!(read_server(machine, pid), machine.read_text(&file));
