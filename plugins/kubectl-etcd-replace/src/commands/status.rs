@@ -72,6 +72,13 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
         printer.data("no run that was started on this machine is unfinished");
     } else {
         show::print_runs(printer, &unfinished);
+        for run in &unfinished {
+            let id = base::shell::quote(&run.run);
+            let title = run.title();
+            printer.note(&format!(
+                "If {title} is no longer running, resume it:\n  kubectl etcd-replace resume {id}"
+            ));
+        }
     }
     match (lock, lock_error) {
         (Some(holder), _) => printer.data(&format!(

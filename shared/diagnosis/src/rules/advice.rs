@@ -24,7 +24,10 @@ impl<'a> ClusterView<'a> {
         mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
+        // The settings of a cluster's first member name no peer, but the peers' settings name it.
+        let is_removed_peer = member.was_removed() && self.is_related(member);
         let is_unrelated = member.listed().is_none()
+            && !is_removed_peer
             && !self.is_former_member(member)
             && !self.runs_separate_cluster(member)
             && self.reason_to_join(member).is_none();
@@ -212,7 +215,26 @@ impl<'a> ClusterView<'a> {
         if self.needs_ssh(member) {
             return self.commands().over_ssh(command);
         }
-        self.commands().with_access_flags(command)
+        let command = self.commands().with_access_flags(command);
+        match self.unnamed_ssh_destination(member) {
+            Some(destination) => format!("{command} --ssh {}", quote(destination)),
+            None => command,
+        }
+    }
+
+    /// The ssh destination of an unlisted member that the user did not name. This check found its
+    /// node, but a later command may not, once the member list has changed.
+    fn unnamed_ssh_destination<'m>(&self, member: &MemberView<'m>) -> Option<&'m str> {
+        let (access, process) = (&self.observation.access, member.observed.process.as_ref()?);
+        let destination = process.seen_on.strip_prefix("ssh://")?;
+        // A pattern such as `{address}` names every node.
+        let names_node = |flag: &String| {
+            flag.contains('{') || flag.trim_end_matches('\'').ends_with(destination)
+        };
+        let mut flags = access.flags.iter();
+        // A first `--ssh` flag would replace the destinations in the context's settings file.
+        let has_ssh_flag = flags.clone().any(|flag| flag.starts_with("--ssh "));
+        (member.listed().is_none() && has_ssh_flag && !flags.any(names_node)).then_some(destination)
     }
 
     /// Whether a repair needs `--ssh`, because the current access method cannot act on the node.

@@ -73,7 +73,11 @@ impl Recovery {
         }
         let evidence = self.evidence()?;
         plan.candidates.clone_from(&evidence.candidates);
-        plan.cluster_id = evidence.candidates.iter().find_map(|m| m.cluster_id);
+        let (candidates, requested) = (evidence.candidates.iter(), &self.record.choices.source);
+        let requested = candidates
+            .clone()
+            .filter(|m| Some(&m.name) == requested.as_ref());
+        plan.cluster_id = requested.chain(candidates).find_map(|m| m.cluster_id);
         self.check_locks()?;
         self.check_quorum_is_lost(Some(&evidence))?;
         self.check_members_can_start()?;

@@ -47,6 +47,7 @@ impl Replacement {
 
     /// Restores the old member after a refusal. Returns false if that is impossible or unsafe.
     pub(super) async fn restore_if_listed(&mut self) -> Result<bool, Failure> {
+        // A rejoin is part of a recovery, whose members must never start with their old data.
         if self.is_rejoin || self.restart_hazard().is_some() {
             return Ok(false);
         }
@@ -77,6 +78,7 @@ impl Replacement {
         self.observe_uncached(/* with_hashes */ true).await?;
         let name = self.state.target.name.clone();
         if self.can_restore() {
+            // `Withdrawn` is the outcome of any run that ends with the member stopped.
             if let Some(hazard) = self.restart_hazard() {
                 return Ok((Outcome::Withdrawn, format!("withdrawn: {hazard}")));
             }
