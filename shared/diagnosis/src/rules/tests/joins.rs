@@ -154,7 +154,8 @@ fn an_unstarted_entry_is_finished_or_cancelled() {
 
 #[test]
 fn an_unlisted_node_with_unknown_data_is_not_joined() {
-    for (is_empty, expected) in [(true, &[REPLACE_COMMAND][..]), (false, &[])] {
+    let command = format!("{REPLACE_COMMAND} --ssh root@10.0.0.3");
+    for (is_empty, expected) in [(true, &[command][..]), (false, &[])] {
         let mut observation = with_stopped_member(is_empty);
         member_mut(&mut observation, 3).listed = None;
         assert_eq!(advice(observation), expected);
