@@ -16,6 +16,7 @@ pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
     let mut findings = merge_by_cause(&view, view.check_all());
     for finding in &mut findings {
+        defer_to_recovery(&mut finding.remedy, &view);
         add_caveats(&mut finding.remedy, &observation);
     }
     let verdict = verdict_of(&view, &findings);
@@ -88,6 +89,24 @@ impl ClusterView<'_> {
             (family.check)(self, &mut findings);
         }
         findings
+    }
+}
+
+/// Replaces a repair with `resume` while a recovery is unfinished, because its locks refuse the repair.
+fn defer_to_recovery(remedy: &mut Remedy, view: &ClusterView<'_>) {
+    let is_repair = |command: &String| {
+        let arguments = command.strip_prefix("kubectl etcd-replace ");
+        let verb = arguments.and_then(|arguments| arguments.split(' ').next());
+        matches!(verb, Some("node" | "plan" | "remove" | "recover"))
+    };
+    if let Some(run) = view.observation.unfinished_recovery()
+        && remedy.all_commands().any(is_repair)
+    {
+        *remedy = Remedy::new(
+            "A recovery is not finished. Unless it is still running, resume it on the machine that \
+             started it. Do not start any member yourself.",
+            [view.commands().resume_command(run)],
+        );
     }
 }
 

@@ -2,7 +2,7 @@
 
 //! Writes the one-sentence summary at the top of a health report.
 
-use crate::model::{Finding, Severity, Verdict};
+use crate::model::{Finding, Severity, Subject, Verdict};
 use crate::view::labels;
 
 use super::family::identity;
@@ -76,7 +76,13 @@ fn degraded_summary(view: &ClusterView<'_>, findings: &[Finding]) -> String {
     }
     let tolerance = tolerance_text(view);
     if parts.is_empty() {
-        let worst = findings.first().map_or("", |f| f.title.as_str());
+        let worst = findings.first().map_or_else(String::new, |finding| {
+            match &finding.subject {
+                // The summary has no heading that says which member is meant.
+                Subject::Member { name, .. } => finding.title.replace("this member", name),
+                _ => finding.title.clone(),
+            }
+        });
         return format!("all voting members respond, but {worst}; {tolerance}");
     }
     format!(
