@@ -150,6 +150,10 @@ impl Options {
         self.append_flags(command, [self.helper_flag()])
     }
 
+    pub fn abandon_command(&self, run: &str) -> String {
+        self.command(&format!("rollback {} --abandon", quote(run)))
+    }
+
     pub fn cleanup_command(&self, member: &str) -> String {
         let command = format!("kubectl etcd-replace cleanup {}", quote(member));
         self.append_flags(command, [self.aside_flag(), self.helper_flag()])

@@ -9,7 +9,7 @@ use cli::output::Printer;
 use cluster::access::{self, args::AccessArgs};
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::{Run, load_runs, runs_directory};
-use engine::{Cluster, NetworkBackend};
+use engine::{Cluster, NetworkBackend, Options};
 use node::view::LockHolder;
 use serde::Serialize;
 
@@ -55,7 +55,12 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
         Ok(holder) => (holder, None),
         Err(error) if error.kind() == Kind::Interrupted => return Err(error),
         // Fail if the user's access flags reach no member, because the flags may be wrong.
-        Err(error) if args.access.any_given() && !is_outage_expected => return Err(error),
+        Err(error) if args.access.any_given() && !is_outage_expected => {
+            if args.output == Format::Text && !unfinished.is_empty() {
+                print_unfinished(printer, &unfinished);
+            }
+            return Err(error);
+        }
         Err(error) => (None, Some(error.message().to_owned())),
     };
     if args.output != Format::Text {
@@ -71,14 +76,7 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
     if unfinished.is_empty() {
         printer.data("no run that was started on this machine is unfinished");
     } else {
-        show::print_runs(printer, &unfinished);
-        for run in &unfinished {
-            let id = base::shell::quote(&run.run);
-            let title = run.title();
-            printer.note(&format!(
-                "If {title} is no longer running, resume it:\n  kubectl etcd-replace resume {id}"
-            ));
-        }
+        print_unfinished(printer, &unfinished);
     }
     match (lock, lock_error) {
         (Some(holder), _) => printer.data(&format!(
@@ -89,6 +87,21 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
         (None, None) => printer.data("nobody holds the cluster's lock"),
     }
     Ok(exit::DONE)
+}
+
+fn print_unfinished(printer: Printer, runs: &[Run]) {
+    show::print_runs(printer, runs);
+    for run in runs {
+        // The run may belong to another cluster than the one that this command's flags reach.
+        let options = Options {
+            access_flags: run.access_flags.clone(),
+            ..Options::default()
+        };
+        let (title, command) = (run.title(), options.resume_command(&run.run));
+        printer.note(&format!(
+            "If {title} is no longer running, resume it:\n  {command}"
+        ));
+    }
 }
 
 async fn read_lock_holder(args: &StatusArgs) -> Result<Option<LockHolder>, ShownError> {

@@ -2,14 +2,15 @@
 
 //! Finds the unfinished run for `resume` and `rollback`.
 
-use base::error::ShownError;
+use base::error::{Kind, ShownError};
 use clap::Parser;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
-use engine::journal::{Run, load_runs};
+use engine::journal::{Run, is_in_use, load_runs};
 use operations::{Continuation, Unfinished};
 
 use crate::args::environment;
+use crate::exit;
 
 /// Continues a run with the flags that it was started with, unless others are given.
 pub async fn continue_run(
@@ -35,21 +36,60 @@ pub async fn continue_run(
     let name = name
         .or(run.as_ref().map(Run::resume_name))
         .unwrap_or_default();
-    let environment = environment(options, access, printer)?;
-    Unfinished {
+    let environment = environment(options.clone(), access, printer)?;
+    let unfinished = Unfinished {
         name,
         run: run.as_ref(),
         destroyed,
+    };
+    let result = unfinished
+        .resume_or_roll_back(environment, continuation)
+        .await;
+    let Some(advice) = run.and_then(|run| abandon_advice(&run.run, &options)) else {
+        return result;
+    };
+    match result {
+        Ok(exit::FAILED | exit::REFUSED) => printer.note(&advice),
+        Err(error) if error.kind() != Kind::Interrupted => return Err(error.with_hint(advice)),
+        _ => {}
     }
-    .resume_or_roll_back(environment, continuation)
-    .await
+    result
+}
+
+/// Says how to abandon the run `id`, if it is still unfinished and no other process executes it.
+fn abandon_advice(id: &str, options: &engine::Options) -> Option<String> {
+    select_run(load_runs(&options.runs_dir).ok()?, Some(id)).ok()??;
+    (!is_in_use(&options.runs_dir, id).ok()?).then(|| {
+        format!(
+            "If the run can be neither resumed nor rolled back, for example because members were \
+             wiped or restored since, abandon it:\n  {}",
+            options.abandon_command(id)
+        )
+    })
+}
+
+/// Closes the run called `name` without undoing it.
+pub async fn abandon(
+    name: &str,
+    mut environment: engine::Environment,
+    yes: bool,
+) -> Result<u8, ShownError> {
+    let options = &mut environment.options;
+    let run = select_run(load_runs(&options.runs_dir)?, Some(name))?.ok_or_else(|| {
+        ShownError::usage(format!("this machine has no unfinished run \"{name}\""))
+            .with_hint("`kubectl etcd-replace history` lists the runs")
+    })?;
+    if options.access_flags.is_empty() {
+        options.access_flags.clone_from(&run.access_flags);
+    }
+    engine::command::abandon(environment.context(environment.cluster(), run), yes).await
 }
 
 /// Selects the unfinished run. Returns `None` if it may have been started on another machine.
 fn select_run(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, ShownError> {
     runs.retain(|run| {
         name.map_or(run.is_unfinished(), |name| {
-            run.is_unfinished_with_name(name)
+            run.is_unfinished_with_name(name) || run.is_abandoned_with_id(name)
         })
     });
     if runs.len() > 1 {

@@ -146,6 +146,8 @@ pub enum Outcome {
     Withdrawn,
     /// There was nothing to roll back, because a voter has taken the old member's place.
     Overtaken,
+    /// The user closed the run without undoing anything. It can still be resumed by its id.
+    Abandoned,
 }
 
 impl std::fmt::Display for Outcome {
@@ -162,6 +164,7 @@ impl std::fmt::Display for Outcome {
             Self::RolledBack => "rolled back",
             Self::Withdrawn => "withdrawn",
             Self::Overtaken => "overtaken",
+            Self::Abandoned => "abandoned",
         })
     }
 }

@@ -166,12 +166,7 @@ impl Recovery {
         if earlier_run.as_ref().is_none_or(Run::is_unfinished) {
             self.context.run_mut().snapshot = Some(self.recovered_data()?.snapshot.clone());
             let (node, _) = self.members[position].node_and_workspace()?;
-            if !self.has_locked(node) && !self.has_new_data(node) {
-                let place = &node.view.place;
-                return Err(Failure::failed(format!(
-                    "{place} is no longer locked by this recovery"
-                )));
-            }
+            self.check_may_join(position).await?;
             let cluster = self.observe_new_cluster().await?;
             if earlier_run.is_none() && !self.has_new_data(node) {
                 node.manager.stop().await?;

@@ -53,6 +53,7 @@ impl Recovery {
             .add_members(recovery.record.members.clone())
             .await?;
         recovery.check_destroyed(destroyed)?;
+        recovery.check_not_superseded()?;
         Ok(recovery)
     }
 

@@ -95,7 +95,24 @@ impl Operation for Recovery {
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
+        // `undo` changes only the nodes that this run still locks.
+        let unlocked: Vec<_> = self
+            .reached_nodes()
+            .filter(|(_, node)| self.record.step > StepId::Lock && !self.has_locked(node))
+            .map(|(position, _)| &self.members[position])
+            .filter(|member| member.record.address.is_some())
+            .map(|member| member.name().to_owned())
+            .collect();
         self.undo_as_requested().await?;
+        if !unlocked.is_empty() {
+            let sentence = format!(
+                "withdrawn: this recovery had lost its lock on {}, so it did not start etcd there. \
+                 Check the cluster:\n  {}",
+                unlocked.join(", "),
+                self.context.options.health_command()
+            );
+            return Ok((Outcome::Withdrawn, sentence));
+        }
         let mut saved = (0..self.members.len()).filter_map(|it| self.saved_definition(it).ok()?);
         let sentence = match saved.any(|definition| definition.had_displaced_data) {
             true => "rolled back, except for the data that was deleted or moved before this run",

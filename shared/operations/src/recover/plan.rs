@@ -93,6 +93,8 @@ impl Recovery {
             source => self.check_unreached_are_silent().await.and(source)?,
         };
         plan.source = Some(self.describe_source(source));
+        let source_cluster = source.log.and_then(|it| evidence.candidates[it].cluster_id);
+        plan.cluster_id = source_cluster.or(plan.cluster_id);
         plan.loss = Some(evidence.loss(source, /* replayed */ None));
         self.record.first = self.choose_first_member(source)?;
         let first = self.first_member();

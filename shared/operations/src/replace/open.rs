@@ -89,8 +89,11 @@ impl LocatedMember {
         name: &str,
         takes_over: bool,
     ) -> Result<Self, ShownError> {
-        let runs = environment.unfinished_runs(Kind::Node)?;
-        let same_name = || runs.iter().filter(|run| run.is_unfinished_with_name(name));
+        let is_named =
+            |run: &Run| run.is_unfinished_with_name(name) || run.is_abandoned_with_id(name);
+        let mut runs = load_runs(&environment.options.runs_dir)?;
+        runs.retain(|run| run.operation == Kind::Node && (run.is_unfinished() || is_named(run)));
+        let same_name = || runs.iter().filter(|run| is_named(run));
         same_name().for_each(|run| environment.add_ssh_destination_of(run));
         let cluster = environment.cluster();
         let resumed_run = same_name().find(|_| takes_over);
