@@ -50,9 +50,9 @@ pub fn kubectl_with(flags: &[String], words: &str) -> String {
     format!("kubectl {flags}{words}")
 }
 
-/// Returns the flags that `known` maps to another program's names, with their values.
+/// Returns the flags that `mapping` maps to another program's names, with their values.
 /// A value follows `=` or a space within the same element of `flags`, or is the next element.
-fn translate_flags<'k>(flags: &[String], known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
+fn translate_flags<'k>(flags: &[String], mapping: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
     let mut translated: Vec<(&str, String)> = Vec::new();
     let mut awaits_value = false;
     for word in flags {
@@ -64,7 +64,7 @@ fn translate_flags<'k>(flags: &[String], known: &[(&str, &'k str)]) -> Vec<(&'k 
             continue;
         }
         let (name, value) = word.split_once(['=', ' ']).unwrap_or((word, ""));
-        let theirs = known.iter().find(|(ours, _)| *ours == name);
+        let theirs = mapping.iter().find(|(ours, _)| *ours == name);
         awaits_value = theirs.is_some() && value.is_empty();
         translated.extend(theirs.map(|(_, theirs)| (*theirs, value.to_owned())));
     }
@@ -168,12 +168,12 @@ impl Commands<'_> {
     /// Returns the ssh destination of `host`, with the user and port that reached another node.
     fn ssh_destination(&self, host: &str) -> String {
         let mut processes = self.0.members.iter().filter_map(|m| m.process.as_ref());
-        let other = processes.find_map(|it| self.ssh_host(it)?.strip_prefix("ssh://"));
-        let Some(other) = other.filter(|_| !host.starts_with("ssh://")) else {
+        let login = processes.find_map(|it| self.ssh_host(it)?.strip_prefix("ssh://"));
+        let Some(login) = login.filter(|_| !host.starts_with("ssh://")) else {
             return host.to_owned();
         };
-        let user = other.rfind('@').map_or("", |end| &other[..=end]);
-        match other.rsplit_once(':').map(|(_, port)| port.parse::<u16>()) {
+        let user = login.rfind('@').map_or("", |end| &login[..=end]);
+        match login.rsplit_once(':').map(|(_, port)| port.parse::<u16>()) {
             Some(Ok(port)) => format!("ssh://{user}{}:{port}", bracket_ipv6(host)),
             _ => format!("{user}{host}"),
         }
@@ -186,27 +186,28 @@ impl Commands<'_> {
     }
 
     /// Whether the process was found in a node's files, not through the Kubernetes API.
-    fn is_on_host(&self, process: &ProcessObservation) -> bool {
+    fn is_from_node(&self, process: &ProcessObservation) -> bool {
         process.seen_on == THIS_MACHINE || self.ssh_host(process).is_some()
     }
 
     /// Like `on_node`, for the machine of `process`. It uses ssh only if `--ssh` found the process.
-    fn on_host(&self, process: &ProcessObservation, command: &str) -> String {
+    fn on_node_of(&self, process: &ProcessObservation, command: &str) -> String {
         self.on_node(self.ssh_host(process), command)
     }
 
     fn systemd(&self, process: &ProcessObservation, command: &str) -> String {
-        self.on_host(process, &format!("{command} {}", quote(&process.name)))
+        self.on_node_of(process, &format!("{command} {}", quote(&process.name)))
     }
 
     /// Returns the command that shows the last 100 lines of the process's log.
     pub(crate) fn log_command(&self, process: &ProcessObservation) -> String {
         // A process that was found through local files has no engine or API server to ask.
         let file = process.log.value().map(|log| log.source.as_str());
-        if let Some(file) = file.filter(|file| self.is_on_host(process) && file.starts_with('/')) {
+        if let Some(file) = file.filter(|file| self.is_from_node(process) && file.starts_with('/'))
+        {
             // Over ssh, the source also names the machine.
             let file = file.split(" on ssh://").next().unwrap_or(file);
-            return self.on_host(process, &format!("tail --lines 100 {}", quote(file)));
+            return self.on_node_of(process, &format!("tail --lines 100 {}", quote(file)));
         }
         match process.kind {
             ProcessKind::DockerContainer => self.docker(process, "logs --tail 100"),
@@ -223,7 +224,7 @@ impl Commands<'_> {
                     "logs --namespace {namespace} {pod}{previous} --tail 100"
                 ))
             }
-            ProcessKind::LocalProcess => self.on_host(
+            ProcessKind::LocalProcess => self.on_node_of(
                 process,
                 &format!("journalctl --unit {} --lines 100", quote(&process.name)),
             ),
@@ -279,8 +280,8 @@ impl Commands<'_> {
     pub(crate) fn inspect_command(&self, process: &ProcessObservation) -> String {
         match process.kind {
             ProcessKind::DockerContainer => self.docker(process, "inspect"),
-            ProcessKind::Pod if self.is_on_host(process) => {
-                self.on_host(process, "crictl ps --all --name etcd")
+            ProcessKind::Pod if self.is_from_node(process) => {
+                self.on_node_of(process, "crictl ps --all --name etcd")
             }
             ProcessKind::Pod => {
                 let (namespace, pod) = split_pod_name(&process.name);
@@ -344,7 +345,7 @@ impl Commands<'_> {
                     ""
                 };
                 let flags = format!("{endpoint_flag}{user_flag}{}", certificate_flags(process));
-                self.on_host(process, &format!("{enter}etcdctl {flags}{arguments}"))
+                self.on_node_of(process, &format!("{enter}etcdctl {flags}{arguments}"))
             }
             Some(process) => {
                 let (namespace, pod) = split_pod_name(&process.name);
@@ -400,7 +401,7 @@ impl Commands<'_> {
             return Vec::new();
         };
         let file = local_path.file_name().unwrap_or_default().to_string_lossy();
-        let (file, to) = (quote(&file), quote(&local_path.to_string_lossy()));
+        let (file, output) = (quote(&file), quote(&local_path.to_string_lossy()));
         let folder = local_path
             .parent()
             .filter(|folder| !folder.as_os_str().is_empty());
@@ -411,11 +412,11 @@ impl Commands<'_> {
             Some(process) => {
                 let remote_path = format!("{}/{file}", writable_directory(process));
                 commands.push(self.save_command(member, &remote_path));
-                commands.extend(self.fetch_commands(member, process, &remote_path, &to));
+                commands.extend(self.fetch_commands(member, process, &remote_path, &output));
             }
-            None => commands.push(self.local_etcdctl(member, &format!("snapshot save {to}"))),
+            None => commands.push(self.local_etcdctl(member, &format!("snapshot save {output}"))),
         }
-        commands.push(format!("kubectl etcd-health db {to}"));
+        commands.push(format!("kubectl etcd-health db {output}"));
         commands
     }
 
@@ -426,18 +427,21 @@ impl Commands<'_> {
         member: &MemberObservation,
         process: &ProcessObservation,
         remote_path: &str,
-        to: &str,
+        output: &str,
     ) -> Vec<String> {
         if process.kind == ProcessKind::DockerContainer && self.ssh_host(process).is_some() {
             let file = format!("{}:{remote_path}", process.name);
             let read = self.run_docker(process, &format!("cp {file} -"));
             let empty = self.run_docker(process, &format!("cp $(mktemp) {file}"));
-            return vec![format!("(umask 077; {read} | tar -xOf - > {to})"), empty];
+            return vec![
+                format!("(umask 077; {read} | tar -xOf - > {output})"),
+                empty,
+            ];
         }
         if process.kind == ProcessKind::DockerContainer {
             let (docker, name) = (self.docker_client(process), &process.name);
             return vec![
-                format!("{docker} cp {name}:{remote_path} {to}"),
+                format!("{docker} cp {name}:{remote_path} {output}"),
                 format!(
                     "empty=$(mktemp) && {docker} cp \"$empty\" {name}:{remote_path} && rm \"$empty\""
                 ),
@@ -448,7 +452,7 @@ impl Commands<'_> {
         let read = self.on_node(node, &format!("cat {remote_path}"));
         let remove = self.on_node(node, &format!("rm {remote_path}"));
         // The snapshot holds every Secret.
-        vec![format!("(umask 077; {read} > {to})"), remove]
+        vec![format!("(umask 077; {read} > {output})"), remove]
     }
 
     /// Saves a snapshot as root, because etcd's user may only be able to write to its data.
@@ -477,8 +481,8 @@ impl Commands<'_> {
     }
 
     /// Translates the access flags that another program supports to its names, with their values.
-    fn flags_for<'k>(&self, known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
-        translate_flags(&self.0.access.flags, known)
+    fn flags_for<'k>(&self, mapping: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
+        translate_flags(&self.0.access.flags, mapping)
     }
 
     /// `docker [-H ENGINE] VERB NAME`.
@@ -489,7 +493,7 @@ impl Commands<'_> {
     /// Builds `docker ARGUMENTS` for the engine that runs `process`.
     fn run_docker(&self, process: &ProcessObservation, arguments: &str) -> String {
         match self.ssh_host(process) {
-            Some(_) => self.on_host(process, &format!("docker {arguments}")),
+            Some(_) => self.on_node_of(process, &format!("docker {arguments}")),
             None => format!("{} {arguments}", self.docker_client(process)),
         }
     }

@@ -16,7 +16,7 @@ use crate::view::{ClusterView, MemberView, Target, labels};
 const USUAL_BYTES_PER_SECOND: u64 = 50_000_000;
 const SLOW_BYTES_PER_SECOND: u64 = 20_000_000;
 /// How long kubeadm's liveness probe tolerates a pause: 8 failures, 10 s apart, and a 15 s timeout.
-const PROBE_SECONDS: u64 = 95;
+const LIVENESS_SECONDS: u64 = 95;
 /// A Kubernetes controller exits if it cannot renew its lease in this time. k3s runs the controllers
 /// and etcd in one process (k3s#2615).
 const LEASE_SECONDS: u64 = 10;
@@ -81,7 +81,7 @@ impl MemberView<'_> {
     pub fn defrag_may_outlast_probe(&self) -> bool {
         let process = self.observed.process.as_ref();
         let has_probe = process.is_none_or(|process| process.is_kubelet_managed());
-        has_probe && self.bytes_in_use() / SLOW_BYTES_PER_SECOND >= PROBE_SECONDS
+        has_probe && self.bytes_in_use() / SLOW_BYTES_PER_SECOND >= LIVENESS_SECONDS
     }
 }
 

@@ -25,9 +25,9 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
         return Ok(parts.join("\n"));
     }
     let mut error = ShownError::usage(format!("there is no finding or refusal with the id {id:?}"));
-    let near = similar_ids(id, &all_ids()?);
-    if !near.is_empty() {
-        error = error.caused_by(format!("similar ids: {}", near.join(", ")));
+    let similar = similar_ids(id, &all_ids()?);
+    if !similar.is_empty() {
+        error = error.caused_by(format!("similar ids: {}", similar.join(", ")));
     }
     Err(error.with_hint("list all of them with `kubectl etcd-health explain --list`"))
 }
@@ -97,11 +97,11 @@ fn rule_text((family, entry): (&str, &Rule)) -> String {
 fn similar_ids(id: &str, all: &[String]) -> Vec<String> {
     let words: Vec<&str> = id.split('-').filter(|word| word.len() > 1).collect();
     let shared_words = |other: &str| words.iter().filter(|word| other.contains(**word)).count();
-    let mut near = all.to_vec();
-    near.retain(|other| shared_words(other) > 0);
-    near.sort_by_key(|other| (std::cmp::Reverse(shared_words(other)), other.clone()));
-    near.truncate(5);
-    near
+    let mut similar = all.to_vec();
+    similar.retain(|other| shared_words(other) > 0);
+    similar.sort_by_key(|other| (std::cmp::Reverse(shared_words(other)), other.clone()));
+    similar.truncate(5);
+    similar
 }
 
 #[cfg(test)]

@@ -86,10 +86,10 @@ impl MemberView<'_> {
         })
     }
 
-    /// Whether the database would still fill 90% of its quota if `share` (0 to 1) of its data were kept.
-    fn stays_full(&self, share: f64) -> bool {
+    /// Whether the database would still fill 90% of its quota if `live_share` (0 to 1) of its data were kept.
+    fn stays_full(&self, live_share: f64) -> bool {
         let quota = self.quota_bytes().filter(|_| !is_quota_guessed(self));
-        quota.is_some_and(|quota| self.bytes_in_use() as f64 * share >= quota as f64 * 0.9)
+        quota.is_some_and(|quota| self.bytes_in_use() as f64 * live_share >= quota as f64 * 0.9)
     }
 
     /// Returns the refusals if the member's database could not grow to `bytes`.
@@ -129,7 +129,7 @@ impl ClusterView<'_> {
     /// Whether to analyse the database's contents, to learn if a defragmentation would end NOSPACE.
     pub fn needs_contents(&self) -> bool {
         self.has_nospace_alarm()
-            && self.voters().any(|it| it.stays_full(/* share */ 1.0))
+            && self.voters().any(|it| it.stays_full(/* live_share */ 1.0))
             && self.defrag_blockers().is_empty()
     }
 
@@ -138,11 +138,11 @@ impl ClusterView<'_> {
         let contents = self.observation.contents.as_ref();
         // Pages are rarely less than a third full. If the current values take less than a third of the
         // space in use, keys have been deleted and a defragmentation may help.
-        let current = contents.and_then(|it| it.current_bytes).unwrap_or(u64::MAX);
+        let live_bytes = contents.and_then(|it| it.current_bytes).unwrap_or(u64::MAX);
         let seems_live =
-            |it: &MemberView<'_>| it.was_just_compacted() && current > it.bytes_in_use() / 3;
+            |it: &MemberView<'_>| it.was_just_compacted() && live_bytes > it.bytes_in_use() / 3;
         let reason = match contents.and_then(Contents::live_share) {
-            Some(share) if self.voters().any(|it| it.stays_full(share)) => {
+            Some(live_share) if self.voters().any(|it| it.stays_full(live_share)) => {
                 "Current values fill the quota, so a defragmentation is not enough."
             }
             None if self.voters().any(|it| it.stays_full(1.0) && seems_live(it)) => {
@@ -189,7 +189,7 @@ impl ClusterView<'_> {
     /// Advises raising the quota and then deleting data. The text starts with `reason`.
     fn full_quota_remedy(&self, reason: &str, contents: Option<&Contents>) -> Remedy {
         let bytes = self.suggested_quota();
-        let (raise, command) = match self.quota_owner() {
+        let (raise, command) = match self.settings_owner() {
             None => (
                 "Raise the quota, which restarts one member at a time and clears any alarm."
                     .to_owned(),
@@ -277,7 +277,7 @@ impl ClusterView<'_> {
     }
 
     /// Returns the distribution if it regenerates etcd's settings, which would undo an edit.
-    fn quota_owner(&self) -> Option<Distribution> {
+    fn settings_owner(&self) -> Option<Distribution> {
         let mut processes = self.voters().filter_map(|it| it.observed.process.as_ref());
         self.observation.distribution().filter(|it| match it {
             Distribution::Kubeadm | Distribution::Etcdadm | Distribution::Rke1 => false,
@@ -306,19 +306,19 @@ impl ClusterView<'_> {
     /// Returns the reason to refuse a quota of `bytes`, in addition to the blockers of a
     /// defragmentation.
     pub fn quota_blocker(&self, bytes: u64) -> Option<Refusal> {
-        let mut pending = self
+        let mut to_change = self
             .voters()
             .filter(|it| it.health.is_healthy() && it.reported_quota() != Some(bytes));
         // There is nothing to refuse if every healthy voter already has this quota.
-        pending.clone().next()?;
-        if let Some(owner) = self.quota_owner() {
+        to_change.clone().next()?;
+        if let Some(owner) = self.settings_owner() {
             let why = format!("{} manages etcd's settings", owner.name());
             return Some(self.cannot_raise_quota(bytes, &why));
         }
         if let Some(refusal) = self.peer_link_refusal() {
             return Some(refusal);
         }
-        let too_small = pending.clone().find_map(|member| {
+        let too_small = to_change.clone().find_map(|member| {
             let (name, used) = (member.label(), member.database_bytes());
             match member.reported_quota().filter(|quota| *quota > bytes) {
                 Some(quota) => Some(format!(
@@ -340,7 +340,7 @@ impl ClusterView<'_> {
             let refusal = Refusal::new(RefusalId::NodeUnreachable, sentence, "Use ssh.");
             return Some(refusal.with_commands([self.quota_command(bytes)]));
         }
-        let name = pending.find(|it| it.reported_quota().is_none())?.label();
+        let name = to_change.find(|it| it.reported_quota().is_none())?.label();
         let why = format!("{name} reports no quota, so a change could not be verified");
         Some(self.cannot_raise_quota(bytes, &why))
     }

@@ -103,13 +103,13 @@ fn refusal_for_first_cause(
         cause.description
     );
     // A precaution exists if the member has no data, and could form an empty cluster if started.
-    let next = match view.repair_precaution(member) {
+    let next_step = match view.repair_precaution(member) {
         Some(_) => {
             "Do not start it afterwards. If only the old error in its log remains, override this refusal."
         }
         None => "Then make sure that the member is started, and check it again.",
     };
-    let mut remedy = format!("{} {next}", cause.remedy);
+    let mut remedy = format!("{} {next_step}", cause.remedy);
     remedy.extend(view.unread_data_warning(member));
     let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
         .with_commands([view.commands().health_command()]);

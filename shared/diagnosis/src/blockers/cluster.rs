@@ -203,9 +203,10 @@ fn corrupt_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
 pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
     // The cluster id is a hash of the first members' ids. If it still matches, no learner ever joined.
     let derived_id = cluster_id(candidate.view.listed().map(|(entry, _)| entry.id));
-    let removes = candidate.removes.is_some() || candidate.also_removed().next().is_some();
-    let may_remove_learner = removes && Some(derived_id) != candidate.view.observation.cluster_id;
-    let defect = |version| match PANICS_AFTER_REMOVAL.fixed_in(version) {
+    let removes_any = candidate.removes.is_some() || candidate.also_removed().next().is_some();
+    let may_remove_learner =
+        removes_any && Some(derived_id) != candidate.view.observation.cluster_id;
+    let defect_in = |version| match PANICS_AFTER_REMOVAL.fixed_in(version) {
         Some(fixed) => Some((RefusalId::Etcd350, version, fixed)),
         None if may_remove_learner => Some((
             RefusalId::UnsafeRemoval,
@@ -214,7 +215,7 @@ pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
         )),
         None => None,
     };
-    let (id, version, fixed) = candidate.survivor_versions().filter_map(defect).min()?;
+    let (id, version, fixed) = candidate.survivor_versions().filter_map(defect_in).min()?;
     let sentence = format!(
         "the cluster runs etcd {version}, which can panic at its next restart after a member is \
          removed"

@@ -75,11 +75,11 @@ impl Candidate<'_> {
     /// The distribution that would undo a replacement by this tool, if any. Never for plain Docker.
     pub fn managed_by(&self) -> Option<Distribution> {
         let process = self.member().and_then(|it| it.observed.process.as_ref());
-        let is_container = process
+        let is_plain_container = process
             .is_some_and(|p| p.kind == ProcessKind::DockerContainer && !p.is_kubelet_managed());
         let distribution = self.view.observation.distribution();
         distribution
-            .filter(|found| !is_container && found.procedures().member_procedures().is_some())
+            .filter(|owner| !is_plain_container && owner.procedures().member_procedures().is_some())
     }
 
     /// Returns the distribution's own replacement procedure, or `None` if `managed_by` finds none.

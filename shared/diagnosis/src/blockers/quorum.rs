@@ -137,10 +137,10 @@ impl ClusterView<'_> {
                     .is_none()
             });
         // A paused member still has its data in memory. Any other may have been wiped.
-        let stopped = down
+        let not_paused = down
             .clone()
             .filter(|m| m.process_state() != ProcessState::Paused);
-        let needs_file_check = stopped.count() > 0;
+        let needs_file_check = not_paused.count() > 0;
         let mut text = match labels(down.clone()).as_str() {
             "" => "Check that the running members can reach each other on their peer ports \
                    (2380)."

@@ -74,7 +74,7 @@ fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (name, urls) = (&entry.name, target.peer_urls.join(","));
     let distribution = candidate.view.observation.distribution();
     // RKE2 and k3s give a member a new name at each join.
-    let is_renamed = distribution.is_some_and(|found| found.is_same_node(name, &target.name));
+    let is_renamed = distribution.is_some_and(|owner| owner.is_same_node(name, &target.name));
     if entry.is_started() && *name != target.name && !is_renamed {
         let sentence = format!(
             "the process at {urls} is named \"{}\", but the member there is \"{name}\"",
@@ -159,11 +159,11 @@ pub(super) fn newer_data_refusal(candidate: &Candidate<'_>) -> Option<Refusal> {
 }
 
 fn invalid_certificate(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let seen = candidate.member()?.observed;
-    let why = [&seen.peer_tls, &seen.client_tls]
+    let observed = candidate.member()?.observed;
+    let why = [&observed.peer_tls, &observed.client_tls]
         .into_iter()
         .find_map(|tls| tls.value()?.verified.as_ref().err())?;
-    let sentence = format!("the certificate of {} is not valid: {why}", seen.label);
+    let sentence = format!("the certificate of {} is not valid: {why}", observed.label);
     let remedy = "Renew it with the tools of your distribution first.";
     let id = RefusalId::CertificateAddress;
     Some(Refusal::new(id, sentence, remedy))

@@ -88,13 +88,13 @@ impl<'a> RemovalContext<'a> {
         peer: Option<&'a MemberView<'a>>,
         join_command: String,
     ) -> Self {
-        let is_taken = view.listed().any(|(entry, _)| entry.name == target.name);
+        let is_name_reused = view.listed().any(|(entry, _)| entry.name == target.name);
         Self {
             view,
             target,
             peer,
             join_command,
-            old_node: (!node.is_empty() && !is_taken).then_some(node),
+            old_node: (!node.is_empty() && !is_name_reused).then_some(node),
         }
     }
 

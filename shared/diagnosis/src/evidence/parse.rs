@@ -4,7 +4,7 @@
 
 const SEPARATORS: [&str; 8] = ["&&", "||", " | ", "; ", "$(", "<(", " -- ", "\n"];
 /// Words that are followed by the command that they run.
-const PREFIXES: [&str; 15] = [
+const WRAPPER_WORDS: [&str; 15] = [
     "$", "!", "{", "-E", "-c", "-ec", "sh", "bash", "do", "env", "exec", "if", "sudo", "then",
     "until",
 ];
@@ -23,7 +23,7 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
     let text = SEPARATORS
         .iter()
         .fold(text, |text, it| text.replace(it, "\n"));
-    let mut found = Vec::new();
+    let mut commands = Vec::new();
     for line in text.lines() {
         // Drop the parentheses of subshells and substitutions from each word.
         let words = Vec::from_iter(
@@ -35,7 +35,7 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
             rest = match *program {
                 // Skip one argument: the host, the new root, or the variable of `env -u`.
                 "ssh" | "chroot" | "-u" => arguments.get(1..).unwrap_or_default(),
-                _ if PREFIXES.contains(program) || program.contains('=') => arguments,
+                _ if WRAPPER_WORDS.contains(program) || program.contains('=') => arguments,
                 _ if BUILTINS.contains(program) => &[],
                 _ => {
                     let name = program.rsplit('/').next().unwrap_or(program);
@@ -43,7 +43,7 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
                     let inner = arguments.iter().position(|it| it.ends_with("etcdctl"));
                     let (outer, inner) = arguments.split_at(inner.unwrap_or(arguments.len()));
 
-                    found.push(
+                    commands.push(
                         [name]
                             .iter()
                             .chain(outer)
@@ -55,7 +55,7 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
             };
         }
     }
-    found
+    commands
 }
 
 /// Returns the commands in a text: those in backticks, and those on the lines below a numbered step.

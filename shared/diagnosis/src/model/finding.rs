@@ -17,8 +17,8 @@ impl FindingId {
 }
 
 impl From<&etcd_logs::Finding> for FindingId {
-    fn from(found: &etcd_logs::Finding) -> Self {
-        Self(found.id.clone())
+    fn from(finding: &etcd_logs::Finding) -> Self {
+        Self(finding.id.clone())
     }
 }
 

@@ -44,8 +44,8 @@ impl CertificateFacts {
     /// Whether the certificate is valid for this host.
     pub fn is_valid_for_host(&self, host: &str) -> bool {
         if let Ok(address) = host.parse::<std::net::IpAddr>() {
-            let mut own = self.ip_addresses.iter().filter_map(|own| own.parse().ok());
-            return own.any(|own: std::net::IpAddr| own == address);
+            let mut certified = self.ip_addresses.iter().filter_map(|ip| ip.parse().ok());
+            return certified.any(|ip: std::net::IpAddr| ip == address);
         }
         self.dns_names.iter().any(|name| {
             let wildcard = name.strip_prefix("*.").is_some_and(|tail| {

@@ -47,7 +47,7 @@ impl<'a> ClusterView<'a> {
         }
         let mut commands = self.address_change_commands(moves);
         let needs_recovery = self.have_all_moved() && !self.quorum_holds();
-        let mut check = None;
+        let mut final_check = None;
         if needs_recovery && self.quorum.voters > 1 {
             text += " No member can reach another, so the last command recovers the cluster at the \
                      new addresses. It needs access to every node.";
@@ -55,7 +55,7 @@ impl<'a> ClusterView<'a> {
         } else if commands.is_empty() {
             commands.push(self.recover_dry_run_command());
         } else {
-            check = Some(self.commands().health_command());
+            final_check = Some(self.commands().health_command());
         }
         if has_new_address {
             text += &format!(
@@ -64,40 +64,40 @@ impl<'a> ClusterView<'a> {
             );
         }
         text.extend(procedures.caveat());
-        Remedy::new(text, chain_if_any(commands).into_iter().chain(check))
+        Remedy::new(text, chain_if_any(commands).into_iter().chain(final_check))
     }
 
     /// Returns the commands that update the certificates, the member list and the settings.
     fn address_change_commands(&self, moves: &[(&MemberView<'a>, AddressChange)]) -> Vec<String> {
         // Signing is the most likely step to fail, so it comes before every other change.
         let mut commands = Vec::new();
-        for (member, moved) in moves {
+        for (member, change) in moves {
             let lacking = member
-                .certificates_missing_hosts(|role| self.hosts_after_move(member, moved, role));
+                .certificates_missing_hosts(|role| self.hosts_after_move(member, change, role));
             let lacking = lacking.iter();
             commands.extend(lacking.filter_map(|(file, new)| self.reissue(member, file, new)));
         }
-        for (member, moved) in moves {
-            if self.quorum_holds() && moved.is_listed_at_old {
-                commands.extend(self.member_update_command(member, moved));
+        for (member, change) in moves {
+            if self.quorum_holds() && change.is_listed_at_old {
+                commands.extend(self.member_update_command(member, change));
             }
-            if moved.has_old_settings {
-                commands.push(self.rewrite_settings(member, moved, moves));
+            if change.has_old_settings {
+                commands.push(self.rewrite_settings(member, change, moves));
             }
         }
         commands
     }
 
     /// Describes a step that the user must do by hand. `None` if commands can do everything.
-    fn manual_step(&self, member: &MemberView<'_>, moved: &AddressChange) -> Option<String> {
+    fn manual_step(&self, member: &MemberView<'_>, change: &AddressChange) -> Option<String> {
         let name = member.label();
-        let Some(new) = &moved.new else {
+        let Some(new) = &change.new else {
             return Some(format!(
                 "put it in the --listen-peer-urls of {name}, whose node has several addresses."
             ));
         };
         let lacking =
-            member.certificates_missing_hosts(|role| self.hosts_after_move(member, moved, role));
+            member.certificates_missing_hosts(|role| self.hosts_after_move(member, change, role));
         let unsigned = lacking
             .iter()
             .filter(|(file, _)| !self.can_reissue(member, file));
@@ -114,7 +114,7 @@ impl<'a> ClusterView<'a> {
                 paths.join(" and ")
             ));
         }
-        if !moved.has_old_settings {
+        if !change.has_old_settings {
             return None;
         }
         if process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed() {
@@ -133,7 +133,7 @@ impl<'a> ClusterView<'a> {
     fn hosts_after_move(
         &self,
         member: &MemberView<'_>,
-        moved: &AddressChange,
+        change: &AddressChange,
         role: CertificateRole,
     ) -> Vec<String> {
         // RKE2 and k3s add the node's address themselves when they start.
@@ -141,30 +141,35 @@ impl<'a> ClusterView<'a> {
         let is_automatic = distribution.is_some_and(Distribution::joins_automatically);
         let needs_address = match role {
             CertificateRole::ApiServer => {
-                distribution == Some(Distribution::Kubeadm) && !is_loopback(&moved.old)
+                distribution == Some(Distribution::Kubeadm) && !is_loopback(&change.old)
             }
             role => !member.hosts_to_certify(role).is_empty(),
         };
-        Vec::from_iter(moved.new.clone().filter(|_| needs_address && !is_automatic))
+        Vec::from_iter(
+            change
+                .new
+                .clone()
+                .filter(|_| needs_address && !is_automatic),
+        )
     }
 
     fn member_update_command(
         &self,
         member: &MemberView<'_>,
-        moved: &AddressChange,
+        change: &AddressChange,
     ) -> Option<String> {
         let config = &member.observed.process.as_ref()?.config;
         let urls = config.urls("initial-advertise-peer-urls").into_iter();
-        let urls = urls.map(|url| match &moved.new {
-            Some(new) if host(&url) == Some(&moved.old) => url.replacen(&moved.old, new, 1),
+        let urls = urls.map(|url| match &change.new {
+            Some(new) if host(&url) == Some(&change.old) => url.replacen(&change.old, new, 1),
             _ => url,
         });
         let urls = quote(&urls.collect::<Vec<_>>().join(","));
         let healthy = self.voters().filter(|other| other.health.is_healthy());
         // Prefer to send the command to a member that has not moved.
-        let through = healthy.min_by_key(|other| self.address_change(other).is_some())?;
+        let recipient = healthy.min_by_key(|other| self.address_change(other).is_some())?;
         let update = format!("member update {} --peer-urls={urls}", member.id());
-        Some(self.commands().etcdctl_command(through.observed, &update))
+        Some(self.commands().etcdctl_command(recipient.observed, &update))
     }
 
     /// Changes the addresses in the member's files, and restarts whatever reads them.
@@ -175,12 +180,12 @@ impl<'a> ClusterView<'a> {
         moves: &[(&MemberView<'_>, AddressChange)],
     ) -> String {
         let changes = moves.iter().map(|(_, change)| change);
-        let all = changes.filter(|change| !is_loopback(&change.old));
+        let real_moves = changes.filter(|change| !is_loopback(&change.old));
         // If a node took another's old address, substitutions would cascade, so use only its own.
-        let is_chained = all
+        let is_chained = real_moves
             .clone()
-            .any(|a| all.clone().any(|b| a.new.as_ref() == Some(&b.old)));
-        let substitutions = all
+            .any(|a| real_moves.clone().any(|b| a.new.as_ref() == Some(&b.old)));
+        let substitutions = real_moves
             .filter(|change| !is_chained || *change == own_change)
             .filter_map(|change| substitution(&change.old, change.new.as_ref()?));
         let script = substitutions.collect::<Vec<_>>().join(";");

@@ -154,18 +154,21 @@ impl<'a> MemberView<'a> {
         &self,
         wanted: impl Fn(CertificateRole) -> Vec<String>,
     ) -> Vec<(&'a CertificateFile, Vec<String>)> {
-        let mut found: Vec<(&CertificateFile, Vec<String>)> = Vec::new();
+        let mut lacking: Vec<(&CertificateFile, Vec<String>)> = Vec::new();
         for file in self.host().into_iter().flat_map(|host| &host.certificates) {
             for host in wanted(file.role) {
                 // One file can serve both ports.
-                match found.iter_mut().find(|(known, _)| known.path == file.path) {
+                match lacking
+                    .iter_mut()
+                    .find(|(known, _)| known.path == file.path)
+                {
                     _ if file.facts.is_valid_for_host(&host) => {}
                     Some((_, missing)) if missing.contains(&host) => {}
                     Some((_, missing)) => missing.push(host),
-                    None => found.push((file, vec![host])),
+                    None => lacking.push((file, vec![host])),
                 }
             }
         }
-        found
+        lacking
     }
 }

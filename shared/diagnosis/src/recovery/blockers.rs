@@ -220,7 +220,7 @@ impl Evidence {
 
     /// Says how to keep the data that the source lacks, or why that is impossible.
     fn advice_to_keep_newer_data(&self) -> String {
-        let without_choices = Self {
+        let without_flags = Self {
             snapshot: None,
             salvage: None,
             requested_source: None,
@@ -232,9 +232,9 @@ impl Evidence {
         });
         if self.is_split() {
             "the histories differ and cannot be merged. The files of those members are set aside, not deleted".to_owned()
-        } else if without_choices
+        } else if without_flags
             .source()
-            .is_some_and(|best| without_choices.members_ahead_of(best).is_empty())
+            .is_some_and(|best| without_flags.members_ahead_of(best).is_empty())
         {
             "to keep it, omit `--source` and `--snapshot`".to_owned()
         } else if let Some(member) = member_to_replay {

@@ -55,7 +55,7 @@ pub struct Candidate {
     pub(super) is_log_in_source: bool,
     /// Its revision, or an estimate of it from its log, for comparing different histories.
     #[serde(skip)]
-    pub(super) extent: u64,
+    pub(super) estimated_revision: u64,
 }
 
 impl Candidate {

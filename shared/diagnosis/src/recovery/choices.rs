@@ -54,7 +54,7 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
         }
     }
     // The choices that lose nothing come first, and then those with the most data.
-    chosen.sort_by_key(|it| (!it.lost.is_empty(), Reverse(it.member.extent)));
+    chosen.sort_by_key(|it| (!it.lost.is_empty(), Reverse(it.member.estimated_revision)));
     let choice = |outcome: Outcome<'_>| {
         let (member, evidence) = (outcome.member, outcome.evidence);
         let members = evidence.candidates.iter();

@@ -50,13 +50,13 @@ impl Survey<'_> {
             by_member[*member] = Lineage::Same;
         }
         let mut compared = 0;
-        while let Some(known) = accepted.get(compared).map(|member| &self.members[*member]) {
+        while let Some(baseline) = accepted.get(compared).map(|member| &self.members[*member]) {
             compared += 1;
             for (member, facts) in self.members.iter().enumerate() {
                 if by_member[member] != Lineage::Unverified {
                     continue;
                 }
-                by_member[member] = facts.compare(known);
+                by_member[member] = facts.compare(baseline);
                 let mut others = accepted.iter().map(|other| &self.members[*other]);
                 if by_member[member] != Lineage::Same {
                     continue;
@@ -113,8 +113,8 @@ impl MemberFacts<'_> {
     /// no past with this member's log, any write counts.
     pub(super) fn has_writes_outside(&self, history: Option<&WalHistory>) -> bool {
         let pair = self.history().zip(history);
-        if let Some((own, other)) = pair.filter(|(own, other)| share_their_past(own, other)) {
-            return count_writes_outside(own, other) > 0;
+        if let Some((ours, other)) = pair.filter(|(ours, other)| share_their_past(ours, other)) {
+            return count_writes_outside(ours, other) > 0;
         }
         let has_keys = |database: &Database| database.revision > crate::view::EMPTY_REVISION;
         self.history().is_some_and(WalHistory::has_writes)
@@ -123,10 +123,10 @@ impl MemberFacts<'_> {
     }
 }
 
-/// Counts the writes in `own`, the log of member `id`, that `cluster` lacks. Returns 0 unless
+/// Counts the writes in `ours`, the log of member `id`, that `cluster` lacks. Returns 0 unless
 /// `--force-new-cluster` removed that member, because otherwise they were never committed.
 pub fn writes_lost_by_force(
-    own: &WalHistory,
+    ours: &WalHistory,
     cluster: &WalHistory,
     id: crate::model::MemberId,
 ) -> usize {
@@ -136,12 +136,14 @@ pub fn writes_lost_by_force(
     }) {
         return 0;
     }
-    count_writes_outside(own, cluster)
+    count_writes_outside(ours, cluster)
 }
 
-/// Counts the writes in `own` that `cluster` lacks, apart from those before its first entry.
-fn count_writes_outside(own: &WalHistory, cluster: &WalHistory) -> usize {
-    let comparable = own.entries().filter(|(index, _)| *index > cluster.offset());
+/// Counts the writes in `ours` that `cluster` lacks, apart from those before its first entry.
+fn count_writes_outside(ours: &WalHistory, cluster: &WalHistory) -> usize {
+    let comparable = ours
+        .entries()
+        .filter(|(index, _)| *index > cluster.offset());
     comparable
         .filter(|(index, entry)| {
             entry.kind == EntryKind::Write && cluster.entry(*index) != Some(*entry)
@@ -176,9 +178,9 @@ fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
         false => commit.index.min(log.commit().index),
     };
     // A leader also writes only one entry for each index.
-    let is_replaced = |(index, own): (u64, LogEntry)| {
-        let theirs = other.entry(index).filter(|theirs| *theirs != own);
-        theirs.is_some_and(|theirs| theirs.term == own.term || index <= must_agree_until)
+    let is_replaced = |(index, ours): (u64, LogEntry)| {
+        let theirs = other.entry(index).filter(|theirs| *theirs != ours);
+        theirs.is_some_and(|theirs| theirs.term == ours.term || index <= must_agree_until)
     };
     // An entry of a later term must come after every entry that was already committed.
     let ends_too_early = end.term > commit.term && end.index <= commit.index;
@@ -197,7 +199,7 @@ fn share_an_entry(a: &WalHistory, b: &WalHistory) -> bool {
 fn share_their_past(a: &WalHistory, b: &WalHistory) -> bool {
     a.entries()
         .filter_map(|(index, entry)| Some((entry, b.entry(index)?)))
-        .take_while(|(own, other)| own == other)
+        .take_while(|(ours, other)| ours == other)
         .any(|(entry, _)| entry.kind != EntryKind::Generic)
 }
 
@@ -224,7 +226,7 @@ mod tests {
 
     #[test]
     fn only_a_forced_removal_can_leave_acknowledged_writes_behind() {
-        let lost = |own: &[u32], kind, member_id| {
+        let lost = |ours: &[u32], kind, member_id| {
             let mut cluster = log(&[1, 2, 9]);
             cluster.add_member_change(MemberChange {
                 position: EntryPosition { term: 2, index: 3 },
@@ -232,7 +234,7 @@ mod tests {
                 kind,
                 peer_urls: Vec::new(),
             });
-            writes_lost_by_force(&log(own), &cluster, MemberId(7))
+            writes_lost_by_force(&log(ours), &cluster, MemberId(7))
         };
         assert_eq!(lost(&[1, 2, 3, 4], ChangeKind::ForcedRemove, 7), 2);
         assert_eq!(lost(&[1, 2], ChangeKind::ForcedRemove, 7), 0);

@@ -91,13 +91,13 @@ impl<'s> Membership<'s> {
             .and_then(|member| cluster_of(&survey.members[member]));
         // The members of a cluster on other nodes are not part of this recovery.
         let are_related = survey.are_clusters_related();
-        let others = members
+        let other_databases = members
             .filter(|(member, lineage)| {
                 *lineage == Lineage::Different
                     && cluster_of(member).is_none_or(|id| are_related || Some(id) == cluster)
             })
             .filter_map(|(member, _)| member.sound_database());
-        membership.other_entries = others
+        membership.other_entries = other_databases
             .chain(&survey.snapshot)
             .flat_map(|database| &database.members)
             .chain(survey.salvage.iter().flat_map(|salvage| &salvage.members))
@@ -187,7 +187,7 @@ impl<'s> Membership<'s> {
         let [sole_member] = others[..] else {
             return false;
         };
-        let log = self.holder_of(sole_member).and_then(|member| member.log);
+        let log = self.log_owner_of(sole_member).and_then(|member| member.log);
         log.filter(|log| log.ending == Ending::Clean)
             .is_some_and(|log| self.logs.iter().any(|it| std::ptr::eq(*it, log.history)))
     }
@@ -195,7 +195,7 @@ impl<'s> Membership<'s> {
     /// Finds a member's entry by the id in its log, which survives a move, or else by address.
     pub(super) fn entry_of(&self, member: &MemberFacts<'_>) -> Option<&ListedMember> {
         let mut entries = self.entries.iter().rev();
-        entries.find(|entry| match self.holder_of(entry) {
+        entries.find(|entry| match self.log_owner_of(entry) {
             Some(_) => member.wal_member_id() == Some(entry.id),
             None if entry.peer_urls.is_empty() => member.name == entry.name,
             None => member.has_any_peer_url(&entry.peer_urls),
@@ -239,7 +239,7 @@ impl<'s> Membership<'s> {
     }
 
     /// The member whose log was written under this entry's id.
-    fn holder_of(&self, entry: &ListedMember) -> Option<&MemberFacts<'s>> {
+    fn log_owner_of(&self, entry: &ListedMember) -> Option<&MemberFacts<'s>> {
         let mut members = self.survey.members.iter();
         members.find(|member| member.wal_member_id() == Some(entry.id))
     }

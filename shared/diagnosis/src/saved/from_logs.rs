@@ -38,13 +38,12 @@ fn is_after(time: Option<Timestamp>, other: Option<Timestamp>, margin: SignedDur
 
 /// Returns the peers that a running member cannot reach.
 fn lost_peers(log: &MemberLog) -> impl Iterator<Item = (MemberId, &Finding)> {
-    let failures = log
-        .diagnosis
-        .current_findings()
-        .filter(|found| log.diagnosis.exit.is_none() && PEER_FAILURES.contains(&found.id.as_str()));
-    failures.flat_map(|found| {
-        let peers = found.peers.iter();
-        peers.filter_map(move |peer| Some((peer.parse().ok()?, found)))
+    let failures = log.diagnosis.current_findings().filter(|finding| {
+        log.diagnosis.exit.is_none() && PEER_FAILURES.contains(&finding.id.as_str())
+    });
+    failures.flat_map(|finding| {
+        let peers = finding.peers.iter();
+        peers.filter_map(move |peer| Some((peer.parse().ok()?, finding)))
     })
 }
 

@@ -59,7 +59,7 @@ pub struct SavedMember {
 impl SavedMember {
     pub(super) fn matches(&self, id: Option<MemberId>, name: &str) -> bool {
         match id.zip(self.id) {
-            Some((id, own)) => id == own,
+            Some((id, known_id)) => id == known_id,
             // A static pod is called etcd-NODE.
             None => self.name == name || name.strip_prefix("etcd-") == Some(&self.name),
         }
@@ -122,14 +122,14 @@ impl Roster {
 
     /// Whether a quorum is impossible without the voters whose state satisfies `is_lost`.
     pub(super) fn lacks_quorum_without(&self, is_lost: impl Fn(SavedState) -> bool) -> bool {
-        let left = self.voters().filter(|it| !is_lost(it.state)).count();
+        let remaining = self.voters().filter(|it| !is_lost(it.state)).count();
         // Without a member list, assume at least three voters, and that the unseen ones are working.
         let unseen = if self.is_complete {
             0
         } else {
             3_usize.saturating_sub(self.voters().count())
         };
-        left + unseen < quorum_size(self.voters().count() + unseen)
+        remaining + unseen < quorum_size(self.voters().count() + unseen)
     }
 
     /// Leaves out learners and former members, but not members whose ID is unknown.

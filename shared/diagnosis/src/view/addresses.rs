@@ -186,11 +186,11 @@ impl<'a> MemberView<'a> {
         let old: IpAddr = old.parse().ok()?;
         let interfaces = self.host().into_iter().flat_map(|host| &host.addresses);
         let is_virtual = |address: &IpAddr| {
-            let mut own = interfaces.clone().filter(|own| own.address == *address);
-            own.any(|own| {
+            let mut entry = interfaces.clone().filter(|entry| entry.address == *address);
+            entry.any(|entry| {
                 VIRTUAL_INTERFACES
                     .iter()
-                    .any(|name| own.interface.starts_with(name))
+                    .any(|name| entry.interface.starts_with(name))
             })
         };
         let mut candidates = self.node_addresses();

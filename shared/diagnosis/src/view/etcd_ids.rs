@@ -61,10 +61,10 @@ pub fn bootstrap_ids(config: &EtcdConfig) -> Option<BootstrapIds> {
         members.push((name, MemberId(id)));
     }
     let own_name = config.get("name").unwrap_or("default");
-    let own = members.iter().find(|(name, _)| name == own_name);
+    let own_entry = members.iter().find(|(name, _)| name == own_name);
     Some(BootstrapIds {
         cluster: cluster_id(members.iter().map(|(_, id)| *id)),
-        member: own.map(|(_, id)| *id),
+        member: own_entry.map(|(_, id)| *id),
         members,
         token: token.to_owned(),
     })

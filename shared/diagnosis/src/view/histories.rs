@@ -45,7 +45,7 @@ impl<'v> History<'v> {
     pub(crate) fn has_member(&self, member: &MemberView<'_>) -> bool {
         self.0
             .iter()
-            .any(|own| std::ptr::eq(own.observed, member.observed))
+            .any(|ours| std::ptr::eq(ours.observed, member.observed))
     }
 
     /// Whether this history has every write of `other`, judging by both hashes at the current
@@ -60,9 +60,9 @@ impl<'v> History<'v> {
         // Without a quorum, a member's log can hold acknowledged writes that it has not applied.
         let quorum_read = &other.most_advanced().observed.linearizable_read;
         quorum_read.value().is_some()
-            && hash(self).zip(hash(other)).is_some_and(|(own, theirs)| {
+            && hash(self).zip(hash(other)).is_some_and(|(ours, theirs)| {
                 let has_no_later_write = theirs.header.revision == theirs.revision;
-                (own.hash, own.compact_revision) == (theirs.hash, theirs.compact_revision)
+                (ours.hash, ours.compact_revision) == (theirs.hash, theirs.compact_revision)
                     && has_no_later_write
             })
     }
@@ -70,11 +70,11 @@ impl<'v> History<'v> {
 
 /// Whether a member list that was found on a node was made for this cluster's nodes. It must name
 /// another of them, or else only the node itself. A loopback URL counts as the node itself, because
-/// that is the default of a restore. `own` and `other` are the nodes' peer URLs.
-pub fn list_matches_nodes(list: &[ListedMember], own: &[String], other: &[String]) -> bool {
-    let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
+/// that is the default of a restore. `ours` and `theirs` are the nodes' peer URLs.
+pub fn list_matches_nodes(list: &[ListedMember], ours: &[String], theirs: &[String]) -> bool {
+    let is_here = |host: &String| is_loopback(host) || hosts(ours).contains(host);
     let mut listed_urls = list.iter().flat_map(|entry| &entry.peer_urls);
-    listed_urls.any(|url| other.contains(url))
+    listed_urls.any(|url| theirs.contains(url))
         || matches!(list, [only] if hosts(&only.peer_urls).iter().all(is_here))
 }
 
@@ -98,17 +98,18 @@ impl<'a> ClusterView<'a> {
         histories
     }
 
-    /// Whether hashes show that the cluster's history (`main`) contains the target's (`own`).
+    /// Whether hashes show that the cluster's history (`of_cluster`) contains the target's (`of_target`).
     pub fn has_writes_of(&self, target: &Target) -> bool {
         let (histories, member) = (self.histories(), self.member_of(target));
-        let own = histories
+        let of_target = histories
             .iter()
             .find(|it| member.is_some_and(|m| it.has_member(m)));
-        let main = histories
+        let of_cluster = histories
             .iter()
             .find(|it| it.most_advanced().answers_as_listed);
-        own.zip(main)
-            .is_some_and(|(own, main)| main.has_all_writes_of(own))
+        of_target
+            .zip(of_cluster)
+            .is_some_and(|(of_target, of_cluster)| of_cluster.has_all_writes_of(of_target))
     }
 
     /// Whether both members are in the observed cluster or in the same other one, with no known

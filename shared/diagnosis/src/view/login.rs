@@ -51,10 +51,12 @@ impl<'a> ClusterView<'a> {
     /// whose metrics show no leader, and no member whose metrics show one.
     pub(super) fn has_no_leader_for_login(&self) -> bool {
         let members = self.members.iter().map(|member| member.observed);
-        members.clone().all(|seen| seen.has_leader() != Some(true))
+        members
+            .clone()
+            .all(|member| member.has_leader() != Some(true))
             && members
-                .filter(|seen| seen.cannot_serve_login())
-                .any(|seen| seen.has_leader() == Some(false))
+                .filter(|member| member.cannot_serve_login())
+                .any(|member| member.has_leader() == Some(false))
     }
 
     /// Says how many voters responded, and how many a quorum needs.

@@ -90,16 +90,16 @@ impl ClusterView<'_> {
             .and_then(|(_, port)| port.parse::<u16>().ok());
         let port = port.map(|port| format!(":{port}")).unwrap_or_default();
         // An ssh configuration that knows one node by name knows the others by name too.
-        let target = if host(authority) == Some(known_member.label()) {
+        let new_host = if host(authority) == Some(known_member.label()) {
             name
         } else {
             address
         };
-        let is_valid_host = target.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && target
+        let is_valid_host = new_host.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && new_host
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
-        let destination = format!("{prefix}{}{port}", bracket_ipv6(target));
+        let destination = format!("{prefix}{}{port}", bracket_ipv6(new_host));
         (is_valid_host && !is_loopback(address)).then(|| format!("{flag} {}", quote(&destination)))
     }
 }

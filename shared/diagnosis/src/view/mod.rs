@@ -236,20 +236,20 @@ impl<'a> MemberView<'a> {
     /// Returns the name for `kubectl etcd-replace node`, or the id if the name is not unique. An
     /// unstarted entry has no name, so that of its process or node, or its address, is used.
     pub(crate) fn cli_name(&self) -> String {
-        let seen = self.observed;
+        let observed = self.observed;
         if let Some(listed) = self.listed().filter(|l| l.is_started()) {
-            return if seen.label == listed.name {
+            return if observed.label == listed.name {
                 listed.name.clone()
             } else {
                 listed.id.to_string()
             };
         }
-        let process = seen.process.as_ref().and_then(|p| p.config.get("name"));
-        let node = seen.node.as_ref().map(|n| n.name.as_str());
+        let process = observed.process.as_ref().and_then(|p| p.config.get("name"));
+        let node = observed.node.as_ref().map(|n| n.name.as_str());
         let peer_url = self.listed().and_then(|l| l.peer_urls.first());
         let address = peer_url.and_then(|url| host(url));
         let name = process.or(node).or(address);
-        name.unwrap_or(&seen.label).to_owned()
+        name.unwrap_or(&observed.label).to_owned()
     }
 
     pub fn subject(&self) -> Subject {
@@ -281,13 +281,13 @@ impl<'a> MemberView<'a> {
     /// page that fails without an alarm.
     pub fn responds_slowly(&self) -> bool {
         const LATE_MS: f64 = 1500.0;
-        let seen = self.observed;
-        let pages = [&seen.http_health, &seen.http_readyz].map(Probe::value);
+        let observed = self.observed;
+        let pages = [&observed.http_health, &observed.http_readyz].map(Probe::value);
         let page_fails = pages.iter().flatten().any(|page| {
             !page.healthy && page.status_code != 404 // There is no /readyz before 3.4.29 and 3.5.11.
         });
-        let has_no_alarm = seen.alarms.value().is_some_and(Vec::is_empty);
-        let took_ms = seen.linearizable_read.took_ms();
+        let has_no_alarm = observed.alarms.value().is_some_and(Vec::is_empty);
+        let took_ms = observed.linearizable_read.took_ms();
         took_ms.is_some_and(|ms| ms > LATE_MS) || (self.is_voter() && page_fails && has_no_alarm)
     }
 

@@ -13,7 +13,7 @@ impl ClusterView<'_> {
             .voters()
             .filter(|other| other.answers_as_listed && member.answers_as_listed);
         others
-            .filter(|other| is_behind(member, other) == Some(true))
+            .filter(|other| lacks_writes_of(member, other) == Some(true))
             .collect()
     }
 
@@ -37,10 +37,10 @@ impl ClusterView<'_> {
     pub fn revisions_disagree(&self) -> bool {
         let voters = self.responding_members().filter(|it| it.is_voter());
         let statuses = Vec::from_iter(voters.filter_map(|it| it.observed.status.value()));
-        statuses.iter().any(|own| {
+        statuses.iter().any(|ours| {
             statuses
                 .iter()
-                .any(|theirs| stays_behind(own.header.revision, own, theirs) == Some(true))
+                .any(|theirs| stays_behind(ours.header.revision, ours, theirs) == Some(true))
         })
     }
 
@@ -64,7 +64,7 @@ impl ClusterView<'_> {
 
     /// Whether two members of one cluster are known to hold different data now.
     pub fn data_differs(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
-        hashes_differ(a, b) || [is_behind(a, b), is_behind(b, a)].contains(&Some(true))
+        hashes_differ(a, b) || [lacks_writes_of(a, b), lacks_writes_of(b, a)].contains(&Some(true))
     }
 }
 
@@ -81,24 +81,24 @@ pub(super) fn hashes_differ(a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
 /// The members answer at different times, so this uses the highest revision that `member` could reach: each
 /// pending entry adds at most one. etcd reads a status's revision before its raft indexes, so the raft index
 /// of `other` covers every write in its revision.
-fn is_behind(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
-    let own = member.observed.status.value()?;
+fn lacks_writes_of(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
+    let ours = member.observed.status.value()?;
     let theirs = other.observed.status.value()?;
     let revision = match &member.observed.hash_kv {
         // The hash is requested after the status, so its header includes every applied entry.
-        Probe::Answered { value, .. } => value.header.revision.max(own.header.revision),
+        Probe::Answered { value, .. } => value.header.revision.max(ours.header.revision),
         // A member that lost everything after a compaction restarts at the compact revision.
-        Probe::Failed { error } if error.kind == ProbeErrorKind::Compacted => own.header.revision,
+        Probe::Failed { error } if error.kind == ProbeErrorKind::Compacted => ours.header.revision,
         _ => return None,
     };
-    stays_behind(revision, own, theirs)
+    stays_behind(revision, ours, theirs)
 }
 
-/// Does the arithmetic of `is_behind`. `revision` belongs to the member whose status is `own`.
-fn stays_behind(revision: i64, own: &Status, theirs: &Status) -> Option<bool> {
-    let pending = i64::try_from(theirs.raft_index.saturating_sub(own.raft_applied_index)).ok()?;
-    let has_leader = own.leader.0 != 0;
-    let is_same_log = has_leader && own.leader == theirs.leader;
+/// Does the arithmetic of `lacks_writes_of`. `revision` belongs to the member whose status is `ours`.
+fn stays_behind(revision: i64, ours: &Status, theirs: &Status) -> Option<bool> {
+    let pending = i64::try_from(theirs.raft_index.saturating_sub(ours.raft_applied_index)).ok()?;
+    let has_leader = ours.leader.0 != 0;
+    let is_same_log = has_leader && ours.leader == theirs.leader;
     Some(is_same_log && revision.saturating_add(pending) < theirs.header.revision)
 }
 

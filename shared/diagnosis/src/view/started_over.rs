@@ -61,21 +61,23 @@ impl ClusterView<'_> {
             let ahead = self.voters_ahead_of(other);
             ahead.iter().any(|one| one.id() == member.id())
         };
-        let (own, majority) = (member.revision()?, self.majority_revision()?);
+        let (revision, majority) = (member.revision()?, self.majority_revision()?);
         let behind: Vec<_> = self.voters().filter(is_behind).collect();
         // Without differing hashes, nothing suggests corruption, so any lead counts. The member may have
         // been restored from a later backup than the others.
         let margin = match behind.iter().any(|other| hashes_differ(member, other)) {
             // In a young cluster, the margin is only a tenth of the revision.
-            true => REVISION_MARGIN.min(own / 10),
+            true => REVISION_MARGIN.min(revision / 10),
             false => 0,
         };
-        (own.saturating_sub(majority) > margin && self.has_agreeing_quorum(&behind)).then(|| {
-            format!(
-                "{} is at revision {own}, but the majority is only at revision {majority}",
-                member.label()
-            )
-        })
+        (revision.saturating_sub(majority) > margin && self.has_agreeing_quorum(&behind)).then(
+            || {
+                format!(
+                    "{} is at revision {revision}, but the majority is only at revision {majority}",
+                    member.label()
+                )
+            },
+        )
     }
 }
 

@@ -82,8 +82,8 @@ impl Server {
         let backup = self.backup_path(ETCD_DATA_PATH);
         let copy = sudo(&["cp", "-aT", &self.path(ETCD_DATA_PATH), &backup]);
         // `mkdir` fails on a second run, and so keeps the reset data from overwriting the copy.
-        let reserve = sudo(&["mkdir", &backup]);
-        let commands = [reserve, copy, sudo(&words), self.systemctl("start")];
+        let mkdir = sudo(&["mkdir", &backup]);
+        let commands = [mkdir, copy, sudo(&words), self.systemctl("start")];
         self.step(&action, &commands)
     }
 
@@ -106,13 +106,13 @@ impl Server {
             lines.push(format!("token-file: {}", yaml_string(&token)));
         }
         commands.push(sudo(&["mkdir", "-p", &self.drop_in_directory]));
-        let new = format!("{file}.new");
+        let temporary = format!("{file}.new");
         commands.push(format!(
             "printf '%s\\n' {} | sudo tee {}",
             join(lines.iter().map(String::as_str)),
-            quote(&new)
+            quote(&temporary)
         ));
-        commands.push(sudo(&["mv", &new, &file]));
+        commands.push(sudo(&["mv", &temporary, &file]));
         if self.has_data {
             let backup = self.backup_path(ETCD_DATA_PATH);
             commands.push(sudo(&["mv", "-T", &self.path(ETCD_DATA_PATH), &backup]));
@@ -134,8 +134,8 @@ fn sudo(words: &[&str]) -> String {
 
 /// The steps that reset the member `best` and join the rest. `None` if `servers` lacks `best`.
 pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<Vec<String>> {
-    let first = *servers.iter().find(|server| server.name == best)?;
-    let url = first.url.clone();
+    let reset_server = *servers.iter().find(|server| server.name == best)?;
+    let url = reset_server.url.clone();
     let unread = members.iter().map(|member| member.name.as_str());
     let unread = unread.filter(|name| servers.iter().all(|server| server.name != *name));
     let unread = unread.collect::<Vec<_>>().join(", ");
@@ -149,12 +149,12 @@ pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<V
     }
     let stop = |server: &&Server| server.step("stop the server", &[server.systemctl("stop")]);
     steps.extend(servers.iter().map(stop));
-    steps.push(first.reset_step());
+    steps.push(reset_server.reset_step());
     // Servers with a fixed `server` join last, because the server that they name must be back first.
     let mut others = servers.to_vec();
     others.retain(|server| server.name != best);
     others.sort_by_key(|server| server.fixed_server.is_some());
-    let mut recovered = vec![first];
+    let mut recovered = vec![reset_server];
     for server in others {
         steps.push(server.join_step(&url, &recovered));
         recovered.push(server);
