@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Builds the commands in remedies. They include the user's access flags and suit the member's runtime.
+//! Builds the commands that findings and refusals print, for Docker, pods and systemd units. They repeat the
+//! *access flags*, such as `--ssh` or `--cert`, with which the user reached the cluster. A process's
+//! `seen_on` says where it was found: on a Docker engine, a node or the API server.
 
 use std::path::Path;
 
@@ -76,7 +78,6 @@ fn translate_flags<'k>(flags: &[String], mapping: &[(&str, &'k str)]) -> Vec<(&'
 pub struct Commands<'a>(pub &'a Observation);
 
 impl Commands<'_> {
-    /// `kubectl etcd-health …` with the access flags in use.
     pub fn health_command(&self) -> String {
         self.with_access_flags("kubectl etcd-health")
     }
@@ -111,7 +112,6 @@ impl Commands<'_> {
         words.join(" ")
     }
 
-    /// `kubectl …` for the cluster in use.
     pub(crate) fn kubectl(&self, words: &str) -> String {
         kubectl_with(&self.0.access.flags, words)
     }
@@ -199,7 +199,6 @@ impl Commands<'_> {
         self.on_node_of(process, &format!("{command} {}", quote(&process.name)))
     }
 
-    /// Returns the command that shows the last 100 lines of the process's log.
     pub(crate) fn log_command(&self, process: &ProcessObservation) -> String {
         // A process that was found through local files has no engine or API server to ask.
         let file = process.log.value().map(|log| log.source.as_str());
@@ -271,12 +270,10 @@ impl Commands<'_> {
         }
     }
 
-    /// Returns the command that makes a container restart with its engine.
     pub(crate) fn restart_always_command(&self, process: &ProcessObservation) -> String {
         self.docker(process, "update --restart=always")
     }
 
-    /// Returns the command that shows a process's state.
     pub(crate) fn inspect_command(&self, process: &ProcessObservation) -> String {
         match process.kind {
             ProcessKind::DockerContainer => self.docker(process, "inspect"),
@@ -317,7 +314,7 @@ impl Commands<'_> {
         options: &str,
         arguments: &str,
     ) -> String {
-        // etcdctl prompts for the password.
+        // With `--user`, etcdctl prompts for the password, so it needs a terminal.
         let user = self.flags_for(&[("--user", "ETCDCTL_USER")]);
         let user = user.first().map(|(_, name)| name.as_str());
         let tty_flags = if user.is_some() { "-it " } else { "" };
@@ -369,7 +366,6 @@ impl Commands<'_> {
         }
     }
 
-    /// Returns an etcdctl command that runs on the local machine.
     fn local_etcdctl(&self, member: &MemberObservation, arguments: &str) -> String {
         let endpoint = quote(member.endpoint.as_deref().unwrap_or("ENDPOINT"));
         let mut settings = self.flags_for(ETCDCTL_VARIABLES);
@@ -451,7 +447,7 @@ impl Commands<'_> {
         let node = self.ssh_host(process).or(node);
         let read = self.on_node(node, &format!("cat {remote_path}"));
         let remove = self.on_node(node, &format!("rm {remote_path}"));
-        // The snapshot holds every Secret.
+        // The snapshot holds every Secret, so only its owner may read the copy.
         vec![format!("(umask 077; {read} > {output})"), remove]
     }
 
@@ -485,12 +481,10 @@ impl Commands<'_> {
         translate_flags(&self.0.access.flags, mapping)
     }
 
-    /// `docker [-H ENGINE] VERB NAME`.
     fn docker(&self, process: &ProcessObservation, verb: &str) -> String {
         self.run_docker(process, &format!("{verb} {}", quote(&process.name)))
     }
 
-    /// Builds `docker ARGUMENTS` for the engine that runs `process`.
     fn run_docker(&self, process: &ProcessObservation, arguments: &str) -> String {
         match self.ssh_host(process) {
             Some(_) => self.on_node_of(process, &format!("docker {arguments}")),
@@ -550,8 +544,8 @@ struct TlsFile {
 /// Returns the TLS files that etcdctl needs, from etcd's settings or else from RKE2's layout.
 fn certificates(process: &ProcessObservation) -> Vec<TlsFile> {
     // RKE2 has etcd's settings in SERVER/db/etcd/config and these files in SERVER/tls/etcd (docs.rke2.io).
-    let file = process.config.config_file.as_deref();
-    let server = file.and_then(|file| file.strip_suffix("/db/etcd/config"));
+    let config_file = process.config.config_file.as_deref();
+    let server = config_file.and_then(|file| file.strip_suffix("/db/etcd/config"));
     let file = |variable: &'static str, flag: &'static str, setting: &str, name: &str| {
         let rke2_path = server.map(|server| format!("{server}/tls/etcd/{name}"));
         Some(TlsFile {

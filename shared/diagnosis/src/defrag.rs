@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Which members are worth defragmenting, and when that is safe.
+//! Decides which members are worth defragmenting, and when that is safe, for `defrag` and the health check.
 
 use std::time::Duration;
 
@@ -146,11 +146,10 @@ impl ClusterView<'_> {
     pub fn remaining_size_warning(&self) -> Option<String> {
         let stays_big = |member: &&MemberView<'_>| match member.needs_defrag() {
             true => member.observed.is_learner(),
-            false => member
-                .observed
-                .status
-                .value()
-                .is_some_and(|it| is_near_quota(member, it)),
+            false => {
+                let status = member.observed.status.value();
+                status.is_some_and(|status| is_near_quota(member, status))
+            }
         };
         let names = Some(labels(self.responding_members().filter(stays_big)))
             .filter(|names| !names.is_empty())?;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Which member should lead, and when the leadership may be moved.
+//! Chooses the *successor*, the follower that should lead next, and finds the reasons to refuse a transfer.
 
 use std::time::Duration;
 
@@ -61,6 +61,7 @@ impl<'a> ClusterView<'a> {
     fn could_spread_wrong_data(&self, member: &MemberView<'_>) -> bool {
         self.has_wrong_data(member.id())
             || self.current_leader().is_some_and(|leader| {
+                // A leader that differs from the majority can still be right if that majority was wiped.
                 let leader_may_be_right = !self.has_wrong_data(leader.id())
                     || self.majority_data_loss_evidence(leader).is_some();
                 leader_may_be_right && self.data_differs(leader, member)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What to do when live data fills the quota, and when the quota may be raised.
+//! Advises on a database whose live data fills the quota, and finds the reasons to refuse `defrag --quota`.
+//! `Contents` is the analysis of what fills the database: current values, which are *live*, or old revisions.
 
 use base::human::human_bytes;
 
@@ -25,7 +26,7 @@ pub const DISK_MARGIN_BYTES: u64 = 128_000_000;
 /// revisions, for example when a lease expires.
 const FEW_REVISIONS: i64 = 100;
 
-/// Parses a size such as `4GiB`, `4Gi`, `1.5GB` or `4096`. As in Kubernetes, only units with an `i` are binary.
+/// Parses a size such as `4GiB`, `4Gi`, `1.5GB` or `4096`. As in Kubernetes, only units with `i` are binary.
 pub fn parse_size(text: &str) -> Option<u64> {
     let text = text.to_ascii_lowercase();
     let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
@@ -86,7 +87,7 @@ impl MemberView<'_> {
         })
     }
 
-    /// Whether the database would still fill 90% of its quota if `live_share` (0 to 1) of its data were kept.
+    /// Whether the database would still fill 90% of its quota if only `live_share` (0 to 1) of it were kept.
     fn stays_full(&self, live_share: f64) -> bool {
         let quota = self.quota_bytes().filter(|_| !is_quota_guessed(self));
         quota.is_some_and(|quota| self.bytes_in_use() as f64 * live_share >= quota as f64 * 0.9)
@@ -168,9 +169,8 @@ impl ClusterView<'_> {
                 labels(full())
             );
             let refusal = Refusal::new(RefusalId::OverQuota, sentence, "Defragment them too.");
-            return full()
-                .next()
-                .map(|_| refusal.with_commands([self.commands().defrag_command()]));
+            let refusal = refusal.with_commands([self.commands().defrag_command()]);
+            return full().next().is_some().then_some(refusal);
         };
         let alarm = match self.has_nospace_alarm() {
             true => "stays active",
@@ -303,8 +303,7 @@ impl ClusterView<'_> {
         .with_commands([self.commands().defrag_command()])
     }
 
-    /// Returns the reason to refuse a quota of `bytes`, in addition to the blockers of a
-    /// defragmentation.
+    /// Returns the reason to refuse a quota of `bytes`, in addition to the blockers of a defragmentation.
     pub fn quota_blocker(&self, bytes: u64) -> Option<Refusal> {
         let mut to_change = self
             .voters()

@@ -61,14 +61,14 @@ fn has_regained_access(member: &MemberView<'_>) -> bool {
     member.process_state() == ProcessState::Exited && has_access && was_denied_permission
 }
 
-/// Like [`would_fail`], but for a replacement that may be resumed. It ignores file ownership.
+/// Like [`would_fail`], for a proposed or resumed replacement (`candidate`). It ignores file ownership.
 fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
-    // The old member is gone, so a refusal would protect nothing and its log is outdated.
+    // A resumed run has removed the old member, so a refusal would protect nothing, and the log is outdated.
     if candidate.is_resumed && candidate.removes.is_none() {
         return None;
     }
     let (view, member) = (&candidate.view, candidate.member()?);
-    // A replacement observes the process only once, so that state is outdated once it has begun.
+    // `candidate.process` is observed only once, so it is outdated after the replacement has begun.
     let is_running = candidate.process == ProcessState::Running && !candidate.is_resumed;
     let mut refusal = refusal_for_first_cause(view, member, is_running)?;
     refusal.remedy += " If its data is also damaged, replace it after that.";

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Whether a distribution or Cluster API manages a member, and which procedure then applies.
+//! Detects that a distribution or Cluster API manages the member list, and returns the steps to print instead
+//! of a replacement or removal. Also builds the steps that are printed after a removal. A `Candidate` is the
+//! proposed change, and its *target* is the member to replace or remove.
 
 use base::shell::join;
 

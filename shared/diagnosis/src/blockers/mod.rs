@@ -28,7 +28,7 @@ use crate::model::{
 use crate::releases::UNSAFE_LEARNERS;
 use crate::view::{ClusterView, HashComparison, MemberView, Target};
 
-/// A member that is considered for replacement. An *entry* is an item of etcd's member list.
+/// A proposed replacement, removal or promotion of one member. An *entry* is an item of etcd's member list.
 #[derive(Clone, Debug)]
 pub struct Candidate<'a> {
     pub view: ClusterView<'a>,
@@ -43,11 +43,11 @@ pub struct Candidate<'a> {
     pub is_resumed: bool,
     /// Whether the node has this cluster's data under an unlisted id, with no sign of its removal.
     pub has_unlisted_data: bool,
-    /// `--also-remove`: names or ids.
+    /// The names or ids in `--also-remove`: other failed members to remove with the target.
     pub also_remove: Vec<String>,
-    /// `--no-learner`.
+    /// Whether `--no-learner` asks to add the new member as a voter at once.
     pub no_learner: bool,
-    /// `--even-if-unsafe-learner`.
+    /// Whether `--even-if-unsafe-learner` accepts a learner on a release with promotion bugs.
     pub unsafe_learner: bool,
 }
 
@@ -96,7 +96,6 @@ impl<'a> Candidate<'a> {
         self.view.member_of(&self.target)
     }
 
-    /// Returns the target's entry in the member list.
     pub fn entry(&self) -> Option<&'a ListedMember> {
         self.member()?.listed()
     }

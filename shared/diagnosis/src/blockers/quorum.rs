@@ -2,8 +2,9 @@
 
 //! Blockers that concern the quorum, and what to do when it is lost.
 //!
-//! A *blocker* is a reason to refuse the replacement of a member, the *target*. The *survivors* are
-//! the healthy voters that stay.
+//! A *blocker* is a reason to refuse a proposed replacement (a `Candidate`) of one member, the *target*. The
+//! *survivors* are the healthy voters that stay. `answers_as_listed` means that a member responds with the
+//! ids in the member list. A quorum *holds* if a read proved it, and is *lost* only if that is certain.
 
 use base::shell::quote;
 
@@ -125,7 +126,7 @@ impl ClusterView<'_> {
         self.restart_remedy(intact)
     }
 
-    /// Says how to bring back those of the `intact` voters that are down.
+    /// Says how to bring back the voters that are down. `intact` are those not known to have lost their data.
     fn restart_remedy(&self, intact: Vec<&MemberView<'_>>) -> Remedy {
         let builder = self.commands();
         let down = intact
@@ -137,10 +138,8 @@ impl ClusterView<'_> {
                     .is_none()
             });
         // A paused member still has its data in memory. Any other may have been wiped.
-        let not_paused = down
-            .clone()
-            .filter(|m| m.process_state() != ProcessState::Paused);
-        let needs_file_check = not_paused.count() > 0;
+        let mut states = down.clone().map(|m| m.process_state());
+        let needs_file_check = states.any(|state| state != ProcessState::Paused);
         let mut text = match labels(down.clone()).as_str() {
             "" => "Check that the running members can reach each other on their peer ports \
                    (2380)."

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The reasons to refuse a member's removal. The health check advises one only if none applies.
+//! The reasons to refuse a member's removal. `remove` checks them, and the health check advises a removal
+//! only if none applies. A `Candidate` is the proposed removal, and its *target* is the member to remove.
 
 use base::shell::quote;
 
@@ -25,7 +26,7 @@ impl<'a> ClusterView<'a> {
         if member.answers_as_listed {
             return Some("it responds to requests".to_owned());
         }
-        // etcd can keep reporting a connection that has ended, so `is_heard_by_peers` overrules it.
+        // A peer's metrics can count a connection that has ended. Ignore it if no peer received a message.
         let is_connected = |peer: &&MemberView<'_>| {
             peer.observed.reports_connection_to(member.id())
                 && member.observed.is_heard_by_peers != Some(false)
@@ -73,8 +74,7 @@ impl<'a> ClusterView<'a> {
 }
 
 impl MemberView<'_> {
-    /// Whether the member's process was seen on its node. The API still shows the pod of a lost
-    /// machine.
+    /// Whether the member's process was seen on its node. The API still shows the pod of a lost machine.
     pub(crate) fn is_seen_on_node(&self) -> bool {
         let process = self.observed.process.as_ref();
         process.is_some_and(|process| process.pod.is_none())

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Blockers that concern the member to replace.
+//! The reasons to refuse a proposed replacement (a `Candidate`) that concern the member to replace, the
+//! *target*. `view.responder` tells which cluster, if any, answers at the target's client URL.
 
 use base::shell::quote;
 
@@ -34,7 +35,6 @@ fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
         return None;
     }
     let read_error = member.observed.linearizable_read.error();
-    // The responder is the cluster, if any, that answers at the target's client URL.
     let state = match view.responder(&candidate.target) {
         _ if member.health.is_healthy() => "is healthy",
         _ if candidate.process != ProcessState::Running => return None,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Canonical Kubernetes, which runs etcd as a service of the `k8s` snap.
+//! The manual steps printed for Canonical Kubernetes, which runs etcd as a service of the `k8s` snap.
 
 use base::shell::{join, quote};
 

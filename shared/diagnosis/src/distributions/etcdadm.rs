@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! etcdadm, which installs etcd as a systemd service.
+//! The manual steps printed for etcdadm, which installs etcd as a systemd service.
 
 use super::{Procedures, RemovalContext};
 

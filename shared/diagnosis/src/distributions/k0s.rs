@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! k0s, whose controller runs etcd and manages the member list.
+//! The manual steps printed for k0s, whose controller runs etcd and manages the member list.
 
 use base::shell::quote;
 

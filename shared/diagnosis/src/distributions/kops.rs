@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! kops, whose etcd-manager runs etcd and manages the member list.
+//! The manual steps printed for kops, whose etcd-manager runs etcd and manages the member list.
 
 use super::{MemberProcedures, Procedures, RepairContext};
 use crate::model::Remedy;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! kubeadm, which runs etcd and the control plane as static pods.
+//! The manual steps that are printed for kubeadm, which runs etcd and the control plane as static pods.
 
 use base::shell::quote;
 
@@ -42,8 +42,8 @@ impl Procedures for Kubeadm {
         "/etc/kubernetes/pki, which has the CA keys, and any encryption configuration of the API server"
     }
 
-    /// Renews with kubeadm and restarts the control plane. kubeadm needs the CA's key on each node,
-    /// so without it this falls back to openssl, which can sign on another node.
+    /// Renews the `due` files of each member with kubeadm, and restarts the control plane. kubeadm needs the
+    /// CA's key on each node (`file.signing`). Without it, this uses openssl, which can sign on another node.
     fn renew_certificates<'a>(
         &self,
         view: &ClusterView<'a>,
@@ -63,6 +63,7 @@ impl Procedures for Kubeadm {
                         again with the same names, and restart the control plane.";
             return Remedy::new(text, []);
         }
+        // kubeadm does not renew a CA, so openssl does that first.
         let mut commands = view.reissue_all(due, |file| file.role == CertificateRole::Ca);
         let renew = [
             view.backup_file_command(DIRECTORY),
@@ -131,9 +132,8 @@ fn restart_static_pods(programs: &str) -> String {
     format!(r#"pkill -f "^({programs}) " || test $? = 1"#)
 }
 
-/// Returns a script line that waits for the node's API server. An API server is ready only if the
-/// etcd member on its node is. A node of an external etcd has no API server, so it gets a fixed
-/// pause instead.
+/// Returns a script line that waits for the node's API server. An API server is ready only if the etcd member
+/// on its node is. A node of an external etcd has no API server, so it gets a fixed pause instead.
 fn wait_for_api_server(member: &MemberView<'_>) -> Option<String> {
     let address = quote(&bracket_ipv6(host(member.listed()?.peer_urls.first()?)?));
     let lines = [

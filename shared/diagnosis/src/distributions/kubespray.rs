@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! kubespray, which installs etcd with Ansible.
+//! The manual steps printed for kubespray, which installs etcd with Ansible.
 
 use base::shell::quote;
 

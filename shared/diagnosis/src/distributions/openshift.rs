@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! OpenShift, whose etcd operator manages the members.
+//! The manual steps printed for OpenShift, whose etcd operator manages the members.
 
 use base::shell::quote;
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! etcd in pods that an operator or a StatefulSet manages.
+//! The manual steps printed for etcd pods that an operator or a StatefulSet manages.
 
 use super::{MemberProcedures, Procedures, RepairContext};
 use crate::model::Remedy;

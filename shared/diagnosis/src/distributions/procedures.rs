@@ -11,8 +11,7 @@ use crate::procedures::DueCertificates;
 use crate::script::step;
 use crate::view::{AddressChange, ClusterView, MemberView};
 
-/// The instructions that differ between distributions. The defaults apply to etcd that was
-/// installed by hand.
+/// The instructions that differ between distributions. The defaults apply to etcd that was installed by hand.
 pub trait Procedures {
     /// Returns the name of a member's node, if the member's name contains it.
     fn node_of<'n>(&self, member: &'n str) -> Option<&'n str> {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! RKE2 and k3s, which share the code that runs etcd.
+//! The manual steps printed for RKE2 and k3s, which share the code that runs etcd.
 
 pub mod reset;
 
@@ -74,7 +74,7 @@ impl Procedures for Rancher {
         Some(format!("\nWe have not run these steps on {}.", self.name))
     }
 
-    /// The caller appends the steps, which the `reset` module builds.
+    /// Returns only the introduction. `recover` appends the steps, which the `reset` module builds.
     fn recovery(&self) -> Option<Remedy> {
         Some(Remedy::new("follow these steps", []))
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! How to restore a snapshot when only the path of the data directory is known.
+//! The instructions that `salvage` prints for restoring the snapshot that it wrote. It has not observed a
+//! cluster, so the distribution is inferred from the data directory's path.
 
 use base::shell::quote;
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! RKE1, which runs etcd in Docker and reconciles the nodes with cluster.yml.
+//! The manual steps printed for RKE1, which runs etcd in Docker and reconciles the nodes with cluster.yml.
 
 use super::{Procedures, RemovalContext};
 use crate::model::Remedy;
@@ -23,6 +23,7 @@ impl Procedures for Rke1 {
              /var/lib/etcd, including any data that was set aside there. Run:",
             "Add the new machine to cluster.yml. It must have no etcd data. Run:",
         ];
+        // There is no old node if the member never started, or if another member already has its name.
         let skips_removal = removal.old_node.is_none();
         let steps = steps.into_iter().skip(usize::from(skips_removal));
         removal.after_deleting_node(steps.map(|text| step(text, ["rke up".to_owned()])))

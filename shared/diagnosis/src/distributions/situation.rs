@@ -9,7 +9,7 @@ use crate::model::{ListedMember, MemberObservation};
 use crate::script::{bracket_ipv6, step};
 use crate::view::{ClusterView, MemberView, Target, host};
 
-/// A member, as the commands refer to it.
+/// A member's entry in the member list, its node's name and the host of its peer URL.
 pub struct MemberLocation<'a> {
     pub(super) entry: &'a ListedMember,
     pub(super) node: &'a str,
@@ -39,7 +39,7 @@ impl<'a> MemberLocation<'a> {
     }
 }
 
-/// A member that has to be replaced or removed, and a healthy one.
+/// The `broken` member to replace or remove, and a healthy `peer` through which the member list is changed.
 pub struct RepairContext<'a> {
     pub(super) view: &'a ClusterView<'a>,
     pub(super) broken: MemberLocation<'a>,
@@ -62,7 +62,6 @@ impl<'a> RepairContext<'a> {
         })
     }
 
-    /// Returns an etcdctl command for the healthy member.
     pub(super) fn etcdctl(&self, arguments: &str) -> String {
         self.view
             .commands()
@@ -70,7 +69,7 @@ impl<'a> RepairContext<'a> {
     }
 }
 
-/// A cluster from which a member was removed.
+/// A cluster after `target` was removed. `peer` is a healthy member, and `join_command` adds a new machine.
 pub struct RemovalContext<'a> {
     pub(super) view: &'a ClusterView<'a>,
     target: &'a Target,

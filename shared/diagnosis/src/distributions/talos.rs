@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Talos, whose nodes are reached only through its API.
+//! The manual steps printed for Talos, whose nodes are reached only through its API.
 
 use base::shell::quote;
 

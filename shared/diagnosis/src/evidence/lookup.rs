@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Matches commands to their evidence, and tells the user about those that were not run.
+//! Looks up printed commands in `TABLE`, so that advice can warn about those that no test runs. A *row* is a
+//! command pattern with its `Basis`: the test that runs it, or the source that it was checked against.
 
 use super::parse::{commands_in_text, invocations};
 use super::table::{Basis, NOT_ADVICE, TABLE};
 
 const NOT_RUN: &str = "We have not run";
 
-/// Returns the line that is appended to advice which no test runs.
 fn untested_note(what: &str) -> String {
     format!("\n{NOT_RUN} {what}. The usage was checked against the documentation or source.")
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the programs that a printed command runs. It understands only the shell syntax that we print.
+//! Splits printed advice into program invocations, so that `lookup` can tell which of them a test runs. It
+//! understands only the shell syntax that we print.
 
 const SEPARATORS: [&str; 8] = ["&&", "||", " | ", "; ", "$(", "<(", " -- ", "\n"];
 /// Words that are followed by the command that they run.
@@ -14,7 +15,7 @@ const BUILTINS: [&str; 11] = [
 
 /// Returns the words of each simple command, including those that ssh, sudo or bash runs.
 pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
-    // Our own commands need no evidence, and their arguments can contain any text.
+    // The plugins' own commands are not looked up, and their arguments can contain any text.
     let is_ours = |line: &&str| line.starts_with("kubectl etcd-");
     let command = Vec::from_iter(command.split(" &&\n").filter(|it| !is_ours(it))).join("\n");
     let text = command
@@ -39,17 +40,12 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
                 _ if BUILTINS.contains(program) => &[],
                 _ => {
                     let name = program.rsplit('/').next().unwrap_or(program);
-                    // `docker exec` and similar commands are only used to run etcdctl.
+                    // `docker exec` and similar commands only wrap etcdctl, which is parsed next.
                     let inner = arguments.iter().position(|it| it.ends_with("etcdctl"));
                     let (outer, inner) = arguments.split_at(inner.unwrap_or(arguments.len()));
 
-                    commands.push(
-                        [name]
-                            .iter()
-                            .chain(outer)
-                            .map(ToString::to_string)
-                            .collect(),
-                    );
+                    let invocation = std::iter::once(&name).chain(outer);
+                    commands.push(invocation.map(ToString::to_string).collect());
                     inner
                 }
             };

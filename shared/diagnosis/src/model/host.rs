@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{CertificateFacts, StorageFacts, Termination};
 
+/// The addresses, certificates and files of one member's machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostFacts {
     /// The machine's IP addresses. Empty if they could not be read.
@@ -20,16 +21,16 @@ pub struct HostFacts {
     pub settings_files: Vec<String>,
     /// The systemd unit that runs etcd, or the program that manages it.
     pub unit: Option<String>,
-    /// Only read for a static pod that has restarted.
+    /// Why the kubelet may be restarting etcd. Only read for a static pod that has restarted.
     pub kubelet: Option<KubeletFacts>,
-    /// Only read for a process that is down or has logged an error about its files.
+    /// The state of the data directory. Only read if etcd is down or has logged an error about its files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageFacts>,
     /// The kernel's path for the database that etcd has open, if it was deleted or renamed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub displaced_database: Option<String>,
-    /// Whether nothing has taken the place of the displaced data. etcd then exits within 30 seconds,
-    /// when it next looks for old files to purge.
+    /// Whether the open database was deleted or renamed, and nothing has taken the data's place. etcd then
+    /// exits within 30 seconds, when it next looks for old files to purge.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub data_directory_missing: bool,
     /// The id of the recovery whose lock is in the data directory.

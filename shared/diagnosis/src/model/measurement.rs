@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The figures that a check measures for a few seconds after a sign of slowness. `None` means
-//! unknown.
+//! The figures that a check measures for a few seconds after a sign of slowness. `None` means unknown.
 
 use serde::{Deserialize, Serialize};
 

@@ -78,9 +78,7 @@ pub struct MemberObservation {
     /// `/readyz?verbose` (from 3.4.29 and 3.5.11).
     pub http_readyz: Probe<HttpHealth>,
     pub metrics: Probe<Metrics>,
-    /// TLS of the client port.
     pub client_tls: Probe<TlsObservation>,
-    /// TLS of the peer port.
     pub peer_tls: Probe<TlsObservation>,
     /// The member's process, if the access method can see it.
     pub process: Option<ProcessObservation>,
@@ -108,7 +106,6 @@ impl MemberObservation {
         self.listed.as_ref().is_some_and(|m| m.is_learner)
     }
 
-    /// Returns the version that the member reports.
     pub fn version(&self) -> Option<Version> {
         self.status.value().and_then(|s| s.version.parse().ok())
     }

@@ -54,8 +54,7 @@ impl std::fmt::Display for Via {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AccessReport {
     pub via: Via,
-    /// A description of the endpoints' origin, such as "flags --endpoints" or "docker engine
-    /// unix:///…".
+    /// A description of the endpoints' origin, such as "flags --endpoints" or "docker engine unix:///…".
     pub source: String,
     /// The distribution whose files were found on a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]

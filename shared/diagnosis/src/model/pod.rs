@@ -16,8 +16,7 @@ pub struct PodFacts {
     pub message: Option<String>,
     /// Whether the etcd container is ready by its probes.
     pub ready: Option<bool>,
-    /// Whether this is the mirror of a static pod, which the kubelet creates from a file on the
-    /// node.
+    /// Whether this is the mirror of a static pod, which the kubelet creates from a file on the node.
     pub mirror: bool,
     pub deleting: bool,
     /// How the last run of the container ended.

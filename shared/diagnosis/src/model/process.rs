@@ -13,7 +13,6 @@ pub struct ProcessObservation {
     pub kind: ProcessKind,
     /// Name of the container, pod (`namespace/name`) or unit.
     pub name: String,
-    /// Container id, where there is one.
     pub id: Option<String>,
     /// Where the process was found: a Docker engine's address, a node or the API server.
     pub seen_on: String,
@@ -28,11 +27,9 @@ pub struct ProcessObservation {
     pub exit_code: Option<i64>,
     /// Whether the kernel killed the process for lack of memory.
     pub oom_killed: bool,
-    /// Restarts counted by the runtime.
     pub restart_count: Option<u64>,
     /// Start of the present or last run.
     pub started_at: Option<Timestamp>,
-    /// End of the last run.
     pub finished_at: Option<Timestamp>,
     /// The runtime's error after a failed start. For a service, why it must not be started.
     pub error: Option<String>,

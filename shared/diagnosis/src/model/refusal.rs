@@ -26,12 +26,12 @@ pub struct Refusal {
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub choices: Vec<Choice>,
     pub override_flag: Option<String>,
+    /// Whether the operator passed `override_flag` to continue despite the refusal.
     pub overridden: bool,
 }
 
 impl RefusalId {
-    /// Whether the refusal leaves a decision to the operator, and prints the command for each
-    /// answer.
+    /// Whether the refusal leaves a decision to the operator, and prints the command for each answer.
     pub fn asks_for_consent(self) -> bool {
         matches!(
             self,

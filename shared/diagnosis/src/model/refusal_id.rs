@@ -4,8 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-// Each entry has the form `Variant "id" override "--flag": "title", "why";`. The override is
-// optional.
+// Each entry has the form `Variant "id" override "--flag": "title", "why";`. The override is optional.
 macro_rules! refusals {
     ($($variant:ident $id:literal $(override $flag:literal)?: $title:literal, $why:literal;)*) => {
         /// The stable id of a refusal. Refusals are shown in this order.

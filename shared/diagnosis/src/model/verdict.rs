@@ -70,7 +70,6 @@ pub struct Assessment {
     /// [`REPORT_SCHEMA`].
     pub schema: String,
     pub verdict: Verdict,
-    /// A one-sentence summary.
     pub summary: String,
     pub quorum: QuorumFacts,
     pub healthy_members: Vec<MemberId>,
@@ -81,6 +80,5 @@ pub struct Assessment {
     /// The checks that could not run. For these, the absence of a finding proves nothing.
     #[serde(default)]
     pub skipped_checks: Vec<SkippedChecks>,
-    /// The input of the assessment.
     pub observation: Observation,
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps that make a cluster use the new addresses of its nodes.
+//! Builds the remedy that the health check prints after nodes have changed their IP addresses. An address can
+//! be outdated in the certificates, in etcd's member list (`is_listed_at_old`) and in the member's own
+//! settings (`has_old_settings`). `moves` pairs each affected member with its old and new address.
 
 use base::shell::{join, quote};
 
@@ -53,6 +55,7 @@ impl<'a> ClusterView<'a> {
                      new addresses. It needs access to every node.";
             commands.push(self.recover_command_with(""));
         } else if commands.is_empty() {
+            // Only the member list is outdated, and it cannot be updated without a quorum.
             commands.push(self.recover_dry_run_command());
         } else {
             final_check = Some(self.commands().health_command());
@@ -199,14 +202,13 @@ impl<'a> ClusterView<'a> {
         self.script_on_member(member, &procedures.edit_settings(self, member, files, edit))
     }
 
-    /// Returns the script lines that restart the member's unit.
     pub(crate) fn restart_service(&self, member: &MemberView<'_>) -> Option<Vec<String>> {
         let unit = quote(member.host()?.unit.as_ref()?);
         let mut commands = vec!["systemctl daemon-reload".to_owned()];
         if self.quorum_holds() || self.quorum.voters == 1 {
             commands.push(format!("systemctl restart {unit}"));
         } else {
-            // etcd reports that it is ready only once it has a quorum.
+            // `restart` would hang, because etcd reports that it is ready only once it has a quorum.
             commands.push(format!("systemctl stop {unit}"));
             commands.push(format!("systemctl start --no-block {unit}"));
         }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Builds the script that makes containerd use the same cgroup driver as the kubelet.
+//! Builds the script that the health check prints if containerd's cgroup driver differs from the kubelet's.
 
 use crate::model::CgroupDriver;
 use crate::view::{ClusterView, MemberView};
 
-/// The header of runc's options, in the configuration of containerd 1 and 2.
+/// A sed address that matches the header of runc's options, in the configuration of containerd 1 and 2.
 const RUNC_OPTIONS: &str = "/runtimes.runc.options]/";
 
 impl ClusterView<'_> {

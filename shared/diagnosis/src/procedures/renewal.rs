@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The renewal of certificates.
+//! Builds the remedy that the health check prints for certificates that are *due*: expired, or about to be.
 
 use crate::model::{CertificateFile, CertificateRole, Remedy, Via};
 use crate::script::chain;
@@ -28,6 +28,7 @@ impl<'a> ClusterView<'a> {
 
     /// Signs the due files again, CAs first, and names the members for which that is impossible.
     pub(crate) fn renew_with_openssl(&self, due: &[DueCertificates<'_, 'a>]) -> Remedy {
+        // A member has no files here if they were not read on its node.
         let lacks_key = |(member, files): &&DueCertificates<'_, '_>| {
             files.is_empty() || files.iter().any(|file| !self.can_reissue(member, file))
         };
@@ -55,18 +56,18 @@ impl<'a> ClusterView<'a> {
         Remedy::new(text, commands)
     }
 
+    /// Returns an openssl command for each wanted file. It skips those that no node can sign.
     pub(crate) fn reissue_all(
         &self,
         due: &[DueCertificates<'_, 'a>],
         is_wanted: impl Fn(&CertificateFile) -> bool,
     ) -> Vec<String> {
-        let added_hosts = &[];
         let files = due
             .iter()
             .flat_map(|(member, files)| files.iter().map(move |file| (member, file)));
         files
             .filter(|(_, file)| is_wanted(file))
-            .filter_map(|(member, file)| self.reissue(member, file, added_hosts))
+            .filter_map(|(member, file)| self.reissue(member, file, /* new_hosts */ &[]))
             .collect()
     }
 

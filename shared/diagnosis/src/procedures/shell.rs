@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The parts that the scripts have in common.
+//! Building blocks for the repair scripts that are printed for the user to run on a member's machine.
 
 use base::shell::quote;
 
@@ -8,7 +8,7 @@ use crate::script::bash;
 use crate::view::{ClusterView, MemberView};
 
 impl ClusterView<'_> {
-    /// The suffix of the copies that these commands keep.
+    /// Returns the timestamped suffix of the backup that a script makes before it changes a file.
     pub(crate) fn backup_suffix(&self) -> String {
         format!(".before-{}", self.now().strftime("%Y%m%dT%H%M%SZ"))
     }
@@ -18,8 +18,7 @@ impl ClusterView<'_> {
         format!(".new-{}", self.now().strftime("%Y%m%dT%H%M%SZ"))
     }
 
-    /// Builds a script that runs as root on a member's machine, and stops at the first command that
-    /// fails.
+    /// Builds a script that runs as root on a member's machine, and stops at the first command that fails.
     pub(crate) fn script_on_member(&self, member: &MemberView<'_>, commands: &[String]) -> String {
         self.commands().on_member(member.observed, &bash(commands))
     }

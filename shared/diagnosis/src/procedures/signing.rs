@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The openssl commands that issue a certificate again, with its key, its subject and its names.
+//! Builds the openssl commands that are printed if a certificate expires or lacks an address. They turn the
+//! old certificate into a signing request, sign that with the CA, and install the result. The key, the
+//! subject and the existing names stay the same. A CA needs no request, because it signs its own certificate.
 //!
-//! `kubeadm certs renew` cannot add an address, and `kubeadm init phase certs` drops the names that
+//! kubeadm is no substitute: `certs renew` cannot add an address, and `init phase certs` drops the names that
 //! the cluster was created with unless it gets the original configuration file.
 
 use std::net::IpAddr;
@@ -30,21 +32,22 @@ impl ClusterView<'_> {
         self.reissue(member, file, /* new_hosts */ &[]).is_some()
     }
 
-    /// Returns the command that issues `file` again, if the necessary keys exist. `file.signing` is
-    /// set if the member's node has the CA's key. Otherwise another member's node signs, and only
-    /// the signing request and the certificate travel between the nodes.
+    /// Returns the command that issues `file` again with `new_hosts` added, or `None` if no node can sign it.
     pub(super) fn reissue(
         &self,
         member: &MemberView<'_>,
         file: &CertificateFile,
         new_hosts: &[String],
     ) -> Option<String> {
+        // Both fields hold the paths of the file's private key and of its CA certificate. `signing` is set
+        // only if this node also has the CA's key.
         let (key, ca) = match (&file.signing, &file.request) {
             (Some(signing), _) => (Some(&signing.key), &signing.ca),
-            (None, request) => request.as_ref().map(|it| (it.key.as_ref(), &it.ca))?,
+            (None, Some(request)) => (request.key.as_ref(), &request.ca),
+            (None, None) => return None,
         };
         let path = quote(&file.path);
-        let request = match file.role {
+        let make_request = match file.role {
             CertificateRole::Ca => format!("openssl x509 -in {path}"),
             _ => format!(
                 "openssl x509 -x509toreq -in {path} -signkey {}",
@@ -52,16 +55,19 @@ impl ClusterView<'_> {
             ),
         };
         if let Some(signing) = &file.signing {
-            let issue = format!("{request} | {}", sign_command(file, signing, new_hosts)?);
+            let sign = sign_command(file, signing, new_hosts)?;
+            let issue = format!("{make_request} | {sign}");
             return Some(self.script_on_member(member, &self.install_commands(file, ca, &issue)));
         }
+        // Sign on a node that has the CA's key. Only the request and the certificate travel between nodes.
         let (signer, signing) = self.members.iter().find_map(|other| {
             let files = other.host()?.certificates.iter();
             let mut of_same_ca = files.filter(|it| it.facts.issuer == file.facts.issuer);
             Some((other, of_same_ca.find_map(|it| it.signing.as_ref())?))
         })?;
-        let request = self.commands().on_member(member.observed, &request);
+        let request = self.commands().on_member(member.observed, &make_request);
         let sign = self.script_on_member(signer, &[sign_command(file, signing, new_hosts)?]);
+        // A bare `openssl x509` copies the signed certificate from its input to its output.
         let install =
             self.script_on_member(member, &self.install_commands(file, ca, "openssl x509"));
         // Each ssh may ask for a password, so they run one after another and not as a pipeline.
@@ -72,8 +78,8 @@ impl ClusterView<'_> {
         ]))
     }
 
-    /// Replaces `file` with the output of `issue`, keeping its owner, its mode and any link to it.
-    /// etcd reads the file at every handshake, so it must be valid at all times.
+    /// Returns script lines that replace `file` with the output of the command `issue`, keeping its owner,
+    /// mode and links. etcd reads it at every handshake, so the new file is verified before it is renamed.
     fn install_commands(&self, file: &CertificateFile, ca: &str, issue: &str) -> Vec<String> {
         let verify = match file.role {
             // With the wrong key, openssl would create a different CA of the same name.
@@ -119,19 +125,18 @@ fn sign_command(
         ("serverAuth", facts.server_auth),
         ("clientAuth", facts.client_auth),
     ];
+    // `None` means that the old certificate does not restrict its usage, so it allows both.
     let usages = usages.iter().filter(|(_, allowed)| *allowed != Some(false));
     let usages: Vec<_> = usages.map(|(usage, _)| *usage).collect();
     let mut extensions = vec![format!("extendedKeyUsage={}", usages.join(","))];
     extensions.extend((!names.is_empty()).then(|| format!("subjectAltName={}", names.join(","))));
-    let extensions: Vec<_> = extensions
-        .iter()
-        .map(|line| format!("echo {}", quote(line)))
-        .collect();
+    let echo = |line: &String| format!("echo {}", quote(line));
+    let print_extensions = Vec::from_iter(extensions.iter().map(echo));
     // The old certificate's hash gives an unused serial number. 30 hex digits fit the limit of 20 bytes.
     let serial = facts.sha256.get(..30)?;
     Some(format!(
         "openssl x509 -req -CA {ca} -CAkey {ca_key} -set_serial 0x{serial} -days {days} -extfile <({}) || {{ echo {KEY_HINT} >&2; exit 1; }}",
-        extensions.join("; ")
+        print_extensions.join("; ")
     ))
 }
 
@@ -157,7 +162,7 @@ impl<'a> MemberView<'a> {
         let mut lacking: Vec<(&CertificateFile, Vec<String>)> = Vec::new();
         for file in self.host().into_iter().flat_map(|host| &host.certificates) {
             for host in wanted(file.role) {
-                // One file can serve both ports.
+                // A file that serves both ports occurs once for each role, so its hosts are merged.
                 match lacking
                     .iter_mut()
                     .find(|(known, _)| known.path == file.path)

@@ -106,6 +106,7 @@ impl Evidence {
             let logs = intact.clone().filter_map(|member| member.log);
             let newest_log = logs.max_by_key(|log| log.end);
             let is_lossless = newest_log.is_some_and(|log| self.holds_every_write(log));
+            let assurance = is_lossless.then_some(" without losing data");
             let down = intact.filter(|member| member.presence == Presence::Down);
             let down: Vec<_> = down.map(|member| member.name.as_str()).collect();
             (
@@ -114,11 +115,7 @@ impl Evidence {
                 format!(
                     "start {}. The quorum then returns{}. If etcd cannot start from that data, run this command with `--source NAME`",
                     down.join(", "),
-                    if is_lossless {
-                        " without losing data"
-                    } else {
-                        ""
-                    }
+                    assurance.unwrap_or_default()
                 ),
             )
         } else {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{ClusterId, MemberId, Version};
 
-/// A member and what was found in its files.
+/// A member as a possible source, with the conclusions that `assess` drew from its files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Candidate {
     pub name: String,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The histories between which the operator must choose, as the members' files show them.
+//! Builds the choices that `recover` offers if the members hold different data. Each keeps one *history*, the
+//! writes of one uninterrupted cluster, by naming one of its members as the *source* of the recovery.
 
 use std::cmp::Reverse;
 
@@ -42,7 +43,7 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
     usable.sort_by_key(|it| (it.lost.len(), Reverse(it.member.log.map(|log| log.end))));
     let mut chosen: Vec<Outcome<'_>> = Vec::new();
     for outcome in usable {
-        // Skip a member whose history and database an earlier choice already represents.
+        // Skip a member that an earlier choice represents. `Same` is relative to that choice's source.
         let is_covered = chosen.iter().any(|earlier| {
             let compared = &earlier.evidence.candidates[outcome.position];
             earlier.member.history == Lineage::Same

@@ -13,7 +13,7 @@ use super::survey::SalvageFacts;
 use crate::releases::{INCONSISTENT_AFTER_CRASH, Releases, SINGLE_VOTER_ACKNOWLEDGES_EARLY};
 use crate::view::quorum_size;
 
-/// Everything that the decisions are based on.
+/// The conclusions that `assess` drew from the members' files. `candidates` has one item for each member.
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
     pub candidates: Vec<Candidate>,
@@ -78,6 +78,7 @@ impl Evidence {
         };
         // The order is reversed so that the first member wins a tie in `max_by_key`.
         let members = (0..self.candidates.len()).rev().filter(is_eligible);
+        // Among equally advanced logs, prefer one that is replayed on the same member's database.
         let replay = members
             .clone()
             .filter_map(|member| Some((member, self.log(member)?.end, self.replay_source(member)?)))
@@ -236,9 +237,8 @@ impl Evidence {
             .or_else(database_doubt)
     }
 
-    /// Whether `log` has every acknowledged write. A quorum stored each acknowledged write, so one
-    /// of the logs that were read has it. By raft's election rule, so does every log that is at
-    /// least as advanced.
+    /// Whether `log` has every acknowledged write. A quorum stored each acknowledged write, so one of the
+    /// logs that were read has it. By raft's election rule, so does every log that is at least as advanced.
     pub(super) fn holds_every_write(&self, log: Log) -> bool {
         let voters = self.candidates.iter().filter(|it| self.may_vote(it));
         let mut logs = voters.filter_map(|member| member.log);
@@ -260,6 +260,7 @@ impl Evidence {
     pub(super) fn members_ahead_of(&self, source: Source) -> Vec<String> {
         let base = self.base(source);
         let replayed_log = source.log.and_then(|member| self.log(member));
+        // `end` is `None` if the base is restored without a replay.
         let end = replayed_log.map(|log| log.end);
         let is_different = |member: &Candidate| member.history == Lineage::Different;
         let is_source_different = match (source.log, source.base) {
@@ -286,8 +287,9 @@ impl Evidence {
                 || databases_of(member).any(|database| database.revision > base.revision)
         };
         let has_newer_database = |it: &Candidate| it.has_other_database && it.has_own_writes;
-        // `end` is the end of the replayed log, or `None` if the base is restored alone.
-        // `has_own_writes` means that the member may hold writes that the other history lacks.
+        // The first four arms cover members whose data may have diverged from the source, where
+        // `has_own_writes` means that they may hold writes which it lacks. The later arms compare positions
+        // in one history.
         self.names_where(|member| match end {
             _ if member.has_own_writes && is_incomparable(member) => true,
             // Even writes that the member shares with the source's log are lost without a replay.

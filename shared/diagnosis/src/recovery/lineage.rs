@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Whether the members' files record one history.
+//! Compares the members' files before a recovery, to tell whether one uninterrupted cluster wrote them all.
 //!
 //! etcd derives its ids from the peer URLs and the cluster token alone. A member therefore keeps
 //! its ids after a wipe, a restore or `--force-new-cluster`, although the same raft term and index
@@ -101,9 +101,9 @@ impl MemberFacts<'_> {
         let revision = revisions.max().map(i64::unsigned_abs);
         let estimate = || {
             let history = self.history()?;
-            let writes = history
-                .entries()
-                .filter(|(_, e)| e.kind == EntryKind::Write);
+            let entries = history.entries();
+            let writes = entries.filter(|(_, entry)| entry.kind == EntryKind::Write);
+            // The log no longer holds the first `offset` entries, so all of them count as writes.
             Some(history.offset().saturating_add(writes.count() as u64))
         };
         revision.or_else(estimate).unwrap_or(0)

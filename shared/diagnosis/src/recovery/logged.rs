@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a log shows about the members of its cluster, for when the database cannot be read.
+//! Derives a member list from a write-ahead log, for when the member's database cannot be read.
 
 use etcd_files::{Ending, WalHistory};
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a report may say about acknowledged writes.
+//! Whether a recovery loses acknowledged writes, and the sentences in which its report says so.
 
 use std::fmt;
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Who the members are, and which other machines may still run the cluster.
+//! Reconstructs the member list from the members' files, so that a recovery can count quorums and find the
+//! machines that may still run the old cluster. An *entry* is an item of that list, a *log* is a write-ahead
+//! log, and a database is *sound* if it is undamaged.
 
 use etcd_files::{BOOTSTRAP_TERM, ChangeKind, Ending, MemberChange, WalHistory};
 
@@ -24,8 +26,7 @@ pub(super) struct Membership<'s> {
     pub is_settled: bool,
     /// The logs of that history.
     logs: Vec<&'s WalHistory>,
-    /// The members listed by a snapshot file, a salvaged database or this cluster's other
-    /// histories.
+    /// The members listed by a snapshot file, a salvaged database or this cluster's other histories.
     other_entries: Vec<&'s ListedMember>,
 }
 
@@ -149,6 +150,7 @@ impl<'s> Membership<'s> {
                         });
                     }
                 }
+                // Adding a member that is already listed promotes a learner.
                 (ChangeKind::AddVoter, Some(entry)) if is_pending => entry.is_learner = false,
                 _ => {}
             }
@@ -202,8 +204,7 @@ impl<'s> Membership<'s> {
         })
     }
 
-    /// Whether any sound database, of any history, lists `member` as a voter that no quorum
-    /// removed.
+    /// Whether any sound database, of any history, lists `member` as a voter that no quorum removed.
     pub(super) fn votes_elsewhere(&self, member: &MemberFacts<'_>) -> bool {
         let databases = self.survey.sound_databases();
         let removed: Vec<_> = (databases.clone().flat_map(|db| &db.removed))
@@ -216,7 +217,7 @@ impl<'s> Membership<'s> {
         })
     }
 
-    /// Whether it has no sound database, but its log made it a voter and no database records its
+    /// Whether `member` has no sound database, but its log made it a voter and no database records its
     /// removal by a quorum.
     pub(super) fn votes_in_own_log(&self, member: &MemberFacts<'_>) -> bool {
         let (Some(log), None) = (member.log, member.sound_database()) else {
@@ -238,7 +239,6 @@ impl<'s> Membership<'s> {
         changes.any(|change| change.kind == ChangeKind::ForcedRemove && change.member_id == id.0)
     }
 
-    /// The member whose log was written under this entry's id.
     fn log_owner_of(&self, entry: &ListedMember) -> Option<&MemberFacts<'s>> {
         let mut members = self.survey.members.iter();
         members.find(|member| member.wal_member_id() == Some(entry.id))
@@ -248,6 +248,7 @@ impl<'s> Membership<'s> {
     /// started or forced. They may hold the cluster's real data, and a quorum of their own.
     pub(super) fn excluded_members(&self, lineages: &[Lineage]) -> Vec<usize> {
         let changes = self.changes();
+        // These changes added the founding members that no log of this history shows starting.
         let never_started = changes.iter().filter(|change| {
             let mut logs = self.logs.iter();
             change.position.term == BOOTSTRAP_TERM

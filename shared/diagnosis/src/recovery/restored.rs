@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Detects members that were restored separately. Each `usize` is an index in `Survey::members`.
+//! Compares the files of members that may have been restored separately, each as a cluster of its own.
+//! `assess` uses this to tell whether those clusters belong together, and whether their data differs. A
+//! *sound* database is an undamaged one. Each `usize` is an index in `Survey::members`.
 
 use etcd_files::EntryKind;
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Nodes that were taken out of the cluster, although an older or restored database lists them.
+//! Finds the nodes that a recovery must not join again, because a quorum removed their members. An older or
+//! restored database can still list them.
 
 use etcd_files::{BOOTSTRAP_TERM, ChangeKind};
 
@@ -15,18 +16,17 @@ impl Survey<'_> {
         let changes_at_node =
             Vec::from_iter(changes.filter(|change| node.has_any_peer_url(&change.peer_urls)));
         let listed = self.sound_databases().flat_map(|db| &db.members);
+        let logged_ids = changes_at_node.iter().map(|it| MemberId(it.member_id));
+        // Collect every id that a database or a log has ever given to this node.
         let ids = listed
             .filter(|entry| node.has_any_peer_url(&entry.peer_urls))
             .map(|entry| entry.id)
-            .chain(
-                changes_at_node
-                    .iter()
-                    .map(|change| MemberId(change.member_id)),
-            )
+            .chain(logged_ids)
             .chain(node.wal_member_id());
         let (removed_ids, other_ids): (Vec<_>, Vec<_>) = ids.partition(|id| self.was_removed(*id));
-        // A restore with an outdated `--initial-cluster` lists the node again, under a new id. So
-        // does a start with empty data, which has joined nothing until it hears from a leader.
+        // An id that comes only from `--initial-cluster` is no successor. A restore with an outdated list
+        // creates one. So does a start with empty data, which has joined nothing until it hears from a
+        // leader.
         let last_term = node.history().map(|log| log.end().term);
         let is_blank = !node.has_writes_outside(None) && last_term == Some(BOOTSTRAP_TERM);
         let is_only_configured = |id: &MemberId| {

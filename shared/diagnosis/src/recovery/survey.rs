@@ -65,7 +65,7 @@ pub struct LogFacts<'a> {
     pub has_full_history: bool,
 }
 
-/// A member's database or a snapshot.
+/// A member's database or a snapshot, with the member list that it stores. It is *sound* if undamaged.
 #[derive(Clone, Debug, Default)]
 pub struct DatabaseFacts {
     pub state: Database,

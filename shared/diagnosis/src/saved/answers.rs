@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Derives each member's state from the answers that etcdctl received.
+//! Adds saved etcdctl output to the `Roster`, which lists the members in the saved files with their states.
 
 use super::roster::{Roster, SavedMember, SavedState};
 use crate::model::{Alarm, ListedMember, MemberId, Status};
@@ -87,7 +87,6 @@ impl Roster {
     /// member whose log and answer disagree becomes `Conflicting`.
     pub(super) fn add_answers(&mut self, answers: &[&Answer]) {
         let logged_states = Vec::from_iter(self.members.iter().map(|member| member.state));
-        // The leader of the newest term replaces `UNNAMED_LEADER` below.
         let statuses_naming_leader = answers
             .iter()
             .filter_map(|answer| answer.status())

@@ -128,8 +128,7 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
     roster.add_member_list(lists.max_by_key(|list| list.len()).unwrap_or_default());
     roster.add_logs(&logs);
     roster.add_answers(&answers);
-    // Healthy logs do not disprove etcdctl's failure: if all members lose power at once, none logs an
-    // error.
+    // Healthy logs do not disprove etcdctl's failure: if all members lose power at once, none logs an error.
     let has_sent_requests = outputs.iter().any(|output| !output.answers.is_empty());
     if has_sent_requests && !outputs.iter().any(EtcdctlOutput::reached_etcd) {
         roster.doubts.push(

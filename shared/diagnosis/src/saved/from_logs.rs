@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Derives each member's state from all the logs together. The log of a member that was killed just
-//! ends, so only the other logs show that it is outdated.
+//! Sets the state of each member in the `Roster` (the members that the saved files mention) from all the logs
+//! together. The log of a member that was killed just ends, so only the other logs show that it is outdated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +15,7 @@ use crate::model::MemberId;
 const MAX_LOG_SKEW: SignedDuration = SignedDuration::from_secs(2);
 /// The logs of one incident are saved within about this time.
 const COLLECTION_TIME: SignedDuration = SignedDuration::from_mins(30);
+/// The ids of the log signatures that show a failed connection to a peer.
 const PEER_FAILURES: [&str; 5] = [
     "peer-unhealthy",
     "peer-lost",
@@ -38,9 +39,9 @@ fn is_after(time: Option<Timestamp>, other: Option<Timestamp>, margin: SignedDur
 
 /// Returns the peers that a running member cannot reach.
 fn lost_peers(log: &MemberLog) -> impl Iterator<Item = (MemberId, &Finding)> {
-    let failures = log.diagnosis.current_findings().filter(|finding| {
-        log.diagnosis.exit.is_none() && PEER_FAILURES.contains(&finding.id.as_str())
-    });
+    let is_running = log.diagnosis.exit.is_none();
+    let findings = log.diagnosis.current_findings();
+    let failures = findings.filter(move |it| is_running && PEER_FAILURES.contains(&it.id.as_str()));
     failures.flat_map(|finding| {
         let peers = finding.peers.iter();
         peers.filter_map(move |peer| Some((peer.parse().ok()?, finding)))
@@ -91,6 +92,7 @@ impl Roster {
         // A member that has not finished starting may have replayed only some membership changes.
         let newest =
             logs_with_voters.max_by_key(|log| (log.leader_seen_at.is_some(), end_time(log)));
+        // Take the voters from a log only if etcdctl's output had no member list.
         if let Some(log) = newest.filter(|_| !self.is_complete) {
             for id in log.voters.iter().copied().map(MemberId) {
                 self.index_or_insert(Some(id), &id.to_string());
@@ -184,9 +186,8 @@ impl Roster {
             Some((*log, since))
         }));
         for (position, log) in latest {
-            // Whether the leader in `log` is still credible after `other` failed at `since`. The
-            // log must go on past that time or show `other` being cut off, and be of the same
-            // incident.
+            // Whether the leader in `log` is still credible after `other` failed at `since`. The log must go
+            // on past that time or show `other` being cut off, and be of the same incident.
             let outlasts = |(other, since): &(&MemberLog, Option<Timestamp>)| {
                 let continues = is_after(end_time(log), *since, MAX_LOG_SKEW)
                     || is_after(log.leader_seen_at, *since, SignedDuration::ZERO);
@@ -221,8 +222,7 @@ impl Roster {
                     !cannot_reach(log, witness)
                         && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
                 };
-                // A witness without a leader may itself be isolated, so it cannot overrule
-                // `Working`.
+                // A witness without a leader may itself be isolated, so it cannot overrule `Working`.
                 let is_witness_cut_off = witness.diagnosis.no_leader_finding().is_some();
                 let member = &mut self.members[position];
                 let may_be_gone = member.state == SavedState::Unknown

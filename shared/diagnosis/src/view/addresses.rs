@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Whether a member is still at the address at which it is listed and configured.
-//! *Listed* means in etcd's member list. `peer_tls` has a value if the peer port answered.
+//! Detects members whose nodes have changed their IP addresses. It compares the address in etcd's member list
+//! (*listed*), the one in the member's flags (*advertised*) and those that the node has. `peer_tls` has a
+//! value if the peer port answered, and `member.host()` if the node itself was inspected.
 
 use std::net::IpAddr;
 
@@ -141,7 +142,6 @@ impl<'a> MemberView<'a> {
         self.observed.process.as_ref()?.host.as_ref()
     }
 
-    /// Returns the hosts of the URLs in one of the member's flags.
     pub(crate) fn configured_hosts(&self, flag: &str) -> Vec<String> {
         let process = self.observed.process.as_ref();
         process.map_or_else(Vec::new, |process| hosts(&process.config.urls(flag)))
@@ -149,12 +149,12 @@ impl<'a> MemberView<'a> {
 
     /// Returns the addresses of the member's machine or, failing that, of its Node.
     pub(crate) fn node_addresses(&self) -> Vec<IpAddr> {
-        let own = self.host().into_iter().flat_map(|host| &host.addresses);
-        let own: Vec<_> = own.map(|own| own.address).collect();
+        let interfaces = self.host().into_iter().flat_map(|host| &host.addresses);
+        let assigned: Vec<_> = interfaces.map(|entry| entry.address).collect();
         let reported = self.observed.node.iter().flat_map(|node| &node.addresses);
-        match own.is_empty() {
+        match assigned.is_empty() {
             true => reported.filter_map(|text| text.parse().ok()).collect(),
-            false => own,
+            false => assigned,
         }
     }
 
@@ -186,11 +186,9 @@ impl<'a> MemberView<'a> {
         let old: IpAddr = old.parse().ok()?;
         let interfaces = self.host().into_iter().flat_map(|host| &host.addresses);
         let is_virtual = |address: &IpAddr| {
-            let mut entry = interfaces.clone().filter(|entry| entry.address == *address);
-            entry.any(|entry| {
-                VIRTUAL_INTERFACES
-                    .iter()
-                    .any(|name| entry.interface.starts_with(name))
+            interfaces.clone().any(|entry| {
+                let has_prefix = |prefix: &&str| entry.interface.starts_with(*prefix);
+                entry.address == *address && VIRTUAL_INTERFACES.iter().any(has_prefix)
             })
         };
         let mut candidates = self.node_addresses();

@@ -70,7 +70,6 @@ pub fn bootstrap_ids(config: &EtcdConfig) -> Option<BootstrapIds> {
     })
 }
 
-/// Returns the first 8 bytes of the SHA-1 as a big-endian number.
 fn sha1_prefix(bytes: &[u8]) -> u64 {
     Sha1::digest(bytes)
         .iter()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Whether members hold the same data, by HashKV.
+//! Groups the voters by their HashKV responses, to find those whose data differs from a quorum's.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -29,9 +29,8 @@ impl HashComparison<'_> {
 
     /// Whether the hashes themselves differ, and not only the current revisions.
     pub(crate) fn has_several_hashes(&self) -> bool {
-        self.groups
-            .windows(2)
-            .any(|pair| pair[0].0.hash != pair[1].0.hash)
+        let hashes = self.groups.iter().map(|(response, _)| response.hash);
+        hashes.clone().min() != hashes.max()
     }
 
     /// Formats the groups, such as "HashKV 7 on a, b; HashKV 8 on c".

@@ -14,8 +14,7 @@ use crate::model::{
 /// cluster and member ids. A learner needs a serializable read. An unreachable member is unknown,
 /// unless its process is seen to be down.
 pub fn member_health(observation: &Observation, member: &MemberObservation) -> MemberHealth {
-    let read = deciding_read(member);
-    match read {
+    match deciding_read(member) {
         Probe::Answered { value, .. } => health_by_identity(observation, member, value),
         Probe::Failed { error } => health_after_error(observation, member, error),
         Probe::NotTried | Probe::Skipped { .. } => health_without_read(member),
@@ -44,7 +43,6 @@ fn deciding_read(member: &MemberObservation) -> &Probe<ReadProbe> {
     }
 }
 
-/// Checks that a response came from the expected member and cluster.
 fn health_by_identity(
     observation: &Observation,
     member: &MemberObservation,
@@ -150,8 +148,7 @@ fn health_after_error(
     }
 }
 
-/// A protocol error on one member is that member's fault. On all members, the client's settings may be
-/// wrong.
+/// A protocol error on one member is that member's fault. On all members, the client's settings may be wrong.
 fn health_after_protocol_error(
     observation: &Observation,
     member: &MemberObservation,

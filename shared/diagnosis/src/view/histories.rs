@@ -2,8 +2,8 @@
 
 //! Groups the running members by *history*, the sequence of writes that produced their data.
 //!
-//! A cluster has several histories after members were restored, wiped or started with
-//! `--force-new-cluster` without the others.
+//! A cluster has several histories after members were restored, wiped or started with `--force-new-cluster`
+//! without the others. A member that `answers_as_listed` responds as part of the observed cluster.
 
 use std::cmp::Reverse;
 
@@ -18,7 +18,7 @@ pub(crate) const EMPTY_REVISION: i64 = 1;
 /// suggests: a week at 1500 writes a second.
 pub const REVISION_BUMP: i64 = 1_000_000_000;
 
-/// Running members whose data is not known to differ. There is at least one.
+/// Running members whose data is not known to differ, the highest revision first. There is at least one.
 #[derive(Clone, Debug)]
 pub struct History<'v>(Vec<&'v MemberView<'v>>);
 
@@ -27,7 +27,6 @@ impl<'v> History<'v> {
         &self.0
     }
 
-    /// Returns the member with the highest revision.
     pub(crate) fn most_advanced(&self) -> &'v MemberView<'v> {
         self.0[0]
     }
@@ -68,9 +67,9 @@ impl<'v> History<'v> {
     }
 }
 
-/// Whether a member list that was found on a node was made for this cluster's nodes. It must name
-/// another of them, or else only the node itself. A loopback URL counts as the node itself, because
-/// that is the default of a restore. `ours` and `theirs` are the nodes' peer URLs.
+/// Whether a member list that was found on a node was made for this cluster's nodes. It must name another of
+/// them, or else only the node itself. A loopback URL counts as the node itself, because that is the default
+/// of a restore. `ours` are the peer URLs of that node, and `theirs` those of the other nodes.
 pub fn list_matches_nodes(list: &[ListedMember], ours: &[String], theirs: &[String]) -> bool {
     let is_here = |host: &String| is_loopback(host) || hosts(ours).contains(host);
     let mut listed_urls = list.iter().flat_map(|entry| &entry.peer_urls);
@@ -98,7 +97,7 @@ impl<'a> ClusterView<'a> {
         histories
     }
 
-    /// Whether hashes show that the cluster's history (`of_cluster`) contains the target's (`of_target`).
+    /// Whether hashes show that the observed cluster has every write of `target`, the member to replace.
     pub fn has_writes_of(&self, target: &Target) -> bool {
         let (histories, member) = (self.histories(), self.member_of(target));
         let of_target = histories
@@ -112,8 +111,7 @@ impl<'a> ClusterView<'a> {
             .is_some_and(|(of_target, of_cluster)| of_cluster.has_all_writes_of(of_target))
     }
 
-    /// Whether both members are in the observed cluster or in the same other one, with no known
-    /// difference.
+    /// Whether both members are in the observed cluster or in the same other one, with no known difference.
     fn may_agree(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
         let is_one_cluster = (a.answers_as_listed && b.answers_as_listed)
             || (a.answers_as_listed == b.answers_as_listed
@@ -184,8 +182,7 @@ impl<'a> ClusterView<'a> {
         })
     }
 
-    /// Whether the log on the member's node shows that it is not running as a member of this
-    /// cluster.
+    /// Whether the log on the member's node shows that it is not running as a member of this cluster.
     pub(crate) fn logs_another_cluster(&self, member: &MemberView<'_>) -> bool {
         let ids = member.logged_cluster().zip(self.observation.cluster_id);
         member.is_seen_on_node() && ids.is_some_and(|(logged, cluster)| logged != cluster)

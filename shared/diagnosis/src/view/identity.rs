@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Which member and which cluster a process belongs to.
+//! Matches etcd processes to the member list, and tells which cluster each belongs to. The *target* is the
+//! member that an operation replaces or removes. *Listed* means in the observed cluster's member list.
 
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +30,6 @@ impl Target {
         }
     }
 
-    /// Whether one of these peer URLs is the target's.
     pub fn has_any_peer_url(&self, peer_urls: &[String]) -> bool {
         peer_urls.iter().any(|url| self.peer_urls.contains(url))
     }
@@ -72,7 +72,8 @@ impl<'a> ClusterView<'a> {
         })
     }
 
-    /// Returns which cluster answers for the target. A split-off member counts as another cluster.
+    /// Returns which cluster answers for the target. A member that runs alone under this cluster's id has
+    /// *split off*, and counts as another cluster.
     pub fn responder(&self, target: &Target) -> Responder {
         let member = self.member_of(target);
         let Some((member, header)) = member.and_then(|m| Some((m, m.observed.header()?))) else {
@@ -82,12 +83,13 @@ impl<'a> ClusterView<'a> {
             let url = url.trim_end_matches('/');
             url.rsplit(':').next().map(str::to_owned)
         };
-        let mut ports = target.client_urls.iter().map(|url| port(url));
+        let mut urls = target.client_urls.iter();
+        let has_target_port = urls.any(|url| port(url) == port(member.endpoint()));
         if is_split_off(self.observation, member.observed) {
             Responder::OtherCluster
         } else if Some(header.cluster_id) == self.observation.cluster_id {
             Responder::ThisCluster
-        } else if target.client_urls.is_empty() || ports.any(|own| own == port(member.endpoint())) {
+        } else if target.client_urls.is_empty() || has_target_port {
             Responder::OtherCluster
         } else {
             // A second cluster on the same host answered, not the target.

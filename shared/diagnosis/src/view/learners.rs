@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Whether a learner is making progress.
+//! Decides whether a learner has caught up or is stuck, and so whether it may be promoted or removed.
 
 use super::{ClusterView, MemberView};
 
@@ -10,7 +10,7 @@ const READY_SHARE: f64 = 0.9;
 /// The time allowed for catching up. k3s evicts a learner that makes no progress for this long.
 const STALLED_SECONDS: i64 = 300;
 
-/// Why a learner is not on its way to becoming a voter.
+/// Why a learner is not becoming a voter. `CutOff` holds the evidence that the leader cannot reach it.
 pub(crate) enum Stall {
     Unhealthy,
     NoLeader,
@@ -74,7 +74,6 @@ fn started_long_ago(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let by_process = member.observed.process.as_ref().and_then(|p| p.started_at);
     let started = by_process.map(|t| t.as_second()).or_else(|| {
         let metrics = member.observed.metrics.value()?;
-        // Whole seconds are plenty here.
         #[allow(clippy::cast_possible_truncation)]
         let second = metrics.now.process_start_seconds as i64;
         (second > 0).then_some(second)

@@ -35,7 +35,8 @@ fn cannot_reach(from: &MemberView<'_>, to: &MemberView<'_>) -> bool {
     let mut tests = observed.measurement.iter().flat_map(|it| &it.links);
     let has_failed_test =
         tests.any(|it| it.to == to.id() && !matches!(it.result, LinkResult::Connected { .. }));
-    // A peer that was never connected has no series. The leader's series shows that the metric was read.
+    // A peer that was never connected is missing from `etcd_network_active_peers`. That counts as evidence
+    // only if the metric was read, which the entry for the leader shows.
     let reports_peers = from
         .leader()
         .is_some_and(|leader| observed.reports_connection_to(leader));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Diagnoses the end of a member's log and classifies its signatures (known messages) for the rules.
+//! Diagnoses the end of a member's log, and classifies its *signatures* (known messages) for the rules. The
+//! catalogue gives each a *rank*, and the lowest is the cause. An *echo* is a symptom of another problem.
 
 use etcd_logs::{Finding as LogFinding, LogDiagnosis, MemberState, Severity, Signature};
 

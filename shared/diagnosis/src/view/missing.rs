@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds members that are in another member's `--initial-cluster`, but not in the member list.
+//! Finds members that are in another member's `--initial-cluster`, but not in the member list. The health
+//! check and `replace` use this to print a command that also reaches such a member's node.
 
 use base::shell::quote;
 

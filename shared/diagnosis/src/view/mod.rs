@@ -81,7 +81,8 @@ impl<'a> ClusterView<'a> {
             members,
             quorum,
         };
-        // Each broken link costs at most one voter: without one of its ends, the rest can connect.
+        // Lower the number of failures that the cluster tolerates. A broken link between two followers costs
+        // at most one voter, because the rest can connect without one of its ends.
         if view.quorum.tolerance > 0 {
             let broken_links = view.disconnected_followers().len() as i64;
             // A voter whose open database was moved or deleted would not survive a restart.
@@ -157,8 +158,7 @@ impl<'a> ClusterView<'a> {
                 || self.has_no_leader_for_login())
     }
 
-    /// Whether the member accepts connections but serves nothing, like a restarted member without a
-    /// leader.
+    /// Whether the member accepts connections but serves nothing, like a restarted member without a leader.
     pub(crate) fn waits_for_quorum(&self, member: &MemberView<'_>) -> bool {
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
         self.quorum_is_lost()
@@ -193,7 +193,6 @@ impl<'a> MemberView<'a> {
         self.observed.id().unwrap_or_default()
     }
 
-    /// Returns the leader that this member follows.
     pub fn leader(&self) -> Option<MemberId> {
         Some(self.observed.status.value()?.leader).filter(|id| id.0 != 0)
     }
@@ -221,8 +220,7 @@ impl<'a> MemberView<'a> {
         process.is_some_and(|p| p.config.is_true("force-new-cluster"))
     }
 
-    /// Whether a restart cannot bring the member back: its files are damaged, or it formed its own
-    /// cluster.
+    /// Whether a restart cannot bring the member back: its files are damaged, or it formed its own cluster.
     pub(crate) fn has_lost_its_data(&self) -> bool {
         let cause = || self.log()?.diagnosis.cause.as_ref();
         !self.answers_as_listed
@@ -268,7 +266,6 @@ impl<'a> MemberView<'a> {
         self.observed.endpoint.as_deref().unwrap_or("its endpoint")
     }
 
-    /// Returns the error of the status request, or else that of a read.
     pub(crate) fn api_error(&self) -> Option<&'a ProbeError> {
         self.observed
             .status
@@ -299,7 +296,6 @@ impl<'a> MemberView<'a> {
         self.api_error().filter(|e| kinds.contains(&e.kind))
     }
 
-    /// Returns a sort key that does not depend on the order of observation.
     fn sort_key(&self) -> impl Ord + use<'a> {
         let process = self.observed.process.as_ref();
         (

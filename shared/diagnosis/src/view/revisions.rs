@@ -94,7 +94,7 @@ fn lacks_writes_of(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bo
     stays_behind(revision, ours, theirs)
 }
 
-/// Does the arithmetic of `lacks_writes_of`. `revision` belongs to the member whose status is `ours`.
+/// Whether `revision`, of the member with the status `ours`, cannot reach the revision in `theirs`.
 fn stays_behind(revision: i64, ours: &Status, theirs: &Status) -> Option<bool> {
     let pending = i64::try_from(theirs.raft_index.saturating_sub(ours.raft_applied_index)).ok()?;
     let has_leader = ours.leader.0 != 0;

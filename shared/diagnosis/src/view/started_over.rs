@@ -43,7 +43,8 @@ impl ClusterView<'_> {
         revisions.into_iter().take(self.quorum.quorum).next_back()
     }
 
-    /// Reports a member that has a name from the bootstrap, but no client URL from its own start.
+    /// Reports a member that never joined the running cluster, but may have older data. A bootstrap lists all
+    /// founders by name, and each adds its client URLs only when it joins.
     fn never_joined_evidence(&self, member: &MemberView<'_>) -> Option<String> {
         let listed = member.listed()?;
         let has_not_joined =
@@ -82,8 +83,7 @@ impl ClusterView<'_> {
 }
 
 impl MemberView<'_> {
-    /// Whether the member's log shows that it fails on its settings or its node before it reads any
-    /// data.
+    /// Whether the member's log shows that it fails on its settings or its node before it reads any data.
     fn has_never_opened_its_data(&self) -> bool {
         self.log().is_some_and(|log| {
             let cause = log.diagnosis.cause.as_ref();

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps that recover an RKE2 or k3s cluster with `--cluster-reset`.
+//! Builds the manual steps that `recover` prints for RKE2 and k3s. One *server* (a control-plane node)
+//! becomes a cluster of one with `--cluster-reset`, and the others join it with empty data.
 //!
 //! A server that starts with neither data nor a `server` setting creates a new, empty cluster. Each
 //! server is therefore pointed at the reset one before its data is moved.
@@ -35,7 +36,7 @@ pub struct Server {
     pub drop_in_directory: String,
     /// `etcd-snapshot-dir`, if it is set.
     pub snapshot_directory: Option<String>,
-    /// The `server` setting and its origin, if it overrides [`JOIN_CONFIG`].
+    /// The `server` setting's value and where it is set, if it takes precedence over [`JOIN_CONFIG`].
     pub fixed_server: Option<(String, String)>,
     pub reset_command: Vec<String>,
     /// The settings that `reset_command` omits, because they can hold credentials.
@@ -87,7 +88,7 @@ impl Server {
         self.step(&action, &commands)
     }
 
-    /// The step that sets the data aside and joins at `url`. The `recovered` servers are back.
+    /// Builds the step that sets the data aside and joins at `url`. Earlier steps started `recovered`.
     fn join_step(&self, url: &str, recovered: &[&Self]) -> String {
         let file = format!("{}/{JOIN_CONFIG}", self.drop_in_directory);
         let leads_to_recovered = |value: &str| recovered.iter().any(|other| other.url == value);
