@@ -103,14 +103,13 @@ impl Engine {
         let options = UploadToContainerOptionsBuilder::default()
             .path(path)
             .build();
+        let body = bollard::body_try_stream(tar);
         let result = docker
-            .upload_to_container(
-                &escape_segment(container),
-                Some(options),
-                bollard::body_try_stream(tar),
-            )
+            .upload_to_container(&escape_segment(container), Some(options), body)
             .await;
-        result.map_err(|error| self.bollard_error("archive", error))
+        // A timeout error names the client's call timeout, so that must be the upload's.
+        let engine = self.clone().with_call_timeout(timeout);
+        result.map_err(|error| engine.bollard_error("archive", error))
     }
 
     /// Unpacks `tar` into the directory `path` of a running or stopped container.
