@@ -26,12 +26,12 @@ impl TemporarySnapshot {
             return Ok(None);
         };
         let unpack = || -> std::io::Result<_> {
-            let (mut file, name) = NamedTempFile::new()?.into_parts();
-            let (path, name) = unlink_if_possible(&file, name);
+            let (mut file, temp_path) = NamedTempFile::new()?.into_parts();
+            let (path, temp_path) = unlink_if_possible(&file, temp_path);
             extract(archive, format, &mut file, &std::env::temp_dir())?;
             Ok(Some(Self {
                 path,
-                _file: Box::new((file, name)),
+                _file: Box::new((file, temp_path)),
             }))
         };
         unpack().map_err(|error| unpack_error(archive, &error))
@@ -47,16 +47,16 @@ impl TemporarySnapshot {
 #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
 fn unlink_if_possible(
     file: &std::fs::File,
-    name: tempfile::TempPath,
+    temp_path: tempfile::TempPath,
 ) -> (PathBuf, Option<tempfile::TempPath>) {
     #[cfg(target_os = "linux")]
     {
         use std::os::fd::AsRawFd as _;
         let path = PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
         if path.exists() {
-            // Dropping `name` unlinks the file.
+            // Dropping `temp_path` unlinks the file.
             return (path, None);
         }
     }
-    (name.to_path_buf(), Some(name))
+    (temp_path.to_path_buf(), Some(temp_path))
 }

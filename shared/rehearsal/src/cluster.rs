@@ -66,11 +66,11 @@ pub fn settings(
 pub(crate) async fn create_network_and_volumes(
     engine: &Engine,
     id: &str,
-    members: usize,
+    member_count: usize,
 ) -> Result<(), RehearsalError> {
     let label = (names::LABEL, id);
     engine.create_network(&names::network(id), label).await?;
-    for number in 1..=members {
+    for number in 1..=member_count {
         engine
             .create_volume(&names::member(id, number), label)
             .await?;
@@ -109,7 +109,7 @@ pub async fn wait_healthy(
     engine: &Engine,
     id: &str,
     settings: &Settings,
-    members: usize,
+    member_count: usize,
 ) -> Result<(), RehearsalError> {
     let started = Instant::now();
     loop {
@@ -125,13 +125,13 @@ pub async fn wait_healthy(
             // No member responds yet.
             Err(_) => 0,
         };
-        if healthy == members {
+        if healthy == member_count {
             return Ok(());
         }
         if started.elapsed() > START_TIMEOUT {
             return Err(RehearsalError::NotUp {
                 seconds: START_TIMEOUT.as_secs(),
-                why: describe_failure(engine, id, healthy, members).await,
+                why: describe_failure(engine, id, healthy, member_count).await,
             });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -139,9 +139,14 @@ pub async fn wait_healthy(
 }
 
 /// Says how many members answer, and quotes the last log line of each.
-async fn describe_failure(engine: &Engine, id: &str, healthy: usize, members: usize) -> String {
-    let mut why = format!("{healthy} of {members} members answer");
-    for number in 1..=members {
+async fn describe_failure(
+    engine: &Engine,
+    id: &str,
+    healthy: usize,
+    member_count: usize,
+) -> String {
+    let mut why = format!("{healthy} of {member_count} members answer");
+    for number in 1..=member_count {
         let name = names::member(id, number);
         let lines = engine.logs_tail(&name, 1, None).await.unwrap_or_default();
         if let Some(line) = lines.last() {

@@ -45,17 +45,17 @@ pub enum Status {
 
 impl RehearsalDirectory {
     /// Creates the directory with mode 0700, and locks it.
-    pub fn create(root: &Path, id: &str, engine: &str) -> Result<Self, RehearsalError> {
-        let path = root.join(id);
+    pub fn create(rehearsals_dir: &Path, id: &str, engine: &str) -> Result<Self, RehearsalError> {
+        let path = rehearsals_dir.join(id);
         create_private_dir(&path).map_err(file_error(&path))?;
-        let directory = Self::lock_existing(root, id)?;
+        let directory = Self::lock_existing(rehearsals_dir, id)?;
         fs::write(path.join(ENGINE_FILE), engine).map_err(file_error(&path))?;
         Ok(directory)
     }
 
     /// Locks an existing directory. Fails if its rehearsal is still running.
-    pub fn lock_existing(root: &Path, id: &str) -> Result<Self, RehearsalError> {
-        let path = root.join(id);
+    pub fn lock_existing(rehearsals_dir: &Path, id: &str) -> Result<Self, RehearsalError> {
+        let path = rehearsals_dir.join(id);
         let file = private_file()
             .write(true)
             .create(true)
@@ -87,9 +87,9 @@ impl RehearsalDirectory {
     }
 }
 
-/// Returns the ids of the rehearsals in `root` that use this Docker engine. Skips unreadable entries.
-pub fn ids_on_engine(root: &Path, engine: &str) -> Vec<String> {
-    let entries = fs::read_dir(root).into_iter().flatten().flatten();
+/// Returns the ids of the rehearsals in `rehearsals_dir` that use this Docker engine. Skips unreadable entries.
+pub fn ids_on_engine(rehearsals_dir: &Path, engine: &str) -> Vec<String> {
+    let entries = fs::read_dir(rehearsals_dir).into_iter().flatten().flatten();
     entries
         .filter(|entry| {
             fs::read_to_string(entry.path().join(ENGINE_FILE))
@@ -99,8 +99,8 @@ pub fn ids_on_engine(root: &Path, engine: &str) -> Vec<String> {
         .collect()
 }
 
-pub fn status(root: &Path, id: &str) -> Status {
-    let path = root.join(id);
+pub fn status(rehearsals_dir: &Path, id: &str) -> Status {
+    let path = rehearsals_dir.join(id);
     let Ok(file) = OpenOptions::new().write(true).open(path.join(LOCK_FILE)) else {
         return Status::Unknown;
     };

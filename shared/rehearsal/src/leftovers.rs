@@ -22,8 +22,8 @@ pub struct Leftovers {
 }
 
 /// Finds other rehearsals on the engine and in this user's state directory.
-pub async fn leftovers(engine: &Engine, root: &Path) -> Result<Leftovers, EngineError> {
-    let mut ids = BTreeSet::from_iter(directory::ids_on_engine(root, engine.host()));
+pub async fn leftovers(engine: &Engine, rehearsals_dir: &Path) -> Result<Leftovers, EngineError> {
+    let mut ids = BTreeSet::from_iter(directory::ids_on_engine(rehearsals_dir, engine.host()));
     let id_in = |labels: &Value| labels[names::LABEL].as_str().map(str::to_owned);
     let filter = ListFilter {
         all: true,
@@ -33,14 +33,14 @@ pub async fn leftovers(engine: &Engine, root: &Path) -> Result<Leftovers, Engine
     labelled.extend(engine.networks_with_label(names::LABEL).await?);
     labelled.extend(engine.volumes_with_label(names::LABEL).await?);
     ids.extend(labelled.iter().filter_map(|entry| id_in(&entry["Labels"])));
-    let mut found = Leftovers::default();
+    let mut leftovers = Leftovers::default();
     for id in ids {
-        match directory::status(root, &id) {
+        match directory::status(rehearsals_dir, &id) {
             Status::Running => {}
-            Status::Kept => found.kept.push(id),
-            Status::LeftOver => found.ended.push(id),
-            Status::Unknown => found.unknown.push(id),
+            Status::Kept => leftovers.kept.push(id),
+            Status::LeftOver => leftovers.ended.push(id),
+            Status::Unknown => leftovers.unknown.push(id),
         }
     }
-    Ok(found)
+    Ok(leftovers)
 }

@@ -18,7 +18,7 @@ pub async fn restore(
     engine: &Engine,
     id: &str,
     image: &str,
-    members: usize,
+    member_count: usize,
     snapshot: &Path,
 ) -> Result<(), RehearsalError> {
     let snapshot_error = |why: String| RehearsalError::Snapshot {
@@ -31,7 +31,7 @@ pub async fn restore(
     let volume = names::snapshot_volume(id);
     engine.create_volume(&volume, (names::LABEL, id)).await?;
     let snapshot_mount = request::mount(&volume, request::SNAPSHOT_MOUNT_POINT);
-    for number in 1..=members {
+    for number in 1..=member_count {
         let name = names::member(id, number);
         let mounts = [
             snapshot_mount.clone(),
@@ -44,7 +44,7 @@ pub async fn restore(
         };
         // etcd 3.5 added etcdutl, and 3.6 removed etcdctl's restore (etcd CHANGELOG-3.5, 3.6).
         for program in ["etcdutl", "etcdctl"] {
-            let command = restore_command(program, id, number, members);
+            let command = restore_command(program, id, number, member_count);
             let command: Vec<&str> = command.iter().map(String::as_str).collect();
             let body = request::one_shot(id, image, &command, &mounts);
             // All containers share the snapshot's volume, so only the first one uploads it.
@@ -83,7 +83,7 @@ pub async fn restore(
     Ok(())
 }
 
-fn restore_command(program: &str, id: &str, number: usize, members: usize) -> Vec<String> {
+fn restore_command(program: &str, id: &str, number: usize, member_count: usize) -> Vec<String> {
     vec![
         program.to_owned(),
         "snapshot".to_owned(),
@@ -91,7 +91,7 @@ fn restore_command(program: &str, id: &str, number: usize, members: usize) -> Ve
         format!("{}/{SNAPSHOT_FILE}", request::SNAPSHOT_MOUNT_POINT),
         format!("--name={}", names::member(id, number)),
         format!("--data-dir={}", request::DATA_DIR),
-        format!("--initial-cluster={}", initial_cluster(id, members)),
+        format!("--initial-cluster={}", initial_cluster(id, member_count)),
         format!("--initial-cluster-token={}", initial_cluster_token(id)),
         format!("--initial-advertise-peer-urls={}", peer_url(id, number)),
     ]

@@ -16,12 +16,12 @@ const DOCKER_ONLY_CAPABILITIES: [&str; 3] = ["AUDIT_WRITE", "MKNOD", "NET_RAW"];
 /// Removes Podman's defaults from a request, and converts its values to Docker's.
 pub(super) fn subtract_defaults(
     config: &mut Map<String, Value>,
-    host: &mut Map<String, Value>,
+    host_config: &mut Map<String, Value>,
     endpoints: &[Endpoint],
     source: &InspectSource,
 ) {
     config.insert("Env".to_owned(), user_environment(source));
-    remove_process_defaults(config, host, source);
+    remove_process_defaults(config, host_config, source);
     for (key, default) in [
         ("UTSMode", "private"),
         ("PidMode", "private"),
@@ -29,21 +29,21 @@ pub(super) fn subtract_defaults(
         ("Runtime", "oci"),
         ("UsernsMode", "private"),
     ] {
-        if text(map_get(host, key)) == default {
-            host.insert(key.to_owned(), json!(""));
+        if text(map_get(host_config, key)) == default {
+            host_config.insert(key.to_owned(), json!(""));
         }
     }
-    if int(map_get(host, "ShmSize")) == DEFAULT_SHM_BYTES {
-        host.insert("ShmSize".to_owned(), json!(0));
+    if int(map_get(host_config, "ShmSize")) == DEFAULT_SHM_BYTES {
+        host_config.insert("ShmSize".to_owned(), json!(0));
     }
-    if int(map_get(host, "NanoCpus")) != 0 {
+    if int(map_get(host_config, "NanoCpus")) != 0 {
         // Podman also reports the values derived from --cpus, but rejects both together.
         for key in ["CpuPeriod", "CpuQuota"] {
-            host.insert(key.to_owned(), json!(0));
+            host_config.insert(key.to_owned(), json!(0));
         }
     }
-    convert_capabilities(host, source);
-    let ulimits: Vec<Value> = list(map_get(host, "Ulimits"))
+    convert_capabilities(host_config, source);
+    let ulimits: Vec<Value> = list(map_get(host_config, "Ulimits"))
         .iter()
         .filter_map(|ulimit| {
             let name = text(&ulimit["Name"])
@@ -54,8 +54,8 @@ pub(super) fn subtract_defaults(
             (!is_default).then(|| json!({ "Name": name, "Soft": soft, "Hard": hard }))
         })
         .collect();
-    host.insert("Ulimits".to_owned(), json!(ulimits));
-    resolve_network_mode(host, endpoints);
+    host_config.insert("Ulimits".to_owned(), json!(ulimits));
+    resolve_network_mode(host_config, endpoints);
     // The test `NONE` disables the health check, so its other settings have no effect.
     if let Some(health) = config.get_mut("Healthcheck").and_then(Value::as_object_mut)
         && texts(map_get(health, "Test")) == ["NONE"]
@@ -67,7 +67,7 @@ pub(super) fn subtract_defaults(
 /// Removes the default working directory, stop signal and swappiness.
 fn remove_process_defaults(
     config: &mut Map<String, Value>,
-    host: &mut Map<String, Value>,
+    host_config: &mut Map<String, Value>,
     source: &InspectSource,
 ) {
     let image = source.image_config();
@@ -82,43 +82,43 @@ fn remove_process_defaults(
     }
     // Podman reports unset swappiness as -1 with a memory limit, and as 0 without one.
     let limits = ["Memory", "MemoryReservation", "MemorySwap", "KernelMemory"];
-    if limits.iter().all(|key| int(map_get(host, key)) == 0)
-        && int(map_get(host, "MemorySwappiness")) == 0
+    if limits.iter().all(|key| int(map_get(host_config, key)) == 0)
+        && int(map_get(host_config, "MemorySwappiness")) == 0
     {
-        host.insert("MemorySwappiness".to_owned(), Value::Null);
+        host_config.insert("MemorySwappiness".to_owned(), Value::Null);
     }
 }
 
 /// Sets the mode to the first network's name. Podman reports "bridge" for any user-defined network.
-fn resolve_network_mode(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
-    let mode = text(map_get(host, "NetworkMode"));
+fn resolve_network_mode(host_config: &mut Map<String, Value>, endpoints: &[Endpoint]) {
+    let mode = text(map_get(host_config, "NetworkMode"));
     let is_on_bridge = endpoints.iter().any(|endpoint| endpoint.network == mode);
     if mode == "bridge"
         && !is_on_bridge
         && let Some(first) = endpoints.first()
     {
         let name = json!(first.network);
-        host.insert("NetworkMode".to_owned(), name);
+        host_config.insert("NetworkMode".to_owned(), name);
     }
 }
 
 /// Recovers the capabilities that the user added and dropped. Podman 4.3 lists each of
 /// [`DOCKER_ONLY_CAPABILITIES`] as dropped unless the user added it. Newer versions do not list
 /// them by default, so absence from `CapDrop` alone does not show that the user added one.
-fn convert_capabilities(host: &mut Map<String, Value>, source: &InspectSource) {
+fn convert_capabilities(host_config: &mut Map<String, Value>, source: &InspectSource) {
     let unprefixed = |name: &str| name.trim_start_matches("CAP_").to_owned();
     let has_cap = |names: &[&str], name: &str| names.iter().any(|other| unprefixed(other) == name);
     let is_docker_only =
         |name: &&str| DOCKER_ONLY_CAPABILITIES.contains(&unprefixed(name).as_str());
-    let mut dropped = texts(map_get(host, "CapDrop"));
-    let mut added = texts(map_get(host, "CapAdd"));
+    let mut dropped = texts(map_get(host_config, "CapDrop"));
+    let mut added = texts(map_get(host_config, "CapAdd"));
     // `BoundingCaps` lists the granted capabilities. Without it, a dropped Docker-only capability shows
     // that this Podman reports like 4.3, so the ones that it does not list as dropped were added.
     let may_be_granted = |name: &str| match source.container.get("BoundingCaps") {
         Some(granted) => has_cap(&texts(granted), name),
         None => dropped.iter().any(is_docker_only),
     };
-    if !is_true(map_get(host, "Privileged")) {
+    if !is_true(map_get(host_config, "Privileged")) {
         for name in DOCKER_ONLY_CAPABILITIES {
             if may_be_granted(name) && !has_cap(&dropped, name) && !has_cap(&added, name) {
                 added.push(name);
@@ -127,8 +127,8 @@ fn convert_capabilities(host: &mut Map<String, Value>, source: &InspectSource) {
     }
     dropped.retain(|name| !is_docker_only(name));
     let (dropped, added) = (json!(dropped), json!(added));
-    host.insert("CapDrop".to_owned(), dropped);
-    host.insert("CapAdd".to_owned(), added);
+    host_config.insert("CapDrop".to_owned(), dropped);
+    host_config.insert("CapAdd".to_owned(), added);
 }
 
 /// Returns the user's variables. Podman mixes its own among them, in no fixed order.
@@ -155,13 +155,13 @@ fn user_environment(source: &InspectSource) -> Value {
 /// Requests new anonymous volumes. Podman lists the old ones in `Binds` under generated names.
 pub(super) fn request_fresh_volumes(
     config: &mut Map<String, Value>,
-    host: &mut Map<String, Value>,
+    host_config: &mut Map<String, Value>,
     source: &InspectSource,
 ) {
     let is_generated = |name: &str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
     let image_volumes = &source.image_config()["Volumes"];
     let mut remaining_binds = Vec::new();
-    for bind in texts(map_get(host, "Binds")) {
+    for bind in texts(map_get(host_config, "Binds")) {
         let mut parts = bind.split(':');
         let name = parts.next().unwrap_or_default();
         let destination = parts.next().unwrap_or_default();
@@ -171,7 +171,7 @@ pub(super) fn request_fresh_volumes(
             insert_nested(config, "Volumes", destination, json!({}));
         }
     }
-    host.insert("Binds".to_owned(), json!(remaining_binds));
+    host_config.insert("Binds".to_owned(), json!(remaining_binds));
 }
 
 #[cfg(test)]

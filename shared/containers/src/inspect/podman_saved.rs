@@ -18,16 +18,16 @@ const INTERNAL_ANNOTATIONS: [&str; 5] = [
 
 /// Recognises Podman's output by a field that Docker lacks, or by a mode that Docker rejects.
 pub(super) fn is_podman(container: &Value) -> bool {
-    let host = &container["HostConfig"];
+    let host_config = &container["HostConfig"];
     container.get("OCIRuntime").is_some()
-        || host["PidMode"] == "private"
-        || host["UTSMode"] == "private"
+        || host_config["PidMode"] == "private"
+        || host_config["UTSMode"] == "private"
 }
 
 /// Removes the defaults of Podman's own fields, and converts those that have a Docker equivalent.
 /// The others stay in the request, so that they are reported as losses.
 pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
-    let (config, host) = (&mut request.config, &mut request.host_config);
+    let (config, host_config) = (&mut request.config, &mut request.host_config);
     let defaults = json!({
         "Cgroups": "default", "HealthLogDestination": "local", "HealthcheckMaxLogCount": 5,
         "HealthcheckMaxLogSize": 500, "HealthcheckOnFailureAction": "none", "Passwd": true,
@@ -35,19 +35,19 @@ pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
     });
     // `CreateCommand` and `CgroupManager` describe how Podman was run, so they are always removed.
     config.retain(|key, value| key != "CreateCommand" && defaults.get(key) != Some(value));
-    host.retain(|key, value| key != "CgroupManager" && defaults.get(key) != Some(value));
+    host_config.retain(|key, value| key != "CgroupManager" && defaults.get(key) != Some(value));
     // Podman 4 reports the signal as a number.
     if let Some(signal @ Value::Number(_)) = config.get_mut("StopSignal") {
         *signal = signal.to_string().into();
     }
-    if let Some(mode) = host.shift_remove("CgroupMode") {
-        host.insert("CgroupnsMode".to_owned(), mode);
+    if let Some(mode) = host_config.shift_remove("CgroupMode") {
+        host_config.insert("CgroupnsMode".to_owned(), mode);
     }
-    if let Some(Value::Object(log)) = host.get_mut("LogConfig") {
+    if let Some(Value::Object(log)) = host_config.get_mut("LogConfig") {
         convert_log_options(log);
     }
     let annotations = config.shift_remove("Annotations");
-    let annotations = annotations.unwrap_or_else(|| map_get(host, "Annotations").clone());
+    let annotations = annotations.unwrap_or_else(|| map_get(host_config, "Annotations").clone());
     let mut requested = pairs(&annotations);
     requested.retain(|(key, _)| {
         !INTERNAL_ANNOTATIONS
@@ -57,12 +57,12 @@ pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
     let requested = requested
         .into_iter()
         .map(|(key, value)| (key, value.clone()));
-    host.insert("Annotations".to_owned(), requested.collect());
+    host_config.insert("Annotations".to_owned(), requested.collect());
     // Every user namespace is reported as "private". Only the annotation has the requested mode.
     if let Some(mode) = annotations.get("io.podman.annotations.userns") {
-        host.insert("UsernsMode".to_owned(), mode.clone());
+        host_config.insert("UsernsMode".to_owned(), mode.clone());
     }
-    if map_get(host, "UsernsMode") == "private" {
+    if map_get(host_config, "UsernsMode") == "private" {
         let why = "the user namespace is omitted, because its mode is not reported; add --userns or --uidmap";
         request.add_loss("HostConfig.UsernsMode", why);
     }

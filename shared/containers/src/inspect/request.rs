@@ -41,9 +41,9 @@ pub struct AnonymousVolume {
     /// The name that the engine generated.
     pub name: String,
     /// The volume's index in `HostConfig.Mounts`, if it was requested there.
-    pub mount: Option<usize>,
+    pub mount_index: Option<usize>,
     /// The volume's index in `HostConfig.Binds`, where API clients may list a bare path.
-    pub bind: Option<usize>,
+    pub bind_index: Option<usize>,
     /// Set by `--volumes-from NAME:ro`.
     pub read_only: bool,
 }
@@ -88,10 +88,10 @@ impl CreateRequest {
         let binds = self.host_config.entry("Binds").or_insert(Value::Null);
         let mut new_binds = list(binds).to_vec();
         let volumes = &self.anonymous_volumes;
-        for volume in volumes.iter().filter(|volume| volume.mount.is_none()) {
+        for volume in volumes.iter().filter(|volume| volume.mount_index.is_none()) {
             let mode = if volume.read_only { ":ro" } else { "" };
             let bind = json!(format!("{}:{}{mode}", volume.name, volume.destination));
-            match volume.bind.and_then(|index| new_binds.get_mut(index)) {
+            match volume.bind_index.and_then(|index| new_binds.get_mut(index)) {
                 Some(slot) => *slot = bind,
                 None => new_binds.push(bind),
             }
@@ -101,7 +101,7 @@ impl CreateRequest {
         }
         // A volume that was requested in `Mounts` gets its name there, not in `Binds`.
         for volume in volumes {
-            if let Some(index) = volume.mount
+            if let Some(index) = volume.mount_index
                 && let Some(Value::Array(mounts)) = self.host_config.get_mut("Mounts")
                 && let Some(Value::Object(mount)) = mounts.get_mut(index)
             {
@@ -410,7 +410,7 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
         .into_iter()
         .map(|bind| bind.split(':').collect())
         .collect();
-    let mut found = Vec::new();
+    let mut anonymous_volumes = Vec::new();
     for mount in list(&container["Mounts"]) {
         let destination = text(&mount["Destination"]);
         let name = volume_name(mount);
@@ -424,29 +424,29 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
         let mount_index = mounts
             .iter()
             .position(|mount| same_path(text(&mount["Target"]), destination));
-        let bind = binds
+        let bind_index = binds
             .iter()
             .position(|parts| matches!(parts.as_slice(), [path] if same_path(path, destination)));
-        let anonymous = match mount_index.and_then(|index| mounts.get(index)) {
+        let is_anonymous = match mount_index.and_then(|index| mounts.get(index)) {
             Some(mount) => text(&mount["Source"]).is_empty() && text(&mount["Type"]) == "volume",
             None => {
                 let volumes = pairs(&container["Config"]["Volumes"]);
-                bind.is_some() || volumes.iter().any(|(path, _)| same_path(path, destination))
+                bind_index.is_some() || volumes.iter().any(|(path, _)| same_path(path, destination))
             }
         };
-        if anonymous {
-            found.push(AnonymousVolume {
+        if is_anonymous {
+            anonymous_volumes.push(AnonymousVolume {
                 destination: destination.to_owned(),
                 name: name.to_owned(),
-                mount: mount_index,
-                bind,
+                mount_index,
+                bind_index,
                 read_only: mount["RW"].as_bool() == Some(false),
             });
         }
     }
     // The engine lists mounts in changing order.
-    found.sort_by(|a, b| a.destination.cmp(&b.destination));
-    found
+    anonymous_volumes.sort_by(|a, b| a.destination.cmp(&b.destination));
+    anonymous_volumes
 }
 
 #[cfg(test)]

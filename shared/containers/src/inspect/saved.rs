@@ -21,8 +21,9 @@ pub fn parse_containers(
     origin: &str,
     images: &[Value],
 ) -> Result<Vec<InspectSource>, InspectError> {
-    let (included_images, containers): (Vec<_>, Vec<_>) =
-        parse(bytes, origin)?.into_iter().partition(is_image);
+    let (included_images, containers): (Vec<_>, Vec<_>) = parse_objects(bytes, origin)?
+        .into_iter()
+        .partition(is_image);
     let origin = origin.to_owned();
     if containers.is_empty() {
         return Err(InspectError::WrongThing {
@@ -70,7 +71,7 @@ pub fn parse_containers(
 
 /// Reads saved output of `docker image inspect`.
 pub fn parse_images(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
-    let objects = parse(bytes, origin)?;
+    let objects = parse_objects(bytes, origin)?;
     let origin = origin.to_owned();
     match objects.iter().find(|object| !is_image(object)) {
         None => Ok(objects),
@@ -94,7 +95,7 @@ fn is_container(object: &Value) -> bool {
 }
 
 /// Returns the objects of every JSON document in the text, skipping lines between documents.
-fn parse(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
+fn parse_objects(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
     let origin = || origin.to_owned();
     if bytes.len() > MAX_SAVED_BYTES {
         return Err(InspectError::TooLarge {

@@ -41,8 +41,8 @@ pub struct NewContainerName {
     pub machine_id: String,
 }
 
-pub fn temporary_new_name(next: &NewContainerName) -> String {
-    format!("{}-next-{}.{}", next.name, next.time, next.machine_id)
+pub fn temporary_new_name(new: &NewContainerName) -> String {
+    format!("{}-next-{}.{}", new.name, new.time, new.machine_id)
 }
 
 /// Returns the old container's name after the re-creation.

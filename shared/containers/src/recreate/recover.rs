@@ -33,7 +33,7 @@ impl Leftover {
     /// Returns the run's timestamp and the id of the machine that started it.
     pub fn stamp_and_machine(&self) -> (&str, &str) {
         match self {
-            Self::OldContainer(old) => (&old.time, &old.machine_id),
+            Self::OldContainer(record) => (&record.time, &record.machine_id),
             Self::UnstartedNew(new) => (&new.time, &new.machine_id),
         }
     }
@@ -54,19 +54,21 @@ pub async fn leftovers(engine: &Engine, name: &str) -> Result<Vec<Leftover>, Eng
 }
 
 fn leftovers_in(list: &[Value], name: &str) -> Vec<Leftover> {
-    let mut found = Vec::new();
+    let mut leftovers = Vec::new();
     for (full_name, state) in list.iter().flat_map(names_and_states) {
-        if let Some(old) = parse_temporary_old_name(full_name).filter(|old| old.name == name) {
-            found.push(Leftover::OldContainer(old));
+        if let Some(record) =
+            parse_temporary_old_name(full_name).filter(|record| record.name == name)
+        {
+            leftovers.push(Leftover::OldContainer(record));
         } else if state == "created"
             && let Some(new) = parse_temporary_new_name(full_name).filter(|new| new.name == name)
         {
-            found.push(Leftover::UnstartedNew(new));
+            leftovers.push(Leftover::UnstartedNew(new));
         }
     }
     // Handle the old container first, because its rollback also removes the new one.
-    found.sort_by_key(|leftover| matches!(leftover, Leftover::UnstartedNew(_)));
-    found
+    leftovers.sort_by_key(|leftover| matches!(leftover, Leftover::UnstartedNew(_)));
+    leftovers
 }
 
 /// The names of a listed container, each with its state.
@@ -96,8 +98,8 @@ fn orphans(list: &[Value], finished_run: &OldContainerName) -> Vec<String> {
     let is_temporary = |full_name: &str| {
         parse_temporary_new_name(full_name)
             .is_some_and(|new| is_same_origin(&new.name, &new.machine_id))
-            || parse_temporary_old_name(full_name).is_some_and(|old| {
-                old.policy == AUTO_REMOVE && is_same_origin(&old.name, &old.machine_id)
+            || parse_temporary_old_name(full_name).is_some_and(|record| {
+                record.policy == AUTO_REMOVE && is_same_origin(&record.name, &record.machine_id)
             })
     };
     let names = list.iter().flat_map(names_and_states);
@@ -132,20 +134,20 @@ enum Ambiguity {
 /// Decides how to finish an interrupted run, and refuses if the user must choose.
 pub async fn choose_resolution(
     engine: &Engine,
-    old: &OldContainerName,
+    record: &OldContainerName,
 ) -> Result<Resolution, RecreateError> {
-    let temporary_name = temporary_old_name(old);
+    let temporary_name = temporary_old_name(record);
     let observed = Observed {
         old: if_exists(engine.inspect_container(&temporary_name).await)?,
-        new: if_exists(engine.inspect_container(&old.new_id).await)?,
-        name_holder: if_exists(engine.inspect_named(&old.name).await)?,
+        new: if_exists(engine.inspect_container(&record.new_id).await)?,
+        name_holder: if_exists(engine.inspect_named(&record.name).await)?,
     };
-    decide(old, &observed).map_err(|ambiguity| refusal(old, ambiguity))
+    decide(record, &observed).map_err(|ambiguity| refusal(record, ambiguity))
 }
 
 /// Decides from the containers' states, because their names do not show what has run since.
-fn decide(old: &OldContainerName, observed: &Observed) -> Result<Resolution, Ambiguity> {
-    let auto_remove = old.policy == AUTO_REMOVE;
+fn decide(record: &OldContainerName, observed: &Observed) -> Result<Resolution, Ambiguity> {
+    let auto_remove = record.policy == AUTO_REMOVE;
     let is_running = |container: Option<&Value>| {
         container.is_some_and(|container| run_state(container) == RunState::Running)
     };
@@ -153,13 +155,14 @@ fn decide(old: &OldContainerName, observed: &Observed) -> Result<Resolution, Amb
     if copy.is_some_and(|copy| run_state(copy) != RunState::Unused) {
         return Err(Ambiguity::CopyWasStarted);
     }
-    let is_new = |container: &Value| id_of(container).starts_with(&old.new_id);
+    let is_new = |container: &Value| id_of(container).starts_with(&record.new_id);
     // With `--rm`, the original keeps its name until it stops, and must not be taken for a replacement.
     // It is recognised by being older than its copy.
-    let is_old =
+    let is_original =
         |container: &Value| copy.is_some_and(|copy| created_at(container) < created_at(copy));
     let name_holder = observed.name_holder.as_ref();
-    let name_holder = name_holder.filter(|name_holder| is_new(name_holder) || !is_old(name_holder));
+    let name_holder =
+        name_holder.filter(|name_holder| is_new(name_holder) || !is_original(name_holder));
     if is_running(observed.new.as_ref()) || is_running(name_holder) {
         return if is_running(observed.old.as_ref()) {
             Err(Ambiguity::BothRunning)
@@ -184,10 +187,10 @@ fn created_at(container: &Value) -> Option<Timestamp> {
 }
 
 /// Explains the ambiguity, with the commands for each choice that the user has.
-fn refusal(old: &OldContainerName, ambiguity: Ambiguity) -> RecreateError {
-    let name = old.name.clone();
-    let temporary_name = temporary_old_name(old);
-    let final_name = final_old_name(&old.name, &old.time);
+fn refusal(record: &OldContainerName, ambiguity: Ambiguity) -> RecreateError {
+    let name = record.name.clone();
+    let temporary_name = temporary_old_name(record);
+    let final_name = final_old_name(&record.name, &record.time);
     let (why, hint) = match ambiguity {
         Ambiguity::BothRunning => (
             format!(
@@ -221,10 +224,10 @@ fn refusal(old: &OldContainerName, ambiguity: Ambiguity) -> RecreateError {
 pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), RecreateError> {
     for leftover in leftovers {
         match leftover {
-            Leftover::OldContainer(old) => match choose_resolution(engine, old).await? {
-                Resolution::RollBack => rollback(engine, old, /* plan */ None).await?,
+            Leftover::OldContainer(record) => match choose_resolution(engine, record).await? {
+                Resolution::RollBack => rollback(engine, record, /* plan */ None).await?,
                 Resolution::Complete => {
-                    retry_transient(async || complete(engine, old).await).await?
+                    retry_transient(async || complete(engine, record).await).await?
                 }
             },
             Leftover::UnstartedNew(new) => {
@@ -236,23 +239,23 @@ pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), Recr
 }
 
 /// Performs the remaining steps: sets both restart policies and renames the old container.
-async fn complete(engine: &Engine, old: &OldContainerName) -> Result<(), EngineError> {
-    let new = if_exists(engine.inspect_container(&old.new_id).await)?;
-    let had_auto_restart = old.policy != AUTO_REMOVE && is_auto_restart(&old.policy);
+async fn complete(engine: &Engine, record: &OldContainerName) -> Result<(), EngineError> {
+    let new = if_exists(engine.inspect_container(&record.new_id).await)?;
+    let had_auto_restart = record.policy != AUTO_REMOVE && is_auto_restart(&record.policy);
     // The new container was created with the policy `no` and 0 retries.
     let awaits_policy =
         new.is_some_and(|new| run_state(&new) == RunState::Running && has_policy(&new, "no", 0));
     if had_auto_restart && awaits_policy {
         engine
-            .set_restart_policy(&old.new_id, &old.policy, old.retries)
+            .set_restart_policy(&record.new_id, &record.policy, record.retries)
             .await?;
     }
-    let temporary_name = temporary_old_name(old);
+    let temporary_name = temporary_old_name(record);
     let Some(old_container) = if_exists(engine.inspect_container(&temporary_name).await)? else {
         return Ok(());
     };
     ensure_restart_policy(engine, &old_container, ("no", 0)).await?;
-    let final_name = final_old_name(&old.name, &old.time);
+    let final_name = final_old_name(&record.name, &record.time);
     engine.rename_container(&temporary_name, &final_name).await
 }
 

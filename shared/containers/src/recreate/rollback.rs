@@ -23,20 +23,25 @@ use crate::inspect::{CreateRequest, InspectSource};
 /// remove before it has been copied.
 pub(super) async fn rollback(
     engine: &Engine,
-    old: &OldContainerName,
+    record: &OldContainerName,
     plan: Option<&Plan>,
 ) -> Result<(), RecreateError> {
-    let saved = plan.and_then(|plan| plan.auto_removed.as_ref());
+    let original = plan.and_then(|plan| plan.auto_removed.as_ref());
     let restore = async || -> Result<(), EngineError> {
         match plan {
-            Some(plan) => remove_new(engine, old, plan.fresh_volumes).await?,
-            None => remove_new_if_unused(engine, old).await?,
+            Some(plan) => remove_new(engine, record, plan.fresh_volumes).await?,
+            None => remove_new_if_unused(engine, record).await?,
         }
-        if old.policy == AUTO_REMOVE {
-            return restore_auto_removed(engine, old, saved.map(|saved| &saved.request)).await;
+        if record.policy == AUTO_REMOVE {
+            return restore_auto_removed(
+                engine,
+                record,
+                original.map(|original| &original.request),
+            )
+            .await;
         }
-        let id = restore_name_and_policy(engine, old).await?;
-        if old.was_running {
+        let id = restore_name_and_policy(engine, record).await?;
+        if record.was_running {
             start_until_running(engine, &id).await
         } else {
             Ok(())
@@ -45,9 +50,9 @@ pub(super) async fn rollback(
     retry_with_backoff(restore)
         .await
         .map_err(|error| RecreateError::RollbackFailed {
-            name: old.name.clone(),
-            old: temporary_old_name(old),
-            create_command: saved.map(|saved| saved.command.clone()),
+            name: record.name.clone(),
+            old: temporary_old_name(record),
+            create_command: original.map(|original| original.command.clone()),
             source: Box::new(error),
         })
 }
@@ -55,17 +60,19 @@ pub(super) async fn rollback(
 /// Restores the old container's restart policy and name, and returns its ID.
 async fn restore_name_and_policy(
     engine: &Engine,
-    old: &OldContainerName,
+    record: &OldContainerName,
 ) -> Result<String, EngineError> {
-    let temporary_name = temporary_old_name(old);
+    let temporary_name = temporary_old_name(record);
     let Some(existing) = if_exists(engine.inspect_container(&temporary_name).await)? else {
         // The container was never renamed, or has already been renamed back.
-        let existing = engine.inspect_named(&old.name).await?;
+        let existing = engine.inspect_named(&record.name).await?;
         return Ok(id_of(&existing).to_owned());
     };
     // Restore the policy first, because only the temporary name records it.
-    ensure_restart_policy(engine, &existing, (&old.policy, old.retries)).await?;
-    engine.rename_container(&temporary_name, &old.name).await?;
+    ensure_restart_policy(engine, &existing, (&record.policy, record.retries)).await?;
+    engine
+        .rename_container(&temporary_name, &record.name)
+        .await?;
     Ok(id_of(&existing).to_owned())
 }
 
@@ -73,14 +80,14 @@ async fn restore_name_and_policy(
 pub(super) async fn restore_after_engine_restart(
     engine: &Engine,
     name: &str,
-    saved: &CreateRequest,
+    original: &CreateRequest,
 ) -> Result<(), EngineError> {
     retry_with_backoff(async || {
         let id = match if_exists(engine.inspect_named(name).await)? {
             Some(existing) => id_of(&existing).to_owned(),
             None => {
                 let all_networks = accepts_several_networks(engine).await?;
-                create(engine, name, saved, all_networks).await?.id
+                create(engine, name, original, all_networks).await?.id
             }
         };
         engine.start_container(&id).await
@@ -124,11 +131,14 @@ async fn start_until_running(engine: &Engine, id: &str) -> Result<(), EngineErro
 }
 
 /// Removes an earlier run's new container only if it never ran, because it may otherwise hold data.
-async fn remove_new_if_unused(engine: &Engine, old: &OldContainerName) -> Result<(), EngineError> {
-    match if_exists(engine.inspect_container(&old.new_id).await)? {
+async fn remove_new_if_unused(
+    engine: &Engine,
+    record: &OldContainerName,
+) -> Result<(), EngineError> {
+    match if_exists(engine.inspect_container(&record.new_id).await)? {
         Some(new) if run_state(&new) == RunState::Unused => {
             // The engine refuses if someone has just started the container.
-            if_exists(remove_stopped(engine, &old.new_id).await).map(drop)
+            if_exists(remove_stopped(engine, &record.new_id).await).map(drop)
         }
         _ => Ok(()),
     }
@@ -138,54 +148,60 @@ async fn remove_new_if_unused(engine: &Engine, old: &OldContainerName) -> Result
 /// only if they are its own (`fresh_volumes`).
 async fn remove_new(
     engine: &Engine,
-    old: &OldContainerName,
+    record: &OldContainerName,
     fresh_volumes: bool,
 ) -> Result<(), EngineError> {
-    let new = if_exists(engine.inspect_container(&old.new_id).await)?;
+    let new = if_exists(engine.inspect_container(&record.new_id).await)?;
     if new.is_some_and(|new| run_state(&new) == RunState::Running) {
         // It may be writing to the old volumes, so try a graceful stop before the forced removal.
-        match engine.stop_container(&old.new_id, /* grace */ None).await {
+        match engine
+            .stop_container(&record.new_id, /* grace */ None)
+            .await
+        {
             Err(error) if is_transient(&error) => return Err(error),
             _ => {}
         }
     }
     let (volumes, force) = (fresh_volumes, true);
-    match engine.remove_container(&old.new_id, volumes, force).await {
+    match engine
+        .remove_container(&record.new_id, volumes, force)
+        .await
+    {
         // A container with --rm may already be removing itself.
         Ok(()) | Err(EngineError::NotFound { .. } | EngineError::InConflict { .. }) => {}
         Err(error) => return Err(error),
     }
     // Wait about ten seconds for the removal to finish.
     for _ in 0..100 {
-        match if_exists(engine.inspect_container(&old.new_id).await)? {
+        match if_exists(engine.inspect_container(&record.new_id).await)? {
             None => return Ok(()),
             Some(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
-    let message = format!("the new container {} cannot be removed", old.new_id);
+    let message = format!("the new container {} cannot be removed", record.new_id);
     Err(EngineError::InConflict { message })
 }
 
 /// Restores a container with `--rm` from the saved request, or else from its stopped copy.
 async fn restore_auto_removed(
     engine: &Engine,
-    old: &OldContainerName,
-    saved: Option<&CreateRequest>,
+    record: &OldContainerName,
+    original: Option<&CreateRequest>,
 ) -> Result<(), EngineError> {
-    let copy = temporary_old_name(old);
-    let existing = if_exists(engine.inspect_named(&old.name).await)?;
+    let copy_name = temporary_old_name(record);
+    let existing = if_exists(engine.inspect_named(&record.name).await)?;
     // A container that has run is complete. One that never ran may lack networks from its request.
     let has_run = existing
         .as_ref()
         .is_some_and(|container| run_state(container) != RunState::Unused);
-    let request = match saved {
+    let request = match original {
         _ if has_run => None,
-        Some(saved) => Some(saved.clone()),
-        None => request_from_copy(engine, &copy).await?,
+        Some(original) => Some(original.clone()),
+        None => request_from_copy(engine, &copy_name).await?,
     };
     // The original may be stopping, which removes it. If it disappears after the start below, this
     // function fails with "not found", and the caller's retry creates the container again.
-    let is_original = existing.is_some() && request.is_none();
+    let is_preexisting = existing.is_some() && request.is_none();
     let id = match (existing, request) {
         (Some(existing), request) => {
             let id = id_of(&existing).to_owned();
@@ -196,24 +212,26 @@ async fn restore_auto_removed(
         }
         (None, Some(request)) => {
             let all_networks = accepts_several_networks(engine).await?;
-            create(engine, &old.name, &request, all_networks).await?.id
+            create(engine, &record.name, &request, all_networks)
+                .await?
+                .id
         }
         // Neither the container nor its copy exists, so an earlier rollback finished.
         (None, None) => return Ok(()),
     };
-    if old.was_running {
+    if record.was_running {
         engine.start_container(&id).await?;
         tokio::time::sleep(MIN_UPTIME).await;
         match engine.inspect_container(&id).await {
             // The copy is no longer needed.
             Ok(current) if run_state(&current) == RunState::Running => {}
             // The restored container exited and removed itself, so the copy is kept.
-            Err(EngineError::NotFound { .. }) if !is_original => return Ok(()),
+            Err(EngineError::NotFound { .. }) if !is_preexisting => return Ok(()),
             other => return other.map(drop),
         }
     }
     // Do not force the removal, in case someone has started the copy.
-    if_exists(remove_stopped(engine, &copy).await).map(drop)
+    if_exists(remove_stopped(engine, &copy_name).await).map(drop)
 }
 
 /// Derives the original request of a container with `--rm` from its copy, if the copy exists.

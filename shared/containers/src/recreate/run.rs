@@ -71,12 +71,12 @@ pub async fn recreate(
         Ok(created) => created,
         Err(error) => {
             // The engine may have restarted, which removes a container with --rm.
-            if let Some(saved) = plan.auto_removed.as_ref().filter(|_| is_transient(&error)) {
+            if let Some(original) = plan.auto_removed.as_ref().filter(|_| is_transient(&error)) {
                 let restored =
-                    restore_after_engine_restart(engine, &plan.name, &saved.request).await;
+                    restore_after_engine_restart(engine, &plan.name, &original.request).await;
                 restored.map_err(|error| RecreateError::Lost {
                     name: plan.name.clone(),
-                    create_command: saved.command.clone(),
+                    create_command: original.command.clone(),
                     source: Box::new(error),
                 })?;
             }
@@ -89,21 +89,21 @@ pub async fn recreate(
     } else {
         old_policy.as_str()
     };
-    let old = OldContainerName {
+    let record = OldContainerName {
         name: plan.name.clone(),
-        time: time.clone(),
+        time,
         policy: policy.to_owned(),
         retries: *old_retries,
         was_running: plan.was_running,
         new_id: new.id.chars().take(SHORT_ID_LEN).collect(),
         machine_id: plan.machine_id.clone(),
     };
-    let failure = match swap_containers(engine, plan, &old, progress, cancellation).await {
-        Ok(()) => return finish(engine, plan, &old, new.id, new.warnings, progress).await,
+    let failure = match swap_containers(engine, plan, &record, progress, cancellation).await {
+        Ok(()) => return finish(engine, plan, &record, new.id, new.warnings, progress).await,
         Err(failure) => failure,
     };
     progress(&format!("restoring \"{}\"", plan.name));
-    rollback(engine, &old, Some(plan)).await?;
+    rollback(engine, &record, Some(plan)).await?;
     let name = plan.name.clone();
     Err(match failure {
         StepError::Cancelled => RecreateError::Interrupted { name },
@@ -237,27 +237,27 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
 async fn swap_containers(
     engine: &Engine,
     plan: &Plan,
-    old: &OldContainerName,
+    record: &OldContainerName,
     progress: &dyn Fn(&str),
     cancellation: &Cancellation,
 ) -> Result<(), StepError> {
-    retire_old_container(engine, plan, old, progress, cancellation).await?;
+    retire_old_container(engine, plan, record, progress, cancellation).await?;
     check_cancelled(cancellation)?;
     let renamed = engine
-        .rename_container(&old.new_id, &plan.request.name)
+        .rename_container(&record.new_id, &plan.request.name)
         .await;
     renamed.map_err(failed_at("renaming the new container"))?;
     if plan.start {
-        start_new_container(engine, plan, old, progress, cancellation).await?;
+        start_new_container(engine, plan, record, progress, cancellation).await?;
     }
     let (policy, retries) = plan.new_policy();
     if is_auto_restart(policy) {
-        let set = engine
-            .set_restart_policy(&old.new_id, policy, retries)
+        let updated = engine
+            .set_restart_policy(&record.new_id, policy, retries)
             .await;
-        set.map_err(failed_at("setting the new container's restart policy"))?;
+        updated.map_err(failed_at("setting the new container's restart policy"))?;
     }
-    let source = InspectSource::fetch(engine, &old.new_id)
+    let source = InspectSource::fetch(engine, &record.new_id)
         .await
         .map_err(failed_at("reading the new container"))?;
     check_cancelled(cancellation)?;
@@ -273,16 +273,16 @@ async fn swap_containers(
 async fn retire_old_container(
     engine: &Engine,
     plan: &Plan,
-    old: &OldContainerName,
+    record: &OldContainerName,
     progress: &dyn Fn(&str),
     cancellation: &Cancellation,
 ) -> Result<(), StepError> {
-    let temporary_name = temporary_old_name(old);
+    let temporary_name = temporary_old_name(record);
     let (old_policy, _) = &plan.old_policy;
     let mut is_restart_disabled = !is_auto_restart(old_policy);
-    if let Some(saved) = &plan.auto_removed {
+    if let Some(original) = &plan.auto_removed {
         progress("keeping a copy of the old container, which Docker removes when it stops");
-        let mut copy = without_restart(&saved.request);
+        let mut copy = without_restart(&original.request);
         copy.host_config
             .insert("AutoRemove".to_owned(), json!(false));
         let created = create(engine, &temporary_name, &copy, plan.all_networks).await;
@@ -293,8 +293,8 @@ async fn retire_old_container(
         if !is_restart_disabled {
             // The engine may reject this while a crashing container waits to restart (moby
             // `daemon/update.go`). In that case it is repeated after the stop.
-            let set = engine.set_restart_policy(&plan.old_id, "no", 0).await;
-            is_restart_disabled = set.is_ok();
+            let updated = engine.set_restart_policy(&plan.old_id, "no", 0).await;
+            is_restart_disabled = updated.is_ok();
         }
     }
     check_cancelled(cancellation)?;
@@ -307,8 +307,8 @@ async fn retire_old_container(
         other => other.map_err(failed_at("stopping the old container"))?,
     }
     if !is_restart_disabled && plan.auto_removed.is_none() {
-        let set = engine.set_restart_policy(&plan.old_id, "no", 0).await;
-        set.map_err(failed_at("setting the old container's restart policy"))?;
+        let updated = engine.set_restart_policy(&plan.old_id, "no", 0).await;
+        updated.map_err(failed_at("setting the old container's restart policy"))?;
     }
     if plan.auto_removed.is_some() {
         wait_until_removed(engine, &plan.old_id)
@@ -321,19 +321,19 @@ async fn retire_old_container(
 async fn start_new_container(
     engine: &Engine,
     plan: &Plan,
-    old: &OldContainerName,
+    record: &OldContainerName,
     progress: &dyn Fn(&str),
     cancellation: &Cancellation,
 ) -> Result<(), StepError> {
     progress("starting the new container");
-    let started = engine.start_container(&old.new_id).await;
+    let started = engine.start_container(&record.new_id).await;
     started.map_err(failed_at("starting the new container"))?;
     check_cancelled(cancellation)?;
     progress("waiting for it to stay up or become healthy");
     let readiness = tokio::select! {
         biased;
         () = cancellation.cancelled() => return Err(StepError::Cancelled),
-        readiness = wait_until_ready(engine, &old.new_id, plan.min_uptime, plan.health_timeout) => readiness,
+        readiness = wait_until_ready(engine, &record.new_id, plan.min_uptime, plan.health_timeout) => readiness,
     };
     match readiness.map_err(failed_at("watching the new container"))? {
         Some(why) => Err(StepError::NotReady(why)),
@@ -345,13 +345,13 @@ async fn start_new_container(
 async fn finish(
     engine: &Engine,
     plan: &Plan,
-    old: &OldContainerName,
+    record: &OldContainerName,
     id: String,
     warnings: Vec<String>,
     progress: &dyn Fn(&str),
 ) -> Result<Recreated, RecreateError> {
-    let temporary_name = temporary_old_name(old);
-    let final_name = final_old_name(&old.name, &old.time);
+    let temporary_name = temporary_old_name(record);
+    let final_name = final_old_name(&record.name, &record.time);
     let rename = retry_transient(async || {
         // "Not found" means that an earlier attempt succeeded, but its response was lost.
         if_exists(engine.rename_container(&temporary_name, &final_name).await)
@@ -361,7 +361,7 @@ async fn finish(
         old: temporary_name.clone(),
         source: Box::new(error),
     })?;
-    remove_orphans(engine, old).await;
+    remove_orphans(engine, record).await;
     if plan.remove_old {
         progress("removing the old container");
         // Keep the volumes, which the new container may be using.

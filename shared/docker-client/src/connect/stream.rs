@@ -59,9 +59,9 @@ impl hyper::rt::Write for Stream {
 }
 
 /// Classifies an I/O error from a connection attempt.
-pub(super) fn connect_error(name: &str, error: &std::io::Error) -> EngineError {
+pub(super) fn connect_error(engine_name: &str, error: &std::io::Error) -> EngineError {
     use std::io::ErrorKind;
-    let host = name.to_owned();
+    let host = engine_name.to_owned();
     match error.kind() {
         ErrorKind::NotFound => EngineError::SocketMissing { host },
         ErrorKind::PermissionDenied => EngineError::PermissionDenied { host },

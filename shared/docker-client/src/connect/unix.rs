@@ -7,17 +7,17 @@ use super::stream::Stream;
 use crate::EngineError;
 
 #[cfg(unix)]
-pub(super) async fn connect(path: &Path, name: &str) -> Result<Stream, EngineError> {
+pub(super) async fn connect(path: &Path, engine_name: &str) -> Result<Stream, EngineError> {
     match tokio::net::UnixStream::connect(path).await {
         Ok(stream) => Ok(Stream::new(stream)),
-        Err(error) => Err(super::stream::connect_error(name, &error)),
+        Err(error) => Err(super::stream::connect_error(engine_name, &error)),
     }
 }
 
 #[cfg(not(unix))]
-pub(super) async fn connect(_: &Path, name: &str) -> Result<Stream, EngineError> {
+pub(super) async fn connect(_: &Path, engine_name: &str) -> Result<Stream, EngineError> {
     Err(EngineError::Unsupported {
-        host: name.to_owned(),
+        host: engine_name.to_owned(),
         why: "unix sockets are not supported here; use tcp",
     })
 }

@@ -47,22 +47,22 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
 
 /// Formats a device for `--device` and Compose, or explains why that is impossible.
 pub(in crate::inspect) fn device_value(device: &Value) -> Result<String, String> {
-    let host = text(&device["PathOnHost"]);
+    let host_path = text(&device["PathOnHost"]);
     let container_path = text(&device["PathInContainer"]);
     let mode = text(&device["CgroupPermissions"]);
     let is_valid = container_path.starts_with('/')
-        && !host.is_empty()
+        && !host_path.is_empty()
         && !mode.is_empty()
-        && !format!("{host}{container_path}").contains(':');
+        && !format!("{host_path}{container_path}").contains(':');
     if container_path.is_empty() && mode.is_empty() {
         // A Windows device has only a host path.
-        Ok(host.to_owned())
+        Ok(host_path.to_owned())
     } else if is_valid {
         // Write all three parts, because docker reads a second part such as "rw" as the mode.
-        Ok(format!("{host}:{container_path}:{mode}"))
+        Ok(format!("{host_path}:{container_path}:{mode}"))
     } else {
         Err(format!(
-            "no option can express {host:?} at {container_path:?} with {mode:?}"
+            "no option can express {host_path:?} at {container_path:?} with {mode:?}"
         ))
     }
 }

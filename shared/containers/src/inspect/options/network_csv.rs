@@ -12,19 +12,19 @@ use crate::inspect::spec::{NetworkConnect, RunSpec};
 
 const FIELD: &str = "NetworkSettings.Networks";
 
-/// Attaches the container to each of its networks, starting with the one that `mode` names.
-pub(super) fn emit(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
+/// Attaches the container to each of its networks, starting with the one that `network_mode` names.
+pub(super) fn emit(view: &RequestView<'_>, network_mode: &str, spec: &mut RunSpec) {
     let mut endpoints = view.request.endpoints.iter().peekable();
-    let mode_endpoint = endpoints.next_if(|first| first.network == mode);
+    let mode_endpoint = endpoints.next_if(|first| first.network == network_mode);
     // The network was removed, or the saved output lists no networks.
-    if mode_endpoint.is_none() && is_user_defined(mode) {
-        spec.add_option("--network", mode, "HostConfig.NetworkMode");
+    if mode_endpoint.is_none() && is_user_defined(network_mode) {
+        spec.add_option("--network", network_mode, "HostConfig.NetworkMode");
     }
     // Use the long form only where `--network` can repeat: from API 1.44, on user-defined networks.
-    let allows_long_form = view.facts.supports_api(1, 44) && is_user_defined(mode);
+    let allows_long_form = view.facts.supports_api(1, 44) && is_user_defined(network_mode);
     let mac = text(view.config("MacAddress"));
     if let Some(first) = mode_endpoint {
-        add_first_endpoint(first, mode, mac, allows_long_form, spec);
+        add_first_endpoint(first, network_mode, mac, allows_long_form, spec);
     } else if !mac.is_empty() {
         spec.add_option("--mac-address", mac, "Config.MacAddress");
     }
@@ -38,11 +38,11 @@ pub(super) fn emit(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
     }
 }
 
-/// Adds the options for the network that `mode` names. Driver options and a gateway priority have
+/// Adds the options for the network that `network_mode` names. Driver options and a gateway priority have
 /// no plain option, so they need the long form or a reconnect. `mac` is `Config.MacAddress`.
 fn add_first_endpoint(
     endpoint: &Endpoint,
-    mode: &str,
+    network_mode: &str,
     mac: &str,
     allows_long_form: bool,
     spec: &mut RunSpec,
@@ -50,19 +50,19 @@ fn add_first_endpoint(
     let settings = &endpoint.settings;
     let needs_long_form = !pairs(map_get(settings, "DriverOpts")).is_empty()
         || int(map_get(settings, "GwPriority")) != 0;
-    if needs_long_form && is_user_defined(mode) {
+    if needs_long_form && is_user_defined(network_mode) {
         if allows_long_form && let Some(value) = long_form(endpoint) {
             spec.add_option("--network", value, FIELD);
             add_links(settings, spec);
         } else {
-            spec.add_option("--network", mode, "HostConfig.NetworkMode");
+            spec.add_option("--network", network_mode, "HostConfig.NetworkMode");
             let reconnect = true;
             add_connect_command(endpoint, reconnect, spec);
         }
         return;
     }
-    if is_user_defined(mode) {
-        spec.add_option("--network", mode, "HostConfig.NetworkMode");
+    if is_user_defined(network_mode) {
+        spec.add_option("--network", network_mode, "HostConfig.NetworkMode");
         for alias in texts(map_get(settings, "Aliases")) {
             spec.add_option("--network-alias", alias, FIELD);
         }

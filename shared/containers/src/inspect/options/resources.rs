@@ -79,9 +79,9 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     if pids > 0 || (pids == -1 && view.facts.podman) {
         spec.add_option("--pids-limit", pids.to_string(), "HostConfig.PidsLimit");
     }
-    let nano = int(view.host_config("NanoCpus"));
-    if nano != 0 {
-        spec.add_option("--cpus", format_cpus(nano), "HostConfig.NanoCpus");
+    let nano_cpus = int(view.host_config("NanoCpus"));
+    if nano_cpus != 0 {
+        spec.add_option("--cpus", format_cpus(nano_cpus), "HostConfig.NanoCpus");
     }
     for (option, field) in NUMERIC_OPTIONS {
         let number = int(view.field(field));
@@ -103,7 +103,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
                 );
                 continue;
             }
-            let limit = number(&device[number_key]);
+            let limit = format_number(&device[number_key]);
             spec.add_option(option, format!("{path}:{limit}"), field);
         }
     }
@@ -122,7 +122,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         spec.add_option("--shm-size", format_size(shm), "HostConfig.ShmSize");
     }
     if view.is_set("HostConfig.IOMaximumBandwidth") {
-        let value = number(view.host_config("IOMaximumBandwidth"));
+        let value = format_number(view.host_config("IOMaximumBandwidth"));
         spec.add_option("--io-maxbandwidth", value, "HostConfig.IOMaximumBandwidth");
     }
     for (key, value) in pairs(view.host_config("StorageOpt")) {
@@ -166,7 +166,7 @@ fn add_memory_options(view: &RequestView<'_>, spec: &mut RunSpec) {
 }
 
 /// Formats a JSON number without converting it, because a rate can exceed `i64`.
-fn number(value: &Value) -> String {
+fn format_number(value: &Value) -> String {
     if value.is_number() {
         value.to_string()
     } else {
@@ -185,8 +185,12 @@ fn format_size(bytes: i64) -> String {
 }
 
 /// Formats billionths of a processor as an exact decimal number.
-pub(in crate::inspect) fn format_cpus(nano: i64) -> String {
-    let text = format!("{}.{:09}", nano / 1_000_000_000, nano % 1_000_000_000);
+pub(in crate::inspect) fn format_cpus(nano_cpus: i64) -> String {
+    let text = format!(
+        "{}.{:09}",
+        nano_cpus / 1_000_000_000,
+        nano_cpus % 1_000_000_000
+    );
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 

@@ -131,12 +131,12 @@ fn split_quotes(word: &str) -> (&str, &str, &str) {
 fn mask_urls(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some((before, after)) = rest.split_once("://") {
+    while let Some((before, after_scheme)) = rest.split_once("://") {
         out.extend([before, "://"]);
-        rest = after;
-        if let Some(login) = url_login(after) {
+        rest = after_scheme;
+        if let Some(login) = url_login(after_scheme) {
             out.push_str(&mask_login(login));
-            rest = after.get(login.len()..).unwrap_or_default();
+            rest = after_scheme.get(login.len()..).unwrap_or_default();
         }
     }
     out.push_str(rest);
@@ -144,9 +144,11 @@ fn mask_urls(text: &str) -> String {
 }
 
 /// Returns the part of a URL between `://` and `@`. Allows an unescaped slash in the password.
-fn url_login(after: &str) -> Option<&str> {
+fn url_login(after_scheme: &str) -> Option<&str> {
     // Stop at the next URL, to keep the scan linear.
-    let url = after.split_once("://").map_or(after, |(url, _)| url);
+    let url = after_scheme
+        .split_once("://")
+        .map_or(after_scheme, |(url, _)| url);
     let ends_url = |c: char| c.is_whitespace() || "'\"<>".contains(c);
     let url = url.split(ends_url).next()?;
     let authority = url.split(['/', '?', '#']).next()?;

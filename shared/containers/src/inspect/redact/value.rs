@@ -26,24 +26,24 @@ pub(super) fn mask_words<'a>(
     let mut scanner = ArgumentScanner::default();
     let mask = |word: &str| {
         let is_value = !word.starts_with('-');
-        let new = match (scanner.mask_attached(word), word.split_once('=')) {
+        let masked_word = match (scanner.mask_attached(word), word.split_once('=')) {
             (Some(masked), _) => masked,
             _ if scanner.next == ExpectedWord::Secret && is_value => MASK.to_owned(),
             _ if scanner.next == ExpectedWord::Login && is_value => mask_user(word),
-            (_, Some((name, value))) if !value.is_empty() && is_secret_word(name) => {
+            (_, Some((name, value))) if !value.is_empty() && is_secret_argument_name(name) => {
                 format!("{name}={MASK}")
             }
             _ => mask_nested(word, depth),
         };
         scanner.advance(word);
-        new
+        masked_word
     };
     words.into_iter().map(mask).collect()
 }
 
 /// Like [`is_secret`], but false for a name with spaces. Such a name is the start of a shell
 /// command, whose words are masked one by one instead.
-fn is_secret_word(name: &str) -> bool {
+fn is_secret_argument_name(name: &str) -> bool {
     !name.contains(char::is_whitespace) && is_secret(name)
 }
 
