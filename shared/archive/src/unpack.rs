@@ -193,6 +193,7 @@ fn check_size_limit(bytes: u64) -> io::Result<()> {
     }
 }
 
+/// The bytes that are free in the directory that receives the snapshot, if the system reports them.
 struct FreeSpace<'a> {
     directory: &'a Path,
     free: Option<u64>,

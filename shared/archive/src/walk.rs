@@ -173,9 +173,10 @@ impl Walker<'_> {
         let (limits, allowed_bytes) = (self.limits, Cell::new(TAR_HEADER_BYTES));
         limits.check_nesting(nesting)?;
         let mut archive = tar::Archive::new(MeteredReader(reader, |bytes| {
-            let before = allowed_bytes.replace(allowed_bytes.get().saturating_sub(bytes));
+            let remaining = allowed_bytes.get();
+            allowed_bytes.set(remaining.saturating_sub(bytes));
             let limit_mib = TAR_HEADER_BYTES >> 20;
-            limits.require(bytes <= before, limit_mib, "MiB for a tar header")
+            limits.require(bytes <= remaining, limit_mib, "MiB for a tar header")
         }));
         for entry in archive.entries()? {
             let mut entry = entry?;
@@ -198,8 +199,7 @@ impl Walker<'_> {
         Ok(())
     }
 
-    /// Visits the wanted, non-empty files of a zip archive. It needs a `File`, because it must
-    /// seek.
+    /// Visits the wanted, non-empty files of a zip archive. It needs a `File`, because it must seek.
     fn walk_zip(&mut self, file: File, path: &str) -> io::Result<()> {
         let limits = self.limits;
         let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];

@@ -33,7 +33,7 @@ pub fn human_bytes(bytes: i64) -> String {
         value /= 1024.0;
         unit += 1;
     }
-    let name = UNITS.get(unit).copied().unwrap_or("B");
+    let name = UNITS[unit];
     if unit == 0 {
         format!("{bytes} {name}")
     } else {

@@ -4,7 +4,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// A request to stop after the current change. The handler of Ctrl-C sets it.
+/// Asks an operation to stop once its current change to the cluster is done. The Ctrl-C handler sets it.
 #[derive(Clone, Debug, Default)]
 pub struct StopFlag(Rc<Cell<bool>>);
 

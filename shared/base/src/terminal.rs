@@ -50,14 +50,12 @@ pub fn visible_json(value: &Value, pretty: bool) -> String {
     } else {
         value.to_string()
     };
-    text.chars()
-        .map(|c| match c {
-            // These are DEL and the C1 controls. serde_json has already escaped the other controls.
-            '\u{7f}'..='\u{9f}' => format!("\\u{:04x}", u32::from(c)),
-            c if changes_text_direction(c) => format!("\\u{:04x}", u32::from(c)),
-            c => c.to_string(),
-        })
-        .collect()
+    // serde_json has already escaped the C0 controls, which leaves DEL and the C1 controls.
+    let escape = |c: char| match matches!(c, '\u{7f}'..='\u{9f}') || changes_text_direction(c) {
+        true => format!("\\u{:04x}", u32::from(c)),
+        false => c.to_string(),
+    };
+    text.chars().map(escape).collect()
 }
 
 fn changes_text_direction(c: char) -> bool {

@@ -21,8 +21,7 @@ impl InspectSource {
         engine: &Engine,
         containers: &[String],
     ) -> Result<Vec<Self>, EngineError> {
-        let skip_missing = false;
-        fetch_sources(engine, containers, skip_missing).await
+        fetch_sources(engine, containers, /* skip_missing */ false).await
     }
 
     /// Fetches every container, skipping those that are removed in the meantime.
@@ -32,8 +31,7 @@ impl InspectSource {
             .iter()
             .map(|container| text(&container["Id"]).to_owned())
             .collect();
-        let skip_missing = true;
-        fetch_sources(engine, &ids, skip_missing).await
+        fetch_sources(engine, &ids, /* skip_missing */ true).await
     }
 
     pub async fn fetch(engine: &Engine, container: &str) -> Result<Self, EngineError> {
@@ -74,6 +72,7 @@ async fn fetch_sources(
     for reply in replies {
         let api = reply.api_version.map(|api| (api.major, api.minor));
         let mut facts = EngineFacts::from_info(&info, api);
+        // Podman calls itself Libpod in the `Server` header.
         facts.podman |= reply
             .server
             .is_some_and(|server| server.starts_with("Libpod"));

@@ -81,10 +81,8 @@ impl Engine {
                 }
                 tar.extend_from_slice(&chunk);
             }
-            tar_entries::read(&tar).map_err(|error| EngineError::InvalidResponse {
-                what: format!("the archive of \"{path}\""),
-                why: error.to_string(),
-            })
+            let what = format!("the archive of \"{path}\"");
+            tar_entries::read(&tar).map_err(|error| EngineError::invalid_response(&what, error))
         };
         self.http
             .with_timeout("archive", self.call_timeout, work)

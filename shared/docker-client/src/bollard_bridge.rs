@@ -36,7 +36,7 @@ impl Engine {
             .map_err(|error| self.bollard_error("connecting", error))
     }
 
-    /// Converts a bollard error. `what` names the call.
+    /// Converts a bollard error. `what` names the call. A timeout is reported as `self.call_timeout` long.
     pub(super) fn bollard_error(&self, what: &str, error: Error) -> EngineError {
         match error {
             Error::DockerResponseServerError {

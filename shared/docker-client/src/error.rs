@@ -130,10 +130,7 @@ impl Explain for EngineError {
 
 /// Strips the socket path, which ssh does not accept: `ssh://me@node/run/d.sock` becomes `ssh://me@node`.
 fn ssh_destination(host: &str) -> &str {
-    let begin = host.find("://").map_or(0, |index| index + "://".len());
-    let end = host
-        .get(begin..)
-        .and_then(|rest| rest.find('/'))
-        .map(|index| begin + index);
-    host.get(..end.unwrap_or(host.len())).unwrap_or(host)
+    let scheme_end = host.find("://").map_or(0, |index| index + "://".len());
+    let path_offset = host[scheme_end..].find('/');
+    path_offset.map_or(host, |offset| &host[..scheme_end + offset])
 }

@@ -31,13 +31,10 @@ impl Removed {
 impl std::fmt::Display for Removed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let counted = |count: usize, noun| base::human::pluralize(count as u64, noun);
-        write!(
-            f,
-            "{}, {}, {}",
-            counted(self.containers, "container"),
-            counted(self.networks, "network"),
-            counted(self.volumes, "volume")
-        )
+        let containers = counted(self.containers, "container");
+        let networks = counted(self.networks, "network");
+        let volumes = counted(self.volumes, "volume");
+        write!(f, "{containers}, {networks}, {volumes}")
     }
 }
 
@@ -123,8 +120,8 @@ async fn container_ids(engine: &Engine, id: &str) -> Result<Vec<String>, EngineE
         .collect())
 }
 
-/// Whether a listed container belongs to the rehearsal. A helper container lacks its label, but
-/// `CONTAINER_LABEL` holds an operation's id, which contains the name of a rehearsal's member.
+/// Whether a listed container belongs to the rehearsal. A helper container lacks the rehearsal's label. Its
+/// `CONTAINER_LABEL` holds the id of the operation's run, and that id contains the member's name.
 pub fn belongs_to(entry: &Value, id: &str) -> bool {
     let labels = &entry["Labels"];
     labels[names::LABEL].as_str() == Some(id)

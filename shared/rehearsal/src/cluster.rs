@@ -32,7 +32,8 @@ pub(crate) fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
         .collect()
 }
 
-/// Returns the access settings for the rehearsal's members.
+/// Returns the settings with which an operation reaches the members. Their host names resolve only inside
+/// the Docker network, so each is mapped to its entry in `ports`, which is published on 127.0.0.1.
 pub fn settings(
     id: &str,
     engine: DockerHostArg,
@@ -40,14 +41,10 @@ pub fn settings(
     login: Option<Login>,
 ) -> Result<Settings, ShownError> {
     let defaults = Settings::merge(&AccessArgs::default(), &Environment::default(), None)?;
-    let numbers = 1..=ports.len();
-    let ports_by_host: BTreeMap<String, u16> = numbers
-        .clone()
-        .map(|number| names::member(id, number))
-        .zip(ports.iter().copied())
-        .collect();
+    let hosts = (1..=ports.len()).map(|number| names::member(id, number));
+    let ports_by_host: BTreeMap<String, u16> = hosts.zip(ports.iter().copied()).collect();
     Ok(Settings {
-        endpoints: numbers
+        endpoints: (1..=ports.len())
             .map(|number| request::client_url(id, number))
             .collect(),
         endpoints_origin: Origin::Flag,

@@ -87,7 +87,7 @@ impl RehearsalDirectory {
     }
 }
 
-/// Returns the ids of the rehearsals in `rehearsals_dir` that use this Docker engine. Skips unreadable entries.
+/// Returns the ids of the rehearsals that use the Docker engine at this address. Skips unreadable entries.
 pub fn ids_on_engine(rehearsals_dir: &Path, engine: &str) -> Vec<String> {
     let entries = fs::read_dir(rehearsals_dir).into_iter().flatten().flatten();
     entries
@@ -99,6 +99,7 @@ pub fn ids_on_engine(rehearsals_dir: &Path, engine: &str) -> Vec<String> {
         .collect()
 }
 
+/// Tests the rehearsal's lock. If the lock can be taken, the process that held it has ended.
 pub fn status(rehearsals_dir: &Path, id: &str) -> Status {
     let path = rehearsals_dir.join(id);
     let Ok(file) = OpenOptions::new().write(true).open(path.join(LOCK_FILE)) else {

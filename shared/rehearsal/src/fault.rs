@@ -21,7 +21,8 @@ const CRASH_LOOP_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Corrupts a member's database and waits until it crash-loops. Returns the database's size.
+/// Corrupts a member's database and waits until it crash-loops. Returns the database's size. The database
+/// is downloaded to the local `directory` for the change.
 pub(crate) async fn break_member(
     engine: &Engine,
     container: &str,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use base::error::ShownError;
 use etcd_api::{EtcdClient, EtcdError, wire};
 
-/// Enough keys to give the bucket the branch page that `damage` needs.
+/// Enough keys to give bbolt's "key" bucket a branch page, which the `damage` module corrupts.
 const KEY_COUNT: usize = 1000;
 /// etcd's own limit of operations in a transaction is 128 (embed/config.go, DefaultMaxTxnOps).
 const KEYS_PER_TRANSACTION: usize = 100;

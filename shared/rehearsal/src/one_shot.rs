@@ -8,6 +8,8 @@ use serde_json::Value;
 
 use super::error::RehearsalError;
 
+/// The exit code and output of a container's command.
+#[derive(Default)]
 pub struct ContainerOutput {
     pub code: i64,
     /// The combined stdout and stderr.

@@ -29,7 +29,7 @@ pub struct RehearsalOptions {
     pub snapshot: Option<PathBuf>,
     /// The credentials for a snapshot that has authentication enabled.
     pub login: Option<Login>,
-    /// A helper program to use instead of the embedded one.
+    /// The node helper, which works on a member's files, to use instead of the embedded one.
     pub helper_binary: Option<PathBuf>,
     /// Add the new member as a voter even if learners are supported.
     pub no_learner: bool,
@@ -49,6 +49,7 @@ pub struct Rehearsal {
     image: String,
     version: Version,
     settings: Settings,
+    /// The size of the last database that was corrupted.
     database_bytes: u64,
     preparation_time: Duration,
     /// The keys that were written while the members were being broken.
@@ -75,6 +76,7 @@ impl Rehearsal {
             ));
             spec.flags.clear();
         }
+        // etcd refuses to start with a flag that its release has removed.
         spec.flags.retain(|(flag, _)| {
             diagnosis::releases::flag_removed_in(flag).is_none_or(|removed| version < removed)
         });
@@ -172,6 +174,7 @@ impl Rehearsal {
             path: journal.display().to_string(),
             why: error.to_string(),
         })?;
+        let snapshot = self.options.snapshot.as_ref();
         Ok(Report {
             schema: REPORT_SCHEMA,
             id: self.id.clone(),
@@ -181,11 +184,7 @@ impl Rehearsal {
             members: self.spec.members,
             member: self.target_member(),
             stands_for: self.spec.real_member_name.clone(),
-            snapshot: self
-                .options
-                .snapshot
-                .as_ref()
-                .map(|path| path.display().to_string()),
+            snapshot: snapshot.map(|path| path.display().to_string()),
             database_bytes: self.database_bytes,
             fault: fault::DESCRIPTION,
             preparation_seconds: self.preparation_time.as_secs_f64(),

@@ -37,11 +37,7 @@ pub async fn restore(
             snapshot_mount.clone(),
             request::mount(&name, request::DATA_MOUNT_POINT),
         ];
-        // The code -1 reports a failure unless etcdutl or etcdctl runs and replaces it.
-        let mut output = ContainerOutput {
-            code: -1,
-            text: String::new(),
-        };
+        let mut output = ContainerOutput::default();
         // etcd 3.5 added etcdutl, and 3.6 removed etcdctl's restore (etcd CHANGELOG-3.5, 3.6).
         for program in ["etcdutl", "etcdctl"] {
             let command = restore_command(program, id, number, member_count);
@@ -64,10 +60,7 @@ pub async fn restore(
             match result {
                 Ok(new_output) => output = new_output,
                 // The image has no etcdutl, so the container failed to start.
-                Err(RehearsalError::Engine(error)) if program == "etcdutl" => {
-                    output.text = error.to_string();
-                    continue;
-                }
+                Err(RehearsalError::Engine(_)) if program == "etcdutl" => continue,
                 Err(error) => return Err(error),
             }
             // An init process reports a missing binary with code 127. Any other result is final.

@@ -39,11 +39,10 @@ pub fn complete(mut command: Command, words: &[OsString]) -> String {
 /// Formats the candidates for `word`, the incomplete word at the cursor.
 fn render(candidates: &[CompletionCandidate], word: &str) -> String {
     // After `--flag=`, shells expect only the value.
-    let flag_length = match word.find('=') {
-        Some(index) if word.starts_with('-') => index + 1,
-        _ => 0,
+    let flag_prefix = match word.find('=') {
+        Some(index) if word.starts_with('-') => &word[..=index],
+        _ => "",
     };
-    let prefix = word.get(..flag_length).unwrap_or_default();
     let mut text = String::new();
     let mut directive = NO_FILES;
     for candidate in candidates.iter().filter(|item| !item.is_hide_set()) {
@@ -52,7 +51,7 @@ fn render(candidates: &[CompletionCandidate], word: &str) -> String {
             continue;
         }
         let value = candidate.get_value().to_string_lossy();
-        let value = value.strip_prefix(prefix).unwrap_or(&value);
+        let value = value.strip_prefix(flag_prefix).unwrap_or(&value);
         // Offer flags only after a dash, so that they do not hide subcommands and names.
         let is_unwanted_flag = value.starts_with('-') && !word.starts_with('-');
         if value.is_empty() || value.chars().any(char::is_control) || is_unwanted_flag {

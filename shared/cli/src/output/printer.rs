@@ -71,8 +71,7 @@ impl Printer {
     pub fn stdout_columns(self) -> Option<usize> {
         let stdout = io::stdout();
         if !stdout.is_terminal() {
-            let is_forced =
-                std::env::var_os("CLICOLOR_FORCE").is_some_and(|value| !value.is_empty());
+            let is_forced = !std::env::var_os("CLICOLOR_FORCE")?.is_empty();
             let columns: u16 = std::env::var("COLUMNS").ok()?.parse().ok()?;
             return is_forced.then_some(usize::from(columns));
         }

@@ -20,8 +20,7 @@ pub fn run_spec(request: &CreateRequest, facts: &EngineFacts) -> RunSpec {
 /// Returns a one-line command that starts the container in the background.
 pub fn one_line_command(request: &CreateRequest, facts: &EngineFacts) -> String {
     let mut spec = run_spec(request, facts);
-    let uses_docker_run = !spec.needs_script();
-    spec.adapt_to_verb(uses_docker_run);
+    spec.adapt_to_verb(/* is_run */ !spec.needs_script());
     let style = ShellStyle {
         one_line: true,
         verb: Verb::Run,

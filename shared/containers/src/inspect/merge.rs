@@ -86,7 +86,8 @@ pub(super) fn merge_env(request: &[String], image: &[String]) -> Vec<String> {
     [request.to_vec(), missing_variables(request, image)].concat()
 }
 
-fn missing_variables(env: &[String], image: &[String]) -> Vec<String> {
+/// Returns the entries of `image` whose names are not in `env`.
+pub(super) fn missing_variables(env: &[String], image: &[String]) -> Vec<String> {
     let is_missing = |entry: &&String| !has_variable(env, env_name(entry));
     image.iter().filter(is_missing).cloned().collect()
 }
@@ -99,17 +100,12 @@ pub(super) fn env_name(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(name, _)| name)
 }
 
-/// Returns the variables that the user set, and those of `image` that the container lacks. `result`
-/// is the container's environment. The engine appends the image's variables, so the user's are the
-/// shortest prefix that reproduces `result`, or else all of it.
-pub(super) fn requested_env(result: &[String], image: &[String]) -> (Vec<String>, Vec<String>) {
-    for length in 0..=result.len() {
-        let request = &result[..length];
-        if merge_env(request, image) == result {
-            return (request.to_vec(), Vec::new());
-        }
-    }
-    (result.to_vec(), missing_variables(result, image))
+/// Returns the variables that the user set. The engine appends the image's variables, so the user's are
+/// the shortest prefix that reproduces `container_env`, or else all of it.
+pub(super) fn requested_env(container_env: &[String], image: &[String]) -> Vec<String> {
+    let mut prefixes = (0..=container_env.len()).map(|length| &container_env[..length]);
+    let shortest = prefixes.find(|prefix| merge_env(prefix, image) == container_env);
+    shortest.unwrap_or(container_env).to_vec()
 }
 
 #[cfg(test)]
@@ -164,10 +160,12 @@ mod tests {
         let owned = |words: &[&str]| list(words).unwrap_or_default();
         let image = owned(&["PATH=/bin", "A=1"]);
         let env = |result: &[&str]| requested_env(&owned(result), &image);
-        assert_eq!(env(&["PATH=/bin", "A=1"]), (vec![], vec![]));
-        assert_eq!(env(&["B=2", "PATH=/bin", "A=1"]), (owned(&["B=2"]), vec![]));
-        assert_eq!(env(&["A=1", "PATH=/bin"]), (owned(&["A=1"]), vec![]));
-        assert_eq!(env(&["A", "PATH=/bin"]), (owned(&["A"]), vec![]));
-        assert_eq!(env(&["A=1"]), (owned(&["A=1"]), owned(&["PATH=/bin"])));
+        assert!(env(&["PATH=/bin", "A=1"]).is_empty());
+        assert_eq!(env(&["B=2", "PATH=/bin", "A=1"]), ["B=2"]);
+        assert_eq!(env(&["A=1", "PATH=/bin"]), ["A=1"]);
+        assert_eq!(env(&["A", "PATH=/bin"]), ["A"]);
+        assert_eq!(env(&["A=1"]), ["A=1"]);
+        assert!(missing_variables(&owned(&["A", "PATH=/bin"]), &image).is_empty());
+        assert_eq!(missing_variables(&owned(&["A=1"]), &image), ["PATH=/bin"]);
     }
 }

@@ -102,7 +102,7 @@ fn resolve_network_mode(host_config: &mut Map<String, Value>, endpoints: &[Endpo
     }
 }
 
-/// Recovers the capabilities that the user added and dropped. Podman 4.3 lists each of
+/// Recovers the values of `--cap-add` and `--cap-drop`. Podman 4.3 lists each of
 /// [`DOCKER_ONLY_CAPABILITIES`] as dropped unless the user added it. Newer versions do not list
 /// them by default, so absence from `CapDrop` alone does not show that the user added one.
 fn convert_capabilities(host_config: &mut Map<String, Value>, source: &InspectSource) {

@@ -25,7 +25,7 @@ pub(super) fn is_podman(container: &Value) -> bool {
 }
 
 /// Removes the defaults of Podman's own fields, and converts those that have a Docker equivalent.
-/// The others stay in the request, so that they are reported as losses.
+/// The others stay in the request, and are later reported as settings that the command cannot reproduce.
 pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
     let (config, host_config) = (&mut request.config, &mut request.host_config);
     let defaults = json!({

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Finds and resolves a container's references to the namespaces of other containers.
+//! Reads a container's references to other containers: shared namespaces and links.
 
 use serde_json::{Map, Value, json};
 
@@ -18,6 +18,13 @@ pub fn referred_ids(container: &Value) -> Vec<String> {
         .collect();
     ids.dedup();
     ids
+}
+
+/// Splits a link, which the engine stores as `/source:/container/alias`, into its source and alias.
+pub(super) fn parse_link(link: &str) -> (&str, &str) {
+    let (source, target) = link.split_once(':').unwrap_or((link, link));
+    let alias = target.rsplit('/').next().unwrap_or(target);
+    (source.trim_start_matches('/'), alias)
 }
 
 /// Replaces `container:ID` with `container:NAME`.

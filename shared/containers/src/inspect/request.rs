@@ -6,7 +6,9 @@ use serde_json::{Map, Value, json};
 
 use super::endpoints::{self, Endpoint};
 use super::json::{int, is_empty, is_true, list, map_get, pairs, text, texts, to_map};
-use super::merge::{CommandLine, env_name, requested_command, requested_env, strings};
+use super::merge::{
+    CommandLine, env_name, missing_variables, requested_command, requested_env, strings,
+};
 use super::paths::same_path;
 use super::references::resolve_references;
 use super::spec::Loss;
@@ -17,6 +19,7 @@ use super::{InspectSource, podman, podman_saved};
 /// network mode. Values have the form in which the engine stores them.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct CreateRequest {
+    /// The ID of the inspected container. It is not sent to the engine.
     pub id: String,
     /// The container's name without the leading slash.
     pub name: String,
@@ -35,6 +38,7 @@ pub struct CreateRequest {
     pub losses: Vec<Loss>,
 }
 
+/// A volume that the user did not name. A new container gets an empty one unless it mounts this by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AnonymousVolume {
     pub destination: String,
@@ -238,8 +242,8 @@ impl CreateRequest {
     fn subtract_env_and_command(&mut self, image: &Value) {
         let config = &mut self.config;
         let actual = strings(map_get(config, "Env")).unwrap_or_default();
-        let (user_env, missing_env) =
-            requested_env(&actual, &strings(&image["Env"]).unwrap_or_default());
+        let image_env = strings(&image["Env"]).unwrap_or_default();
+        let user_env = requested_env(&actual, &image_env);
         let mut stored_line =
             CommandLine::new(map_get(config, "Entrypoint"), map_get(config, "Cmd"));
         // For a cleared entrypoint, Docker stores null and Podman an empty string.
@@ -254,7 +258,7 @@ impl CreateRequest {
         config.insert("Env".to_owned(), json!(user_env));
         config.insert("Entrypoint".to_owned(), json!(user_line.entrypoint));
         config.insert("Cmd".to_owned(), json!(user_line.cmd));
-        for entry in missing_env {
+        for entry in missing_variables(&actual, &image_env) {
             let name = env_name(&entry);
             let why = format!("the image sets {name} and the container does not");
             self.add_loss("Config.Env", &why);

@@ -8,7 +8,8 @@ use super::json::text;
 /// An engine's version and defaults, from `docker info`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EngineFacts {
-    /// The newest supported API version, such as `(1, 41)`. It is `None` for saved output.
+    /// The newest supported API version, such as `(1, 41)`. It is `None` for *saved output*: inspect data
+    /// that was read from a file, with no engine to ask.
     pub api: Option<(u16, u16)>,
     pub default_runtime: Option<String>,
     pub logging_driver: Option<String>,

@@ -60,6 +60,7 @@ pub struct NetworkConnect {
     pub reconnect: bool,
 }
 
+/// The command that creates one container. The `options` module fills it, and `render` prints it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RunSpec {
     pub name: String,

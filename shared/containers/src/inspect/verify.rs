@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Verifies that the engine created a container as requested.
+//! Verifies that the engine created a container as requested. A re-creation rolls back if it did not.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
 use super::json::{int, is_empty, map_get, text, texts};
+use super::references::parse_link;
 use super::{CreateRequest, InspectSource, mask_field};
 
 /// Lists the fields in which a container differs from the request that created it. Ignores defaults
@@ -77,7 +78,7 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
         }
         ("Binds", _, _) => text_set(requested) == text_set(derived),
         // Engines before 25 store "" for an omitted policy, which means "no".
-        ("RestartPolicy", _, _) => policy(requested) == policy(derived),
+        ("RestartPolicy", _, _) => restart_policy(requested) == restart_policy(derived),
         // A stored link includes the container's own name, which may have changed.
         ("Links", _, _) => links(requested) == links(derived),
         (
@@ -110,7 +111,7 @@ fn text_set(value: &Value) -> BTreeSet<&str> {
     texts(value).into_iter().collect()
 }
 
-fn policy(value: &Value) -> (&str, i64) {
+fn restart_policy(value: &Value) -> (&str, i64) {
     let name = match text(&value["Name"]) {
         "" => "no",
         name => name,
@@ -118,16 +119,8 @@ fn policy(value: &Value) -> (&str, i64) {
     (name, int(&value["MaximumRetryCount"]))
 }
 
-/// Converts each link, stored as `/source:/container/alias`, to `(source, alias)`.
-fn links(value: &Value) -> BTreeSet<(String, String)> {
-    texts(value)
-        .into_iter()
-        .map(|link| {
-            let (source, target) = link.split_once(':').unwrap_or((link, link));
-            let alias = target.rsplit('/').next().unwrap_or(target);
-            (source.trim_start_matches('/').to_owned(), alias.to_owned())
-        })
-        .collect()
+fn links(value: &Value) -> BTreeSet<(&str, &str)> {
+    texts(value).into_iter().map(parse_link).collect()
 }
 
 #[cfg(test)]

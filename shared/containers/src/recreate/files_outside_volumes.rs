@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use crate::inspect::json::list;
+
 /// Directories that hold no persistent data.
 const TRANSIENT_DIRECTORIES: [&str; 6] = ["/tmp", "/run", "/var/run", "/dev", "/proc", "/sys"];
 
@@ -16,11 +18,9 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
     const REMOVED: u64 = 2;
     let kind = |change: &Value| change.get("Kind").and_then(Value::as_u64);
     let path = |change: &Value| change.get("Path")?.as_str().map(str::to_owned);
-    let all_changes = || changes.as_array().into_iter().flatten();
-    let mounts = container.get("Mounts").and_then(Value::as_array);
-    let mount_points: Vec<&str> = mounts
-        .into_iter()
-        .flatten()
+    let all_changes = || list(changes).iter();
+    let mount_points: Vec<&str> = list(&container["Mounts"])
+        .iter()
         .filter_map(|mount| mount.get("Destination")?.as_str())
         .collect();
     let added: BTreeSet<String> = all_changes()
@@ -28,10 +28,10 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
         .filter_map(path)
         .collect();
     let changed_paths: BTreeSet<String> = all_changes().filter_map(path).collect();
-    let is_ancestor = |path: &str, descendant: &str| {
-        descendant
-            .strip_prefix(path)
-            .is_some_and(|rest| rest.starts_with('/'))
+    let is_ancestor = |path: &str, descendant: &str| descendant.starts_with(&format!("{path}/"));
+    let is_transient = |path: &str| {
+        let mut directories = TRANSIENT_DIRECTORIES.iter();
+        directories.any(|dir| *dir == path || is_ancestor(dir, path))
     };
     let has_changed_child = |path: &str| {
         // The set is sorted, so if there is a child, it is the first entry from `path/` on.
@@ -62,11 +62,7 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
         .filter(|path| !has_added_ancestor(path))
         // The engine itself creates mount points and their parents.
         .filter(|path| !mount_points.contains(&path.as_str()) && !is_mount_parent(path))
-        .filter(|path| {
-            !TRANSIENT_DIRECTORIES
-                .iter()
-                .any(|dir| dir == path || is_ancestor(dir, path))
-        })
+        .filter(|path| !is_transient(path))
         .collect()
 }
 

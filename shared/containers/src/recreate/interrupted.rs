@@ -10,8 +10,8 @@ use super::state::{id_of, if_exists};
 use crate::inspect::json::text;
 use crate::inspect::{Changes, InspectError, InspectSource, change_source};
 
-/// Returns whether an interrupted run already applied `changes`: a setting that they remove is
-/// gone, or the old name is gone after a rename.
+/// Returns whether an interrupted run, whose new container was kept, already applied `changes`. It detects
+/// only the changes that would fail if repeated: a rename, and the removal of a setting.
 pub async fn is_already_applied(
     engine: &Engine,
     name: &str,

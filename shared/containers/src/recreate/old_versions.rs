@@ -18,10 +18,11 @@ pub async fn removable_old_versions(
 ) -> Result<Vec<String>, ShownError> {
     let list = engine.all_containers().await?;
     let mut candidates: Vec<(String, String)> = Vec::new();
-    let versions = list.iter().filter_map(parse_old_version);
-    for (name, original, time) in versions.filter(|(_, original, _)| containers.contains(original))
-    {
-        if ran_since(&engine.inspect_container(&name).await?, &time) {
+    for (name, original, replaced_at) in list.iter().filter_map(parse_old_version) {
+        if !containers.contains(&original) {
+            continue;
+        }
+        if ran_since(&engine.inspect_container(&name).await?, &replaced_at) {
             warn(&format!(
                 "\"{name}\" was started again after it was replaced, so it is kept; remove it \
                  with `docker rm {name}`"

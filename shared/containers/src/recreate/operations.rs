@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The operations of a re-creation, shared by `docker-inspect-run` and `kubectl etcd-replace`.
+//! Creates containers and sets restart policies, for `docker-inspect-run` and `kubectl etcd-replace`.
 
 use docker_client::{CreatedContainer, Engine, EngineError};
 use serde_json::Value;

@@ -19,6 +19,7 @@ pub struct AutoRemoved {
     pub command: String,
 }
 
+/// The old container's state, the new container's settings and the user's options.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Plan {
     pub old_id: String,
@@ -45,6 +46,7 @@ pub struct Plan {
     pub health_timeout: Option<Duration>,
     /// How long a container without a health check must stay up.
     pub min_uptime: Duration,
+    /// Whether to remove the old container at the end, instead of keeping it stopped.
     pub remove_old: bool,
     /// Eight hexadecimal digits that identify this machine in the containers' temporary names.
     pub machine_id: String,

@@ -2,6 +2,7 @@
 //! Completes or rolls back an interrupted run, which is one attempt to re-create a container. The
 //! [parent module](super) describes the steps, and the temporary names that record them. A
 //! container with `--rm` vanishes when it stops, so a run first creates a stopped *copy* of it.
+//! `record` is the old container's temporary name in parsed form, which holds its original state.
 
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use super::operations::{ensure_restart_policy, is_auto_restart, remove_stopped};
 use super::retry::retry_transient;
 use super::rollback::rollback;
 use super::state::{RunState, has_policy, id_of, if_exists, run_state};
+use crate::inspect::json::{text, texts};
 
 /// A container that an interrupted run left behind.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,10 +75,8 @@ fn leftovers_in(list: &[Value], name: &str) -> Vec<Leftover> {
 
 /// The names of a listed container, each with its state.
 fn names_and_states(container: &Value) -> impl Iterator<Item = (&str, &str)> {
-    let state = container.get("State").and_then(Value::as_str);
-    let names = container.get("Names").and_then(Value::as_array);
-    let names = names.into_iter().flatten().filter_map(Value::as_str);
-    names.map(move |name| (name.trim_start_matches('/'), state.unwrap_or_default()))
+    let names = texts(&container["Names"]).into_iter();
+    names.map(move |name| (name.trim_start_matches('/'), text(&container["State"])))
 }
 
 /// Removes the unstarted containers that the engine finished creating after a run on this machine
@@ -161,8 +161,7 @@ fn decide(record: &OldContainerName, observed: &Observed) -> Result<Resolution, 
     let is_original =
         |container: &Value| copy.is_some_and(|copy| created_at(container) < created_at(copy));
     let name_holder = observed.name_holder.as_ref();
-    let name_holder =
-        name_holder.filter(|name_holder| is_new(name_holder) || !is_original(name_holder));
+    let name_holder = name_holder.filter(|holder| is_new(holder) || !is_original(holder));
     if is_running(observed.new.as_ref()) || is_running(name_holder) {
         return if is_running(observed.old.as_ref()) {
             Err(Ambiguity::BothRunning)
@@ -170,6 +169,7 @@ fn decide(record: &OldContainerName, observed: &Observed) -> Result<Resolution, 
             Ok(Resolution::Complete)
         };
     }
+    // No replacement is running. A rollback needs the name to be free, or its holder to have no data.
     match name_holder {
         None => Ok(Resolution::RollBack),
         // It never ran: it is the new container, or comes from an unfinished `--rm` rollback.
@@ -265,10 +265,9 @@ const START_MARGIN: Duration = Duration::from_secs(60);
 
 /// Returns whether someone started an old container after it was replaced at `time`.
 pub fn ran_since(container: &Value, time: &str) -> bool {
-    let started = container.pointer("/State/StartedAt");
-    let started = started.and_then(Value::as_str).map(str::parse::<Timestamp>);
+    let started = text(&container["State"]["StartedAt"]).parse::<Timestamp>();
     match (started, parse_stamp(time)) {
-        (Some(Ok(started)), Some(time)) => started > time + START_MARGIN,
+        (Ok(started), Some(time)) => started > time + START_MARGIN,
         _ => false,
     }
 }

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Restores the old container after a failed or interrupted re-creation.
-//! A *run* is one re-creation. It keeps the old container under a temporary name. A container with
-//! `--rm` disappears when it stops, so a stopped *copy* under that name keeps its settings.
+//!
+//! A *run* is one re-creation. It gives the old container a temporary name that records its original
+//! state, and `record` is that name in parsed form. A container with `--rm` disappears when it stops, so
+//! the run creates a stopped *copy* under that name, from which the *original* can be created again.
 
 use std::time::Duration;
 
@@ -33,19 +35,14 @@ pub(super) async fn rollback(
             None => remove_new_if_unused(engine, record).await?,
         }
         if record.policy == AUTO_REMOVE {
-            return restore_auto_removed(
-                engine,
-                record,
-                original.map(|original| &original.request),
-            )
-            .await;
+            let request = original.map(|original| &original.request);
+            return restore_auto_removed(engine, record, request).await;
         }
         let id = restore_name_and_policy(engine, record).await?;
         if record.was_running {
-            start_until_running(engine, &id).await
-        } else {
-            Ok(())
+            start_until_running(engine, &id).await?;
         }
+        Ok(())
     };
     retry_with_backoff(restore)
         .await
@@ -85,10 +82,7 @@ pub(super) async fn restore_after_engine_restart(
     retry_with_backoff(async || {
         let id = match if_exists(engine.inspect_named(name).await)? {
             Some(existing) => id_of(&existing).to_owned(),
-            None => {
-                let all_networks = accepts_several_networks(engine).await?;
-                create(engine, name, original, all_networks).await?.id
-            }
+            None => create_original(engine, name, original).await?,
         };
         engine.start_container(&id).await
     })
@@ -112,8 +106,15 @@ async fn retry_with_backoff(
 const MIN_UPTIME: Duration = Duration::from_millis(600);
 const START_ATTEMPTS: u32 = 8;
 
-async fn accepts_several_networks(engine: &Engine) -> Result<bool, EngineError> {
-    Ok(engine.api_version().await? >= ApiVersion::new(1, 44))
+/// Creates a container with `--rm` again after the engine has removed it, and returns its ID.
+async fn create_original(
+    engine: &Engine,
+    name: &str,
+    request: &CreateRequest,
+) -> Result<String, EngineError> {
+    let accepts_all_networks = engine.api_version().await? >= ApiVersion::new(1, 44);
+    let created = create(engine, name, request, accepts_all_networks).await?;
+    Ok(created.id)
 }
 
 /// Starts a container repeatedly until it stays up. A stop request from the interrupted re-creation
@@ -151,22 +152,17 @@ async fn remove_new(
     record: &OldContainerName,
     fresh_volumes: bool,
 ) -> Result<(), EngineError> {
-    let new = if_exists(engine.inspect_container(&record.new_id).await)?;
-    if new.is_some_and(|new| run_state(&new) == RunState::Running) {
-        // It may be writing to the old volumes, so try a graceful stop before the forced removal.
-        match engine
-            .stop_container(&record.new_id, /* grace */ None)
-            .await
-        {
-            Err(error) if is_transient(&error) => return Err(error),
-            _ => {}
-        }
+    let new_id = &record.new_id;
+    let new = if_exists(engine.inspect_container(new_id).await)?;
+    // It may be writing to the old volumes, so try a graceful stop before the forced removal.
+    if new.is_some_and(|new| run_state(&new) == RunState::Running)
+        && let Err(error) = engine.stop_container(new_id, /* grace */ None).await
+        && is_transient(&error)
+    {
+        return Err(error);
     }
     let (volumes, force) = (fresh_volumes, true);
-    match engine
-        .remove_container(&record.new_id, volumes, force)
-        .await
-    {
+    match engine.remove_container(new_id, volumes, force).await {
         // A container with --rm may already be removing itself.
         Ok(()) | Err(EngineError::NotFound { .. } | EngineError::InConflict { .. }) => {}
         Err(error) => return Err(error),
@@ -182,7 +178,7 @@ async fn remove_new(
     Err(EngineError::InConflict { message })
 }
 
-/// Restores a container with `--rm` from the saved request, or else from its stopped copy.
+/// Restores a container with `--rm` from its `original` request, or else from its stopped copy.
 async fn restore_auto_removed(
     engine: &Engine,
     record: &OldContainerName,
@@ -190,7 +186,8 @@ async fn restore_auto_removed(
 ) -> Result<(), EngineError> {
     let copy_name = temporary_old_name(record);
     let existing = if_exists(engine.inspect_named(&record.name).await)?;
-    // A container that has run is complete. One that never ran may lack networks from its request.
+    // `existing` is the original, or comes from an earlier attempt at this rollback. If it has run, it is
+    // complete. If it never ran, it may lack networks from its request.
     let has_run = existing
         .as_ref()
         .is_some_and(|container| run_state(container) != RunState::Unused);
@@ -210,12 +207,7 @@ async fn restore_auto_removed(
             }
             id
         }
-        (None, Some(request)) => {
-            let all_networks = accepts_several_networks(engine).await?;
-            create(engine, &record.name, &request, all_networks)
-                .await?
-                .id
-        }
+        (None, Some(request)) => create_original(engine, &record.name, &request).await?,
         // Neither the container nor its copy exists, so an earlier rollback finished.
         (None, None) => return Ok(()),
     };

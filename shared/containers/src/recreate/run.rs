@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Performs the steps of a re-creation, which the [parent module](super) lists.
+//! Replaces a container with a new one, in the steps that the [parent module](super) lists. There is no
+//! journal: `record`, the old container's original state, is stored in that container's temporary name.
 
 use std::time::Duration;
 
 use base::stamp::stamp;
 use docker_client::{CreatedContainer, Engine, EngineError};
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::names::{
     AUTO_REMOVE, NewContainerName, OldContainerName, SHORT_ID_LEN, final_old_name,
@@ -22,6 +23,7 @@ use super::state::if_exists;
 use super::{Cancellation, Plan, RecreateError};
 use crate::inspect::{InspectSource, differing_fields};
 
+/// The result of a successful re-creation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recreated {
     /// The ID of the new container.
@@ -219,10 +221,9 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
             result => return result,
         };
         let inspected = engine.inspect_container(id).await?;
-        let is_set = |state: &str| inspected.pointer(state).and_then(Value::as_bool) == Some(true);
         // A container that has never restarted cannot have hit that bug, so its error is final.
         let never_restarted = inspected.get("RestartCount") == Some(&json!(0));
-        if is_set("/State/Restarting") {
+        if inspected["State"]["Restarting"] == true {
             engine.stop_container(id, /* grace */ None).await?;
         } else if is_transient(&error) || never_restarted {
             return Err(error);
@@ -379,10 +380,9 @@ async fn finish(
 /// Waits about one minute for the engine to remove a stopped container that has `--rm`.
 async fn wait_until_removed(engine: &Engine, id: &str) -> Result<(), EngineError> {
     for _ in 0..600 {
-        match engine.inspect_container(id).await {
-            Err(EngineError::NotFound { .. }) => return Ok(()),
-            Err(error) => return Err(error),
-            Ok(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+        match if_exists(engine.inspect_container(id).await)? {
+            None => return Ok(()),
+            Some(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
     Err(EngineError::InConflict {

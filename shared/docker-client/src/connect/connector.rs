@@ -22,6 +22,7 @@ const DEFAULT_PORT: u16 = 2375;
 const DEFAULT_TLS_PORT: u16 = 2376;
 
 struct Inner {
+    /// Identifies the engine in messages.
     name: String,
     transport: Transport,
     connect_timeout: Duration,
@@ -90,18 +91,17 @@ impl Connector {
                 connect_timeout,
             )),
         };
-        Ok(Self(Arc::new(Inner {
-            name,
-            transport,
-            connect_timeout,
-            pending: watch::Sender::new(0),
-        })))
+        Ok(Self::with_transport(name, transport, connect_timeout))
     }
 
     pub(crate) fn with_tunnel(name: String, tunnel: Tunnel, connect_timeout: Duration) -> Self {
+        Self::with_transport(name, Transport::Tunnel(tunnel), connect_timeout)
+    }
+
+    fn with_transport(name: String, transport: Transport, connect_timeout: Duration) -> Self {
         Self(Arc::new(Inner {
             name,
-            transport: Transport::Tunnel(tunnel),
+            transport,
             connect_timeout,
             pending: watch::Sender::new(0),
         }))

@@ -6,7 +6,6 @@ use std::path::Path;
 use super::stream::Stream;
 use crate::EngineError;
 
-/// A placeholder for systems other than Windows, where `npipe://` addresses are rejected.
 pub(super) async fn connect(_: &Path, name: &str) -> Result<Stream, EngineError> {
     Err(EngineError::Unsupported {
         host: name.to_owned(),

@@ -218,10 +218,9 @@ pub(super) fn set(
         changed.push(environment::set(source, &variable, value));
     }
     if changed.is_empty() {
-        Err(no_match(source, name))
-    } else {
-        Ok(changed)
+        return Err(no_match(source, name));
     }
+    Ok(changed)
 }
 
 /// Removes every occurrence of an argument and its equivalent variables. Fails if there are none.
@@ -253,10 +252,9 @@ pub(super) fn unset(
         changed.push(environment::unset(source, &variable)?);
     }
     if changed.is_empty() {
-        Err(no_match(source, name))
-    } else {
-        Ok(changed)
+        return Err(no_match(source, name));
     }
+    Ok(changed)
 }
 
 /// Like [`find_occurrences`], but fails if the argument occurs only inside a shell command. It

@@ -39,7 +39,7 @@ fn store(source: &mut InspectSource, user_env: Vec<String>) {
 pub(super) fn set(source: &mut InspectSource, name: &str, value: &str) -> AppliedChange {
     let from = get(source, name);
     let to = format!("{name}={value}");
-    let (mut user_env, _) = requested_env(&container_env(source), &image_env(source));
+    let mut user_env = requested_env(&container_env(source), &image_env(source));
     // Remove duplicates, because programs differ in which one they use.
     let index = user_env.iter().position(|entry| env_name(entry) == name);
     user_env.retain(|entry| env_name(entry) != name);
@@ -59,7 +59,7 @@ pub(super) fn unset(source: &mut InspectSource, name: &str) -> Result<AppliedCha
             ),
         });
     };
-    let (mut user_env, _) = requested_env(&container_env(source), &image_env(source));
+    let mut user_env = requested_env(&container_env(source), &image_env(source));
     user_env.retain(|entry| env_name(entry) != name);
     // In Docker, a name without a value unsets a variable of the image.
     let inherited = has_variable(&image_env(source), name);

@@ -53,7 +53,7 @@ fn set_list(config: &mut Map<String, Value>, key: &str, words: &[String]) {
 /// Orders `wanted` as the engine does, with the user's variables before the inherited ones.
 fn ordered_environment(source: &InspectSource, wanted: &[String]) -> Vec<String> {
     let (before, image) = (container_env(source), image_env(source));
-    let (requested, _) = requested_env(&before, &image);
+    let requested = requested_env(&before, &image);
     let old_names: BTreeSet<&str> = before.iter().map(|entry| env_name(entry)).collect();
     let new_names: BTreeSet<&str> = wanted.iter().map(|entry| env_name(entry)).collect();
     let (kept, added): (Vec<&String>, Vec<&String>) = wanted

@@ -54,7 +54,7 @@ pub(super) fn accepts_ulimit(name: &str, soft: i64, hard: i64) -> bool {
     ULIMITS.contains(&name) && (hard == -1 || (soft != -1 && soft <= hard))
 }
 
-/// docker/cli `opts/opts.go`, `ValidateIPAddress`.
+/// Checks the address of a DNS server (docker/cli `opts/opts.go`, `ValidateIPAddress`).
 pub(super) fn accepts_address(address: &str) -> bool {
     address.trim().parse::<IpAddr>().is_ok()
 }

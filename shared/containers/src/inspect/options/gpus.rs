@@ -11,6 +11,7 @@ use crate::inspect::spec::RunSpec;
 
 const FIELD: &str = "HostConfig.DeviceRequests";
 
+/// Adds the options for one device request, or records as a loss that no option can express it.
 pub(super) fn emit(request: &Value, spec: &mut RunSpec) {
     let devices = texts(&request["DeviceIDs"]);
     let is_cdi = text(&request["Driver"]) == "cdi"

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The health check options. The request holds only the settings that differ from the image's.
+//! The `docker run` options for the health check settings that differ from the image's. A setting that no
+//! option can express is recorded as a loss.
 
 use base::shell::join;
 
@@ -63,17 +64,17 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
 pub(in crate::inspect) fn go_duration(nanoseconds: i64) -> String {
     let total = nanoseconds.unsigned_abs();
     let sign = if nanoseconds < 0 { "-" } else { "" };
-    // Formats `total` in a unit of that many nanoseconds, without trailing zeros: 1500 becomes `1.5us`.
-    let decimal = |unit: u64, name: &str| {
+    // Formats `amount` in a unit of `unit` nanoseconds, without trailing zeros: 1500 becomes `1.5us`.
+    let decimal = |amount: u64, unit: u64, name: &str| {
         let width = unit.ilog10() as usize;
-        let text = format!("{}.{:0width$}", total / unit, total % unit);
+        let text = format!("{}.{:0width$}", amount / unit, amount % unit);
         format!("{}{name}", text.trim_end_matches('0').trim_end_matches('.'))
     };
     let body = match total {
         0 => "0s".to_owned(),
         1..1_000 => format!("{total}ns"),
-        1_000..1_000_000 => decimal(1_000, "us"),
-        1_000_000..1_000_000_000 => decimal(1_000_000, "ms"),
+        1_000..1_000_000 => decimal(total, 1_000, "us"),
+        1_000_000..1_000_000_000 => decimal(total, 1_000_000, "ms"),
         _ => {
             let (minutes, rest) = (total / 60_000_000_000, total % 60_000_000_000);
             let (hours, minutes) = (minutes / 60, minutes % 60);
@@ -85,9 +86,7 @@ pub(in crate::inspect) fn go_duration(nanoseconds: i64) -> String {
                 text += &format!("{minutes}m");
             }
             if rest > 0 {
-                let seconds = format!("{}.{:09}", rest / 1_000_000_000, rest % 1_000_000_000);
-                text += seconds.trim_end_matches('0').trim_end_matches('.');
-                text.push('s');
+                text += &decimal(rest, 1_000_000_000, "s");
             }
             text
         }

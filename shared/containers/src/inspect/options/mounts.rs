@@ -38,7 +38,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         }
     }
     view.add_if_set("--volume-driver", "HostConfig.VolumeDriver", spec);
-    // Saved output has no API version, so a current Docker is assumed.
+    // API 1.44 is Docker 25. Inspect data from a file has no API version, so a current Docker is assumed.
     let has_bind_recursive = view.facts.api.is_none() || view.facts.supports_api(1, 44);
     for mount in list(view.host_config("Mounts")) {
         mount_csv::emit(mount, has_bind_recursive, spec);

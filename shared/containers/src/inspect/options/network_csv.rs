@@ -32,8 +32,7 @@ pub(super) fn emit(view: &RequestView<'_>, network_mode: &str, spec: &mut RunSpe
         if allows_long_form && let Some(value) = long_form(endpoint) {
             spec.add_option("--network", value, FIELD);
         } else {
-            let reconnect = false;
-            add_connect_command(endpoint, reconnect, spec);
+            add_connect_command(endpoint, /* reconnect */ false, spec);
         }
     }
 }
@@ -56,8 +55,7 @@ fn add_first_endpoint(
             add_links(settings, spec);
         } else {
             spec.add_option("--network", network_mode, "HostConfig.NetworkMode");
-            let reconnect = true;
-            add_connect_command(endpoint, reconnect, spec);
+            add_connect_command(endpoint, /* reconnect */ true, spec);
         }
         return;
     }

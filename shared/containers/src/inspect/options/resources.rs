@@ -97,10 +97,9 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         for device in list(view.field(field)) {
             let path = text(&device["Path"]);
             if path.contains(':') {
-                spec.add_loss(
-                    field,
-                    format!("the path {path:?} has a colon, which docker treats as a separator"),
-                );
+                let why =
+                    format!("the path {path:?} has a colon, which docker treats as a separator");
+                spec.add_loss(field, why);
                 continue;
             }
             let limit = format_number(&device[number_key]);
@@ -186,11 +185,8 @@ fn format_size(bytes: i64) -> String {
 
 /// Formats billionths of a processor as an exact decimal number.
 pub(in crate::inspect) fn format_cpus(nano_cpus: i64) -> String {
-    let text = format!(
-        "{}.{:09}",
-        nano_cpus / 1_000_000_000,
-        nano_cpus % 1_000_000_000
-    );
+    let (whole, billionths) = (nano_cpus / 1_000_000_000, nano_cpus % 1_000_000_000);
+    let text = format!("{whole}.{billionths:09}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 

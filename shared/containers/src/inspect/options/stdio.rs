@@ -93,7 +93,8 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         }
         return;
     }
-    // Another API client set this combination. Only StdinOnce affects how the process runs.
+    // No options give this combination, so another API client set it. Use the closest one, and record each
+    // difference as a loss. Only `StdinOnce` affects how the process runs.
     spec.detach = !(wanted.stdout || wanted.stderr || wanted.stdin);
     let actual = match spec.detach {
         true => DETACHED,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Tracks which word of a command line holds a secret.
+//! Finds the words of a command line that hold a secret, from the program and the option before each word.
 
 use super::MASK;
 use super::names::is_secret;
@@ -79,6 +79,7 @@ impl ArgumentScanner {
         self.follows_option = word.starts_with('-');
     }
 
+    /// Forgets the current program, because a shell separator such as `;` has ended its command.
     pub fn end_command(&mut self) {
         self.password_flag = None;
         self.follows_option = false;

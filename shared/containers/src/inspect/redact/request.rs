@@ -41,7 +41,8 @@ pub(in crate::inspect) fn mask_command(entrypoint: &Value, command: &Value) -> V
         return mask_field("Config.Cmd", command);
     }
     let entrypoint = texts(entrypoint);
-    let masked = mask_words(entrypoint.iter().copied().chain(texts(command)), 0);
+    let words = entrypoint.iter().copied().chain(texts(command));
+    let masked = mask_words(words, /* depth */ 0);
     masked.into_iter().skip(entrypoint.len()).collect()
 }
 

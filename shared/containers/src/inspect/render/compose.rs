@@ -10,10 +10,12 @@ use crate::inspect::json::{
     int, is_empty, is_true, list, map_get, non_empty_entries, pairs, text, texts,
 };
 use crate::inspect::options::{go_duration, unknown_fields};
+use crate::inspect::references::parse_link;
 use crate::inspect::spec::Loss;
 use crate::inspect::{CreateRequest, EngineFacts};
 
 /// Renders containers as a file for Compose v2, and returns it with the settings it cannot express.
+/// `redacted` adds a comment that the secrets in `requests` have been masked.
 pub fn compose(
     requests: &[CreateRequest],
     facts: &EngineFacts,
@@ -271,12 +273,9 @@ fn add_name_resolution(request: &CreateRequest, file: &mut ComposeFile) {
     file.set("dns_opt", host("DnsOptions").clone());
     file.set("extra_hosts", host("ExtraHosts").clone());
     let mut links = std::mem::take(&mut file.links);
-    // Convert the stored `/source:/container/alias` to `source:alias`.
-    links.extend(texts(host("Links")).into_iter().map(|link| {
-        let (source, target) = link.split_once(':').unwrap_or((link, link));
-        let alias = target.rsplit('/').next().unwrap_or(target);
-        format!("{}:{alias}", source.trim_start_matches('/'))
-    }));
+    for (source, alias) in texts(host("Links")).into_iter().map(parse_link) {
+        links.push(format!("{source}:{alias}"));
+    }
     links.dedup();
     file.set("external_links", json!(links));
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Volumes and mounts of a Compose service.
+//! Converts a container's mounts for `-o compose`. A *loss* is a setting that Compose cannot express.
 
 use serde_json::{Value, json};
 
@@ -71,15 +71,14 @@ fn long_form(mount: &Value, file: &mut ComposeFile) -> Value {
     }
     let (kind, source) = (text(&mount["Type"]), text(&mount["Source"]));
     let bind = &mount["BindOptions"];
-    let recursive = match (
-        is_true(&bind["NonRecursive"]),
-        is_true(&bind["ReadOnlyNonRecursive"]),
-        is_true(&bind["ReadOnlyForceRecursive"]),
-    ) {
-        (true, _, _) => "disabled",
-        (_, true, _) => "writable",
-        (_, _, true) => "readonly",
-        _ => "",
+    let recursive = if is_true(&bind["NonRecursive"]) {
+        "disabled"
+    } else if is_true(&bind["ReadOnlyNonRecursive"]) {
+        "writable"
+    } else if is_true(&bind["ReadOnlyForceRecursive"]) {
+        "readonly"
+    } else {
+        ""
     };
     let bind_options = non_empty_entries(&[
         ("propagation", &bind["Propagation"]),
