@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What to do when live data fills the quota, and when the quota may be raised.
+//! Advises on a database whose live data fills the quota, and finds the reasons to refuse `defrag --quota`.
+//! `Contents` is the analysis of what fills the database: current values, which are *live*, or old revisions.
 
 use base::human::human_bytes;
 
@@ -25,7 +26,7 @@ pub const DISK_MARGIN_BYTES: u64 = 128_000_000;
 /// revisions, for example when a lease expires.
 const FEW_REVISIONS: i64 = 100;
 
-/// Parses a size such as `4GiB`, `4Gi`, `1.5GB` or `4096`. As in Kubernetes, only units with an `i` are binary.
+/// Parses a size such as `4GiB`, `4Gi`, `1.5GB` or `4096`. As in Kubernetes, only units with `i` are binary.
 pub fn parse_size(text: &str) -> Option<u64> {
     let text = text.to_ascii_lowercase();
     let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
@@ -86,10 +87,10 @@ impl MemberView<'_> {
         })
     }
 
-    /// Whether the database would still fill 90% of its quota if `share` (0 to 1) of its data were kept.
-    fn stays_full(&self, share: f64) -> bool {
+    /// Whether the database would still fill 90% of its quota if only `live_share` (0 to 1) of it were kept.
+    fn stays_full(&self, live_share: f64) -> bool {
         let quota = self.quota_bytes().filter(|_| !is_quota_guessed(self));
-        quota.is_some_and(|quota| self.bytes_in_use() as f64 * share >= quota as f64 * 0.9)
+        quota.is_some_and(|quota| self.bytes_in_use() as f64 * live_share >= quota as f64 * 0.9)
     }
 
     /// Returns the refusals if the member's database could not grow to `bytes`.
@@ -129,7 +130,7 @@ impl ClusterView<'_> {
     /// Whether to analyse the database's contents, to learn if a defragmentation would end NOSPACE.
     pub fn needs_contents(&self) -> bool {
         self.has_nospace_alarm()
-            && self.voters().any(|it| it.stays_full(/* share */ 1.0))
+            && self.voters().any(|it| it.stays_full(/* live_share */ 1.0))
             && self.defrag_blockers().is_empty()
     }
 
@@ -138,11 +139,11 @@ impl ClusterView<'_> {
         let contents = self.observation.contents.as_ref();
         // Pages are rarely less than a third full. If the current values take less than a third of the
         // space in use, keys have been deleted and a defragmentation may help.
-        let current = contents.and_then(|it| it.current_bytes).unwrap_or(u64::MAX);
+        let live_bytes = contents.and_then(|it| it.current_bytes).unwrap_or(u64::MAX);
         let seems_live =
-            |it: &MemberView<'_>| it.was_just_compacted() && current > it.bytes_in_use() / 3;
+            |it: &MemberView<'_>| it.was_just_compacted() && live_bytes > it.bytes_in_use() / 3;
         let reason = match contents.and_then(Contents::live_share) {
-            Some(share) if self.voters().any(|it| it.stays_full(share)) => {
+            Some(live_share) if self.voters().any(|it| it.stays_full(live_share)) => {
                 "Current values fill the quota, so a defragmentation is not enough."
             }
             None if self.voters().any(|it| it.stays_full(1.0) && seems_live(it)) => {
@@ -168,9 +169,8 @@ impl ClusterView<'_> {
                 labels(full())
             );
             let refusal = Refusal::new(RefusalId::OverQuota, sentence, "Defragment them too.");
-            return full()
-                .next()
-                .map(|_| refusal.with_commands([self.commands().defrag_command()]));
+            let refusal = refusal.with_commands([self.commands().defrag_command()]);
+            return full().next().is_some().then_some(refusal);
         };
         let alarm = match self.has_nospace_alarm() {
             true => "stays active",
@@ -189,7 +189,7 @@ impl ClusterView<'_> {
     /// Advises raising the quota and then deleting data. The text starts with `reason`.
     fn full_quota_remedy(&self, reason: &str, contents: Option<&Contents>) -> Remedy {
         let bytes = self.suggested_quota();
-        let (raise, command) = match self.quota_owner() {
+        let (raise, command) = match self.settings_owner() {
             None => (
                 "Raise the quota, which restarts one member at a time and clears any alarm."
                     .to_owned(),
@@ -277,7 +277,7 @@ impl ClusterView<'_> {
     }
 
     /// Returns the distribution if it regenerates etcd's settings, which would undo an edit.
-    fn quota_owner(&self) -> Option<Distribution> {
+    fn settings_owner(&self) -> Option<Distribution> {
         let mut processes = self.voters().filter_map(|it| it.observed.process.as_ref());
         self.observation.distribution().filter(|it| match it {
             Distribution::Kubeadm | Distribution::Etcdadm | Distribution::Rke1 => false,
@@ -303,22 +303,21 @@ impl ClusterView<'_> {
         .with_commands([self.commands().defrag_command()])
     }
 
-    /// Returns the reason to refuse a quota of `bytes`, in addition to the blockers of a
-    /// defragmentation.
+    /// Returns the reason to refuse a quota of `bytes`, in addition to the blockers of a defragmentation.
     pub fn quota_blocker(&self, bytes: u64) -> Option<Refusal> {
-        let mut pending = self
+        let mut to_change = self
             .voters()
             .filter(|it| it.health.is_healthy() && it.reported_quota() != Some(bytes));
         // There is nothing to refuse if every healthy voter already has this quota.
-        pending.clone().next()?;
-        if let Some(owner) = self.quota_owner() {
+        to_change.clone().next()?;
+        if let Some(owner) = self.settings_owner() {
             let why = format!("{} manages etcd's settings", owner.name());
             return Some(self.cannot_raise_quota(bytes, &why));
         }
         if let Some(refusal) = self.peer_link_refusal() {
             return Some(refusal);
         }
-        let too_small = pending.clone().find_map(|member| {
+        let too_small = to_change.clone().find_map(|member| {
             let (name, used) = (member.label(), member.database_bytes());
             match member.reported_quota().filter(|quota| *quota > bytes) {
                 Some(quota) => Some(format!(
@@ -340,7 +339,7 @@ impl ClusterView<'_> {
             let refusal = Refusal::new(RefusalId::NodeUnreachable, sentence, "Use ssh.");
             return Some(refusal.with_commands([self.quota_command(bytes)]));
         }
-        let name = pending.find(|it| it.reported_quota().is_none())?.label();
+        let name = to_change.find(|it| it.reported_quota().is_none())?.label();
         let why = format!("{name} reports no quota, so a change could not be verified");
         Some(self.cannot_raise_quota(bytes, &why))
     }

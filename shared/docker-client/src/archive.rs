@@ -81,10 +81,8 @@ impl Engine {
                 }
                 tar.extend_from_slice(&chunk);
             }
-            tar_entries::read(&tar).map_err(|error| EngineError::InvalidResponse {
-                what: format!("the archive of \"{path}\""),
-                why: error.to_string(),
-            })
+            let what = format!("the archive of \"{path}\"");
+            tar_entries::read(&tar).map_err(|error| EngineError::invalid_response(&what, error))
         };
         self.http
             .with_timeout("archive", self.call_timeout, work)
@@ -103,14 +101,13 @@ impl Engine {
         let options = UploadToContainerOptionsBuilder::default()
             .path(path)
             .build();
+        let body = bollard::body_try_stream(tar);
         let result = docker
-            .upload_to_container(
-                &escape_segment(container),
-                Some(options),
-                bollard::body_try_stream(tar),
-            )
+            .upload_to_container(&escape_segment(container), Some(options), body)
             .await;
-        result.map_err(|error| self.bollard_error("archive", error))
+        // A timeout error names the client's call timeout, so that must be the upload's.
+        let engine = self.clone().with_call_timeout(timeout);
+        result.map_err(|error| engine.bollard_error("archive", error))
     }
 
     /// Unpacks `tar` into the directory `path` of a running or stopped container.

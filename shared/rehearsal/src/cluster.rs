@@ -32,7 +32,8 @@ pub(crate) fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
         .collect()
 }
 
-/// Returns the access settings for the rehearsal's members.
+/// Returns the settings with which an operation reaches the members. Their host names resolve only inside
+/// the Docker network, so each is mapped to its entry in `ports`, which is published on 127.0.0.1.
 pub fn settings(
     id: &str,
     engine: DockerHostArg,
@@ -40,14 +41,10 @@ pub fn settings(
     login: Option<Login>,
 ) -> Result<Settings, ShownError> {
     let defaults = Settings::merge(&AccessArgs::default(), &Environment::default(), None)?;
-    let numbers = 1..=ports.len();
-    let ports_by_host: BTreeMap<String, u16> = numbers
-        .clone()
-        .map(|number| names::member(id, number))
-        .zip(ports.iter().copied())
-        .collect();
+    let hosts = (1..=ports.len()).map(|number| names::member(id, number));
+    let ports_by_host: BTreeMap<String, u16> = hosts.zip(ports.iter().copied()).collect();
     Ok(Settings {
-        endpoints: numbers
+        endpoints: (1..=ports.len())
             .map(|number| request::client_url(id, number))
             .collect(),
         endpoints_origin: Origin::Flag,
@@ -66,11 +63,11 @@ pub fn settings(
 pub(crate) async fn create_network_and_volumes(
     engine: &Engine,
     id: &str,
-    members: usize,
+    member_count: usize,
 ) -> Result<(), RehearsalError> {
     let label = (names::LABEL, id);
     engine.create_network(&names::network(id), label).await?;
-    for number in 1..=members {
+    for number in 1..=member_count {
         engine
             .create_volume(&names::member(id, number), label)
             .await?;
@@ -109,7 +106,7 @@ pub async fn wait_healthy(
     engine: &Engine,
     id: &str,
     settings: &Settings,
-    members: usize,
+    member_count: usize,
 ) -> Result<(), RehearsalError> {
     let started = Instant::now();
     loop {
@@ -125,13 +122,13 @@ pub async fn wait_healthy(
             // No member responds yet.
             Err(_) => 0,
         };
-        if healthy == members {
+        if healthy == member_count {
             return Ok(());
         }
         if started.elapsed() > START_TIMEOUT {
             return Err(RehearsalError::NotUp {
                 seconds: START_TIMEOUT.as_secs(),
-                why: describe_failure(engine, id, healthy, members).await,
+                why: describe_failure(engine, id, healthy, member_count).await,
             });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -139,9 +136,14 @@ pub async fn wait_healthy(
 }
 
 /// Says how many members answer, and quotes the last log line of each.
-async fn describe_failure(engine: &Engine, id: &str, healthy: usize, members: usize) -> String {
-    let mut why = format!("{healthy} of {members} members answer");
-    for number in 1..=members {
+async fn describe_failure(
+    engine: &Engine,
+    id: &str,
+    healthy: usize,
+    member_count: usize,
+) -> String {
+    let mut why = format!("{healthy} of {member_count} members answer");
+    for number in 1..=member_count {
         let name = names::member(id, number);
         let lines = engine.logs_tail(&name, 1, None).await.unwrap_or_default();
         if let Some(line) = lines.last() {

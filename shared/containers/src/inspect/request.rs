@@ -6,7 +6,9 @@ use serde_json::{Map, Value, json};
 
 use super::endpoints::{self, Endpoint};
 use super::json::{int, is_empty, is_true, list, map_get, pairs, text, texts, to_map};
-use super::merge::{CommandLine, env_name, requested_command, requested_env, strings};
+use super::merge::{
+    CommandLine, env_name, missing_variables, requested_command, requested_env, strings,
+};
 use super::paths::same_path;
 use super::references::resolve_references;
 use super::spec::Loss;
@@ -17,6 +19,7 @@ use super::{InspectSource, podman, podman_saved};
 /// network mode. Values have the form in which the engine stores them.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct CreateRequest {
+    /// The ID of the inspected container. It is not sent to the engine.
     pub id: String,
     /// The container's name without the leading slash.
     pub name: String,
@@ -35,15 +38,16 @@ pub struct CreateRequest {
     pub losses: Vec<Loss>,
 }
 
+/// A volume that the user did not name. A new container gets an empty one unless it mounts this by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AnonymousVolume {
     pub destination: String,
     /// The name that the engine generated.
     pub name: String,
     /// The volume's index in `HostConfig.Mounts`, if it was requested there.
-    pub mount: Option<usize>,
+    pub mount_index: Option<usize>,
     /// The volume's index in `HostConfig.Binds`, where API clients may list a bare path.
-    pub bind: Option<usize>,
+    pub bind_index: Option<usize>,
     /// Set by `--volumes-from NAME:ro`.
     pub read_only: bool,
 }
@@ -88,10 +92,10 @@ impl CreateRequest {
         let binds = self.host_config.entry("Binds").or_insert(Value::Null);
         let mut new_binds = list(binds).to_vec();
         let volumes = &self.anonymous_volumes;
-        for volume in volumes.iter().filter(|volume| volume.mount.is_none()) {
+        for volume in volumes.iter().filter(|volume| volume.mount_index.is_none()) {
             let mode = if volume.read_only { ":ro" } else { "" };
             let bind = json!(format!("{}:{}{mode}", volume.name, volume.destination));
-            match volume.bind.and_then(|index| new_binds.get_mut(index)) {
+            match volume.bind_index.and_then(|index| new_binds.get_mut(index)) {
                 Some(slot) => *slot = bind,
                 None => new_binds.push(bind),
             }
@@ -101,7 +105,7 @@ impl CreateRequest {
         }
         // A volume that was requested in `Mounts` gets its name there, not in `Binds`.
         for volume in volumes {
-            if let Some(index) = volume.mount
+            if let Some(index) = volume.mount_index
                 && let Some(Value::Array(mounts)) = self.host_config.get_mut("Mounts")
                 && let Some(Value::Object(mount)) = mounts.get_mut(index)
             {
@@ -238,8 +242,8 @@ impl CreateRequest {
     fn subtract_env_and_command(&mut self, image: &Value) {
         let config = &mut self.config;
         let actual = strings(map_get(config, "Env")).unwrap_or_default();
-        let (user_env, missing_env) =
-            requested_env(&actual, &strings(&image["Env"]).unwrap_or_default());
+        let image_env = strings(&image["Env"]).unwrap_or_default();
+        let user_env = requested_env(&actual, &image_env);
         let mut stored_line =
             CommandLine::new(map_get(config, "Entrypoint"), map_get(config, "Cmd"));
         // For a cleared entrypoint, Docker stores null and Podman an empty string.
@@ -254,7 +258,7 @@ impl CreateRequest {
         config.insert("Env".to_owned(), json!(user_env));
         config.insert("Entrypoint".to_owned(), json!(user_line.entrypoint));
         config.insert("Cmd".to_owned(), json!(user_line.cmd));
-        for entry in missing_env {
+        for entry in missing_variables(&actual, &image_env) {
             let name = env_name(&entry);
             let why = format!("the image sets {name} and the container does not");
             self.add_loss("Config.Env", &why);
@@ -410,7 +414,7 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
         .into_iter()
         .map(|bind| bind.split(':').collect())
         .collect();
-    let mut found = Vec::new();
+    let mut anonymous_volumes = Vec::new();
     for mount in list(&container["Mounts"]) {
         let destination = text(&mount["Destination"]);
         let name = volume_name(mount);
@@ -424,29 +428,29 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
         let mount_index = mounts
             .iter()
             .position(|mount| same_path(text(&mount["Target"]), destination));
-        let bind = binds
+        let bind_index = binds
             .iter()
             .position(|parts| matches!(parts.as_slice(), [path] if same_path(path, destination)));
-        let anonymous = match mount_index.and_then(|index| mounts.get(index)) {
+        let is_anonymous = match mount_index.and_then(|index| mounts.get(index)) {
             Some(mount) => text(&mount["Source"]).is_empty() && text(&mount["Type"]) == "volume",
             None => {
                 let volumes = pairs(&container["Config"]["Volumes"]);
-                bind.is_some() || volumes.iter().any(|(path, _)| same_path(path, destination))
+                bind_index.is_some() || volumes.iter().any(|(path, _)| same_path(path, destination))
             }
         };
-        if anonymous {
-            found.push(AnonymousVolume {
+        if is_anonymous {
+            anonymous_volumes.push(AnonymousVolume {
                 destination: destination.to_owned(),
                 name: name.to_owned(),
-                mount: mount_index,
-                bind,
+                mount_index,
+                bind_index,
                 read_only: mount["RW"].as_bool() == Some(false),
             });
         }
     }
     // The engine lists mounts in changing order.
-    found.sort_by(|a, b| a.destination.cmp(&b.destination));
-    found
+    anonymous_volumes.sort_by(|a, b| a.destination.cmp(&b.destination));
+    anonymous_volumes
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Restores the old container after a failed or interrupted re-creation.
-//! A *run* is one re-creation. It keeps the old container under a temporary name. A container with
-//! `--rm` disappears when it stops, so a stopped *copy* under that name keeps its settings.
+//!
+//! A *run* is one re-creation. It gives the old container a temporary name that records its original
+//! state, and `record` is that name in parsed form. A container with `--rm` disappears when it stops, so
+//! the run creates a stopped *copy* under that name, from which the *original* can be created again.
 
 use std::time::Duration;
 
@@ -23,31 +25,31 @@ use crate::inspect::{CreateRequest, InspectSource};
 /// remove before it has been copied.
 pub(super) async fn rollback(
     engine: &Engine,
-    old: &OldContainerName,
+    record: &OldContainerName,
     plan: Option<&Plan>,
 ) -> Result<(), RecreateError> {
-    let saved = plan.and_then(|plan| plan.auto_removed.as_ref());
+    let original = plan.and_then(|plan| plan.auto_removed.as_ref());
     let restore = async || -> Result<(), EngineError> {
         match plan {
-            Some(plan) => remove_new(engine, old, plan.fresh_volumes).await?,
-            None => remove_new_if_unused(engine, old).await?,
+            Some(plan) => remove_new(engine, record, plan.fresh_volumes).await?,
+            None => remove_new_if_unused(engine, record).await?,
         }
-        if old.policy == AUTO_REMOVE {
-            return restore_auto_removed(engine, old, saved.map(|saved| &saved.request)).await;
+        if record.policy == AUTO_REMOVE {
+            let request = original.map(|original| &original.request);
+            return restore_auto_removed(engine, record, request).await;
         }
-        let id = restore_name_and_policy(engine, old).await?;
-        if old.was_running {
-            start_until_running(engine, &id).await
-        } else {
-            Ok(())
+        let id = restore_name_and_policy(engine, record).await?;
+        if record.was_running {
+            start_until_running(engine, &id).await?;
         }
+        Ok(())
     };
     retry_with_backoff(restore)
         .await
         .map_err(|error| RecreateError::RollbackFailed {
-            name: old.name.clone(),
-            old: temporary_old_name(old),
-            create_command: saved.map(|saved| saved.command.clone()),
+            name: record.name.clone(),
+            old: temporary_old_name(record),
+            create_command: original.map(|original| original.command.clone()),
             source: Box::new(error),
         })
 }
@@ -55,17 +57,19 @@ pub(super) async fn rollback(
 /// Restores the old container's restart policy and name, and returns its ID.
 async fn restore_name_and_policy(
     engine: &Engine,
-    old: &OldContainerName,
+    record: &OldContainerName,
 ) -> Result<String, EngineError> {
-    let temporary_name = temporary_old_name(old);
+    let temporary_name = temporary_old_name(record);
     let Some(existing) = if_exists(engine.inspect_container(&temporary_name).await)? else {
         // The container was never renamed, or has already been renamed back.
-        let existing = engine.inspect_named(&old.name).await?;
+        let existing = engine.inspect_named(&record.name).await?;
         return Ok(id_of(&existing).to_owned());
     };
     // Restore the policy first, because only the temporary name records it.
-    ensure_restart_policy(engine, &existing, (&old.policy, old.retries)).await?;
-    engine.rename_container(&temporary_name, &old.name).await?;
+    ensure_restart_policy(engine, &existing, (&record.policy, record.retries)).await?;
+    engine
+        .rename_container(&temporary_name, &record.name)
+        .await?;
     Ok(id_of(&existing).to_owned())
 }
 
@@ -73,15 +77,12 @@ async fn restore_name_and_policy(
 pub(super) async fn restore_after_engine_restart(
     engine: &Engine,
     name: &str,
-    saved: &CreateRequest,
+    original: &CreateRequest,
 ) -> Result<(), EngineError> {
     retry_with_backoff(async || {
         let id = match if_exists(engine.inspect_named(name).await)? {
             Some(existing) => id_of(&existing).to_owned(),
-            None => {
-                let all_networks = accepts_several_networks(engine).await?;
-                create(engine, name, saved, all_networks).await?.id
-            }
+            None => create_original(engine, name, original).await?,
         };
         engine.start_container(&id).await
     })
@@ -105,8 +106,15 @@ async fn retry_with_backoff(
 const MIN_UPTIME: Duration = Duration::from_millis(600);
 const START_ATTEMPTS: u32 = 8;
 
-async fn accepts_several_networks(engine: &Engine) -> Result<bool, EngineError> {
-    Ok(engine.api_version().await? >= ApiVersion::new(1, 44))
+/// Creates a container with `--rm` again after the engine has removed it, and returns its ID.
+async fn create_original(
+    engine: &Engine,
+    name: &str,
+    request: &CreateRequest,
+) -> Result<String, EngineError> {
+    let accepts_all_networks = engine.api_version().await? >= ApiVersion::new(1, 44);
+    let created = create(engine, name, request, accepts_all_networks).await?;
+    Ok(created.id)
 }
 
 /// Starts a container repeatedly until it stays up. A stop request from the interrupted re-creation
@@ -124,11 +132,14 @@ async fn start_until_running(engine: &Engine, id: &str) -> Result<(), EngineErro
 }
 
 /// Removes an earlier run's new container only if it never ran, because it may otherwise hold data.
-async fn remove_new_if_unused(engine: &Engine, old: &OldContainerName) -> Result<(), EngineError> {
-    match if_exists(engine.inspect_container(&old.new_id).await)? {
+async fn remove_new_if_unused(
+    engine: &Engine,
+    record: &OldContainerName,
+) -> Result<(), EngineError> {
+    match if_exists(engine.inspect_container(&record.new_id).await)? {
         Some(new) if run_state(&new) == RunState::Unused => {
             // The engine refuses if someone has just started the container.
-            if_exists(remove_stopped(engine, &old.new_id).await).map(drop)
+            if_exists(remove_stopped(engine, &record.new_id).await).map(drop)
         }
         _ => Ok(()),
     }
@@ -138,54 +149,56 @@ async fn remove_new_if_unused(engine: &Engine, old: &OldContainerName) -> Result
 /// only if they are its own (`fresh_volumes`).
 async fn remove_new(
     engine: &Engine,
-    old: &OldContainerName,
+    record: &OldContainerName,
     fresh_volumes: bool,
 ) -> Result<(), EngineError> {
-    let new = if_exists(engine.inspect_container(&old.new_id).await)?;
-    if new.is_some_and(|new| run_state(&new) == RunState::Running) {
-        // It may be writing to the old volumes, so try a graceful stop before the forced removal.
-        match engine.stop_container(&old.new_id, /* grace */ None).await {
-            Err(error) if is_transient(&error) => return Err(error),
-            _ => {}
-        }
+    let new_id = &record.new_id;
+    let new = if_exists(engine.inspect_container(new_id).await)?;
+    // It may be writing to the old volumes, so try a graceful stop before the forced removal.
+    if new.is_some_and(|new| run_state(&new) == RunState::Running)
+        && let Err(error) = engine.stop_container(new_id, /* grace */ None).await
+        && is_transient(&error)
+    {
+        return Err(error);
     }
     let (volumes, force) = (fresh_volumes, true);
-    match engine.remove_container(&old.new_id, volumes, force).await {
+    match engine.remove_container(new_id, volumes, force).await {
         // A container with --rm may already be removing itself.
         Ok(()) | Err(EngineError::NotFound { .. } | EngineError::InConflict { .. }) => {}
         Err(error) => return Err(error),
     }
     // Wait about ten seconds for the removal to finish.
     for _ in 0..100 {
-        match if_exists(engine.inspect_container(&old.new_id).await)? {
+        match if_exists(engine.inspect_container(&record.new_id).await)? {
             None => return Ok(()),
             Some(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
-    let message = format!("the new container {} cannot be removed", old.new_id);
+    let message = format!("the new container {} cannot be removed", record.new_id);
     Err(EngineError::InConflict { message })
 }
 
-/// Restores a container with `--rm` from the saved request, or else from its stopped copy.
+/// Restores a container with `--rm` from its `original` request, or else from its stopped copy.
 async fn restore_auto_removed(
     engine: &Engine,
-    old: &OldContainerName,
-    saved: Option<&CreateRequest>,
+    record: &OldContainerName,
+    original: Option<&CreateRequest>,
 ) -> Result<(), EngineError> {
-    let copy = temporary_old_name(old);
-    let existing = if_exists(engine.inspect_named(&old.name).await)?;
-    // A container that has run is complete. One that never ran may lack networks from its request.
+    let copy_name = temporary_old_name(record);
+    let existing = if_exists(engine.inspect_named(&record.name).await)?;
+    // `existing` is the original, or comes from an earlier attempt at this rollback. If it has run, it is
+    // complete. If it never ran, it may lack networks from its request.
     let has_run = existing
         .as_ref()
         .is_some_and(|container| run_state(container) != RunState::Unused);
-    let request = match saved {
+    let request = match original {
         _ if has_run => None,
-        Some(saved) => Some(saved.clone()),
-        None => request_from_copy(engine, &copy).await?,
+        Some(original) => Some(original.clone()),
+        None => request_from_copy(engine, &copy_name).await?,
     };
     // The original may be stopping, which removes it. If it disappears after the start below, this
     // function fails with "not found", and the caller's retry creates the container again.
-    let is_original = existing.is_some() && request.is_none();
+    let is_preexisting = existing.is_some() && request.is_none();
     let id = match (existing, request) {
         (Some(existing), request) => {
             let id = id_of(&existing).to_owned();
@@ -194,26 +207,23 @@ async fn restore_auto_removed(
             }
             id
         }
-        (None, Some(request)) => {
-            let all_networks = accepts_several_networks(engine).await?;
-            create(engine, &old.name, &request, all_networks).await?.id
-        }
+        (None, Some(request)) => create_original(engine, &record.name, &request).await?,
         // Neither the container nor its copy exists, so an earlier rollback finished.
         (None, None) => return Ok(()),
     };
-    if old.was_running {
+    if record.was_running {
         engine.start_container(&id).await?;
         tokio::time::sleep(MIN_UPTIME).await;
         match engine.inspect_container(&id).await {
             // The copy is no longer needed.
             Ok(current) if run_state(&current) == RunState::Running => {}
             // The restored container exited and removed itself, so the copy is kept.
-            Err(EngineError::NotFound { .. }) if !is_original => return Ok(()),
+            Err(EngineError::NotFound { .. }) if !is_preexisting => return Ok(()),
             other => return other.map(drop),
         }
     }
     // Do not force the removal, in case someone has started the copy.
-    if_exists(remove_stopped(engine, &copy).await).map(drop)
+    if_exists(remove_stopped(engine, &copy_name).await).map(drop)
 }
 
 /// Derives the original request of a container with `--rm` from its copy, if the copy exists.

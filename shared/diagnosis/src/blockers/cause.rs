@@ -61,14 +61,14 @@ fn has_regained_access(member: &MemberView<'_>) -> bool {
     member.process_state() == ProcessState::Exited && has_access && was_denied_permission
 }
 
-/// Like [`would_fail`], but for a replacement that may be resumed. It ignores file ownership.
+/// Like [`would_fail`], for a proposed or resumed replacement (`candidate`). It ignores file ownership.
 fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
-    // The old member is gone, so a refusal would protect nothing and its log is outdated.
+    // A resumed run has removed the old member, so a refusal would protect nothing, and the log is outdated.
     if candidate.is_resumed && candidate.removes.is_none() {
         return None;
     }
     let (view, member) = (&candidate.view, candidate.member()?);
-    // A replacement observes the process only once, so that state is outdated once it has begun.
+    // `candidate.process` is observed only once, so it is outdated after the replacement has begun.
     let is_running = candidate.process == ProcessState::Running && !candidate.is_resumed;
     let mut refusal = refusal_for_first_cause(view, member, is_running)?;
     refusal.remedy += " If its data is also damaged, replace it after that.";
@@ -103,13 +103,13 @@ fn refusal_for_first_cause(
         cause.description
     );
     // A precaution exists if the member has no data, and could form an empty cluster if started.
-    let next = match view.repair_precaution(member) {
+    let next_step = match view.repair_precaution(member) {
         Some(_) => {
             "Do not start it afterwards. If only the old error in its log remains, override this refusal."
         }
         None => "Then make sure that the member is started, and check it again.",
     };
-    let mut remedy = format!("{} {next}", cause.remedy);
+    let mut remedy = format!("{} {next_step}", cause.remedy);
     remedy.extend(view.unread_data_warning(member));
     let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
         .with_commands([view.commands().health_command()]);

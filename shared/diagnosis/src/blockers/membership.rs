@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Whether a distribution or Cluster API manages a member, and which procedure then applies.
+//! Detects that a distribution or Cluster API manages the member list, and returns the steps to print instead
+//! of a replacement or removal. Also builds the steps that are printed after a removal. A `Candidate` is the
+//! proposed change, and its *target* is the member to replace or remove.
 
 use base::shell::join;
 
@@ -75,11 +77,11 @@ impl Candidate<'_> {
     /// The distribution that would undo a replacement by this tool, if any. Never for plain Docker.
     pub fn managed_by(&self) -> Option<Distribution> {
         let process = self.member().and_then(|it| it.observed.process.as_ref());
-        let is_container = process
+        let is_plain_container = process
             .is_some_and(|p| p.kind == ProcessKind::DockerContainer && !p.is_kubelet_managed());
         let distribution = self.view.observation.distribution();
         distribution
-            .filter(|found| !is_container && found.procedures().member_procedures().is_some())
+            .filter(|owner| !is_plain_container && owner.procedures().member_procedures().is_some())
     }
 
     /// Returns the distribution's own replacement procedure, or `None` if `managed_by` finds none.

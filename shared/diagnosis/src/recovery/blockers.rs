@@ -106,6 +106,7 @@ impl Evidence {
             let logs = intact.clone().filter_map(|member| member.log);
             let newest_log = logs.max_by_key(|log| log.end);
             let is_lossless = newest_log.is_some_and(|log| self.holds_every_write(log));
+            let assurance = is_lossless.then_some(" without losing data");
             let down = intact.filter(|member| member.presence == Presence::Down);
             let down: Vec<_> = down.map(|member| member.name.as_str()).collect();
             (
@@ -114,11 +115,7 @@ impl Evidence {
                 format!(
                     "start {}. The quorum then returns{}. If etcd cannot start from that data, run this command with `--source NAME`",
                     down.join(", "),
-                    if is_lossless {
-                        " without losing data"
-                    } else {
-                        ""
-                    }
+                    assurance.unwrap_or_default()
                 ),
             )
         } else {
@@ -220,7 +217,7 @@ impl Evidence {
 
     /// Says how to keep the data that the source lacks, or why that is impossible.
     fn advice_to_keep_newer_data(&self) -> String {
-        let without_choices = Self {
+        let without_flags = Self {
             snapshot: None,
             salvage: None,
             requested_source: None,
@@ -232,9 +229,9 @@ impl Evidence {
         });
         if self.is_split() {
             "the histories differ and cannot be merged. The files of those members are set aside, not deleted".to_owned()
-        } else if without_choices
+        } else if without_flags
             .source()
-            .is_some_and(|best| without_choices.members_ahead_of(best).is_empty())
+            .is_some_and(|best| without_flags.members_ahead_of(best).is_empty())
         {
             "to keep it, omit `--source` and `--snapshot`".to_owned()
         } else if let Some(member) = member_to_replay {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{ClusterId, MemberId, Version};
 
-/// A member and what was found in its files.
+/// A member as a possible source, with the conclusions that `assess` drew from its files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Candidate {
     pub name: String,
@@ -55,7 +55,7 @@ pub struct Candidate {
     pub(super) is_log_in_source: bool,
     /// Its revision, or an estimate of it from its log, for comparing different histories.
     #[serde(skip)]
-    pub(super) extent: u64,
+    pub(super) estimated_revision: u64,
 }
 
 impl Candidate {

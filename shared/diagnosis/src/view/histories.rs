@@ -2,8 +2,8 @@
 
 //! Groups the running members by *history*, the sequence of writes that produced their data.
 //!
-//! A cluster has several histories after members were restored, wiped or started with
-//! `--force-new-cluster` without the others.
+//! A cluster has several histories after members were restored, wiped or started with `--force-new-cluster`
+//! without the others. A member that `answers_as_listed` responds as part of the observed cluster.
 
 use std::cmp::Reverse;
 
@@ -18,7 +18,7 @@ pub(crate) const EMPTY_REVISION: i64 = 1;
 /// suggests: a week at 1500 writes a second.
 pub const REVISION_BUMP: i64 = 1_000_000_000;
 
-/// Running members whose data is not known to differ. There is at least one.
+/// Running members whose data is not known to differ, the highest revision first. There is at least one.
 #[derive(Clone, Debug)]
 pub struct History<'v>(Vec<&'v MemberView<'v>>);
 
@@ -27,7 +27,6 @@ impl<'v> History<'v> {
         &self.0
     }
 
-    /// Returns the member with the highest revision.
     pub(crate) fn most_advanced(&self) -> &'v MemberView<'v> {
         self.0[0]
     }
@@ -45,7 +44,7 @@ impl<'v> History<'v> {
     pub(crate) fn has_member(&self, member: &MemberView<'_>) -> bool {
         self.0
             .iter()
-            .any(|own| std::ptr::eq(own.observed, member.observed))
+            .any(|ours| std::ptr::eq(ours.observed, member.observed))
     }
 
     /// Whether this history has every write of `other`, judging by both hashes at the current
@@ -60,21 +59,21 @@ impl<'v> History<'v> {
         // Without a quorum, a member's log can hold acknowledged writes that it has not applied.
         let quorum_read = &other.most_advanced().observed.linearizable_read;
         quorum_read.value().is_some()
-            && hash(self).zip(hash(other)).is_some_and(|(own, theirs)| {
+            && hash(self).zip(hash(other)).is_some_and(|(ours, theirs)| {
                 let has_no_later_write = theirs.header.revision == theirs.revision;
-                (own.hash, own.compact_revision) == (theirs.hash, theirs.compact_revision)
+                (ours.hash, ours.compact_revision) == (theirs.hash, theirs.compact_revision)
                     && has_no_later_write
             })
     }
 }
 
-/// Whether a member list that was found on a node was made for this cluster's nodes. It must name
-/// another of them, or else only the node itself. A loopback URL counts as the node itself, because
-/// that is the default of a restore. `own` and `other` are the nodes' peer URLs.
-pub fn list_matches_nodes(list: &[ListedMember], own: &[String], other: &[String]) -> bool {
-    let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
+/// Whether a member list that was found on a node was made for this cluster's nodes. It must name another of
+/// them, or else only the node itself. A loopback URL counts as the node itself, because that is the default
+/// of a restore. `ours` are the peer URLs of that node, and `theirs` those of the other nodes.
+pub fn list_matches_nodes(list: &[ListedMember], ours: &[String], theirs: &[String]) -> bool {
+    let is_here = |host: &String| is_loopback(host) || hosts(ours).contains(host);
     let mut listed_urls = list.iter().flat_map(|entry| &entry.peer_urls);
-    listed_urls.any(|url| other.contains(url))
+    listed_urls.any(|url| theirs.contains(url))
         || matches!(list, [only] if hosts(&only.peer_urls).iter().all(is_here))
 }
 
@@ -98,21 +97,21 @@ impl<'a> ClusterView<'a> {
         histories
     }
 
-    /// Whether hashes show that the cluster's history (`main`) contains the target's (`own`).
+    /// Whether hashes show that the observed cluster has every write of `target`, the member to replace.
     pub fn has_writes_of(&self, target: &Target) -> bool {
         let (histories, member) = (self.histories(), self.member_of(target));
-        let own = histories
+        let of_target = histories
             .iter()
             .find(|it| member.is_some_and(|m| it.has_member(m)));
-        let main = histories
+        let of_cluster = histories
             .iter()
             .find(|it| it.most_advanced().answers_as_listed);
-        own.zip(main)
-            .is_some_and(|(own, main)| main.has_all_writes_of(own))
+        of_target
+            .zip(of_cluster)
+            .is_some_and(|(of_target, of_cluster)| of_cluster.has_all_writes_of(of_target))
     }
 
-    /// Whether both members are in the observed cluster or in the same other one, with no known
-    /// difference.
+    /// Whether both members are in the observed cluster or in the same other one, with no known difference.
     fn may_agree(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
         let is_one_cluster = (a.answers_as_listed && b.answers_as_listed)
             || (a.answers_as_listed == b.answers_as_listed
@@ -183,8 +182,7 @@ impl<'a> ClusterView<'a> {
         })
     }
 
-    /// Whether the log on the member's node shows that it is not running as a member of this
-    /// cluster.
+    /// Whether the log on the member's node shows that it is not running as a member of this cluster.
     pub(crate) fn logs_another_cluster(&self, member: &MemberView<'_>) -> bool {
         let ids = member.logged_cluster().zip(self.observation.cluster_id);
         member.is_seen_on_node() && ids.is_some_and(|(logged, cluster)| logged != cluster)

@@ -81,7 +81,8 @@ impl<'a> ClusterView<'a> {
             members,
             quorum,
         };
-        // Each broken link costs at most one voter: without one of its ends, the rest can connect.
+        // Lower the number of failures that the cluster tolerates. A broken link between two followers costs
+        // at most one voter, because the rest can connect without one of its ends.
         if view.quorum.tolerance > 0 {
             let broken_links = view.disconnected_followers().len() as i64;
             // A voter whose open database was moved or deleted would not survive a restart.
@@ -157,8 +158,7 @@ impl<'a> ClusterView<'a> {
                 || self.has_no_leader_for_login())
     }
 
-    /// Whether the member accepts connections but serves nothing, like a restarted member without a
-    /// leader.
+    /// Whether the member accepts connections but serves nothing, like a restarted member without a leader.
     pub(crate) fn waits_for_quorum(&self, member: &MemberView<'_>) -> bool {
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
         self.quorum_is_lost()
@@ -193,7 +193,6 @@ impl<'a> MemberView<'a> {
         self.observed.id().unwrap_or_default()
     }
 
-    /// Returns the leader that this member follows.
     pub fn leader(&self) -> Option<MemberId> {
         Some(self.observed.status.value()?.leader).filter(|id| id.0 != 0)
     }
@@ -221,8 +220,7 @@ impl<'a> MemberView<'a> {
         process.is_some_and(|p| p.config.is_true("force-new-cluster"))
     }
 
-    /// Whether a restart cannot bring the member back: its files are damaged, or it formed its own
-    /// cluster.
+    /// Whether a restart cannot bring the member back: its files are damaged, or it formed its own cluster.
     pub(crate) fn has_lost_its_data(&self) -> bool {
         let cause = || self.log()?.diagnosis.cause.as_ref();
         !self.answers_as_listed
@@ -236,20 +234,20 @@ impl<'a> MemberView<'a> {
     /// Returns the name for `kubectl etcd-replace node`, or the id if the name is not unique. An
     /// unstarted entry has no name, so that of its process or node, or its address, is used.
     pub(crate) fn cli_name(&self) -> String {
-        let seen = self.observed;
+        let observed = self.observed;
         if let Some(listed) = self.listed().filter(|l| l.is_started()) {
-            return if seen.label == listed.name {
+            return if observed.label == listed.name {
                 listed.name.clone()
             } else {
                 listed.id.to_string()
             };
         }
-        let process = seen.process.as_ref().and_then(|p| p.config.get("name"));
-        let node = seen.node.as_ref().map(|n| n.name.as_str());
+        let process = observed.process.as_ref().and_then(|p| p.config.get("name"));
+        let node = observed.node.as_ref().map(|n| n.name.as_str());
         let peer_url = self.listed().and_then(|l| l.peer_urls.first());
         let address = peer_url.and_then(|url| host(url));
         let name = process.or(node).or(address);
-        name.unwrap_or(&seen.label).to_owned()
+        name.unwrap_or(&observed.label).to_owned()
     }
 
     pub fn subject(&self) -> Subject {
@@ -268,7 +266,6 @@ impl<'a> MemberView<'a> {
         self.observed.endpoint.as_deref().unwrap_or("its endpoint")
     }
 
-    /// Returns the error of the status request, or else that of a read.
     pub(crate) fn api_error(&self) -> Option<&'a ProbeError> {
         self.observed
             .status
@@ -281,13 +278,13 @@ impl<'a> MemberView<'a> {
     /// page that fails without an alarm.
     pub fn responds_slowly(&self) -> bool {
         const LATE_MS: f64 = 1500.0;
-        let seen = self.observed;
-        let pages = [&seen.http_health, &seen.http_readyz].map(Probe::value);
+        let observed = self.observed;
+        let pages = [&observed.http_health, &observed.http_readyz].map(Probe::value);
         let page_fails = pages.iter().flatten().any(|page| {
             !page.healthy && page.status_code != 404 // There is no /readyz before 3.4.29 and 3.5.11.
         });
-        let has_no_alarm = seen.alarms.value().is_some_and(Vec::is_empty);
-        let took_ms = seen.linearizable_read.took_ms();
+        let has_no_alarm = observed.alarms.value().is_some_and(Vec::is_empty);
+        let took_ms = observed.linearizable_read.took_ms();
         took_ms.is_some_and(|ms| ms > LATE_MS) || (self.is_voter() && page_fails && has_no_alarm)
     }
 
@@ -299,7 +296,6 @@ impl<'a> MemberView<'a> {
         self.api_error().filter(|e| kinds.contains(&e.kind))
     }
 
-    /// Returns a sort key that does not depend on the order of observation.
     fn sort_key(&self) -> impl Ord + use<'a> {
         let process = self.observed.process.as_ref();
         (

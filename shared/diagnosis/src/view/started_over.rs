@@ -43,7 +43,8 @@ impl ClusterView<'_> {
         revisions.into_iter().take(self.quorum.quorum).next_back()
     }
 
-    /// Reports a member that has a name from the bootstrap, but no client URL from its own start.
+    /// Reports a member that never joined the running cluster, but may have older data. A bootstrap lists all
+    /// founders by name, and each adds its client URLs only when it joins.
     fn never_joined_evidence(&self, member: &MemberView<'_>) -> Option<String> {
         let listed = member.listed()?;
         let has_not_joined =
@@ -61,27 +62,28 @@ impl ClusterView<'_> {
             let ahead = self.voters_ahead_of(other);
             ahead.iter().any(|one| one.id() == member.id())
         };
-        let (own, majority) = (member.revision()?, self.majority_revision()?);
+        let (revision, majority) = (member.revision()?, self.majority_revision()?);
         let behind: Vec<_> = self.voters().filter(is_behind).collect();
         // Without differing hashes, nothing suggests corruption, so any lead counts. The member may have
         // been restored from a later backup than the others.
         let margin = match behind.iter().any(|other| hashes_differ(member, other)) {
             // In a young cluster, the margin is only a tenth of the revision.
-            true => REVISION_MARGIN.min(own / 10),
+            true => REVISION_MARGIN.min(revision / 10),
             false => 0,
         };
-        (own.saturating_sub(majority) > margin && self.has_agreeing_quorum(&behind)).then(|| {
-            format!(
-                "{} is at revision {own}, but the majority is only at revision {majority}",
-                member.label()
-            )
-        })
+        (revision.saturating_sub(majority) > margin && self.has_agreeing_quorum(&behind)).then(
+            || {
+                format!(
+                    "{} is at revision {revision}, but the majority is only at revision {majority}",
+                    member.label()
+                )
+            },
+        )
     }
 }
 
 impl MemberView<'_> {
-    /// Whether the member's log shows that it fails on its settings or its node before it reads any
-    /// data.
+    /// Whether the member's log shows that it fails on its settings or its node before it reads any data.
     fn has_never_opened_its_data(&self) -> bool {
         self.log().is_some_and(|log| {
             let cause = log.diagnosis.cause.as_ref();

@@ -79,9 +79,9 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     if pids > 0 || (pids == -1 && view.facts.podman) {
         spec.add_option("--pids-limit", pids.to_string(), "HostConfig.PidsLimit");
     }
-    let nano = int(view.host_config("NanoCpus"));
-    if nano != 0 {
-        spec.add_option("--cpus", format_cpus(nano), "HostConfig.NanoCpus");
+    let nano_cpus = int(view.host_config("NanoCpus"));
+    if nano_cpus != 0 {
+        spec.add_option("--cpus", format_cpus(nano_cpus), "HostConfig.NanoCpus");
     }
     for (option, field) in NUMERIC_OPTIONS {
         let number = int(view.field(field));
@@ -97,13 +97,12 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         for device in list(view.field(field)) {
             let path = text(&device["Path"]);
             if path.contains(':') {
-                spec.add_loss(
-                    field,
-                    format!("the path {path:?} has a colon, which docker treats as a separator"),
-                );
+                let why =
+                    format!("the path {path:?} has a colon, which docker treats as a separator");
+                spec.add_loss(field, why);
                 continue;
             }
-            let limit = number(&device[number_key]);
+            let limit = format_number(&device[number_key]);
             spec.add_option(option, format!("{path}:{limit}"), field);
         }
     }
@@ -122,7 +121,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         spec.add_option("--shm-size", format_size(shm), "HostConfig.ShmSize");
     }
     if view.is_set("HostConfig.IOMaximumBandwidth") {
-        let value = number(view.host_config("IOMaximumBandwidth"));
+        let value = format_number(view.host_config("IOMaximumBandwidth"));
         spec.add_option("--io-maxbandwidth", value, "HostConfig.IOMaximumBandwidth");
     }
     for (key, value) in pairs(view.host_config("StorageOpt")) {
@@ -166,7 +165,7 @@ fn add_memory_options(view: &RequestView<'_>, spec: &mut RunSpec) {
 }
 
 /// Formats a JSON number without converting it, because a rate can exceed `i64`.
-fn number(value: &Value) -> String {
+fn format_number(value: &Value) -> String {
     if value.is_number() {
         value.to_string()
     } else {
@@ -185,8 +184,9 @@ fn format_size(bytes: i64) -> String {
 }
 
 /// Formats billionths of a processor as an exact decimal number.
-pub(in crate::inspect) fn format_cpus(nano: i64) -> String {
-    let text = format!("{}.{:09}", nano / 1_000_000_000, nano % 1_000_000_000);
+pub(in crate::inspect) fn format_cpus(nano_cpus: i64) -> String {
+    let (whole, billionths) = (nano_cpus / 1_000_000_000, nano_cpus % 1_000_000_000);
+    let text = format!("{whole}.{billionths:09}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
