@@ -195,9 +195,9 @@ fn truncation_fault(context: &WalkContext<'_>) -> Fault {
 fn nested_bucket_fault(parent: &BucketTree, name: &[u8]) -> Fault {
     let name = format_key(&parent.name, name);
     // Only the bucket is known, so the location has no page path or key range.
-    let place = fault_location(&parent.name, &[], None, None);
+    let location = fault_location(&parent.name, &[], None, None);
     Fault::new(FaultKind::NestedBucket { name }, None, 0)
-        .with_location(place, vec![parent.order])
+        .with_location(location, vec![parent.order])
         .with_messages(EtcdMessage::for_all_versions("index out of range"))
 }
 

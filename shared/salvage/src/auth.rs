@@ -63,7 +63,7 @@ fn auth_copies(database: &Database) -> impl Iterator<Item = AuthCopy<'_>> {
         database,
         buckets: list.small_buckets(&database.bolt),
     });
-    all.filter(|candidate| candidate.buckets.has_auth_data())
+    all.filter(|copy| copy.buckets.has_auth_data())
 }
 
 /// Chooses among copies that should be equal, given with the most trusted first. Returns `None` if
@@ -162,7 +162,7 @@ pub(crate) fn buckets_at(
 ) -> Option<(usize, SmallBuckets)> {
     let all = inputs.comparable_databases().flat_map(auth_copies);
     let (copies_before_log, later_copies): (Vec<_>, Vec<_>) =
-        all.partition(|candidate| candidate.list.consistent_index < log.index_before_first);
+        all.partition(|copy| copy.list.consistent_index < log.index_before_first);
     let check = |copy| check_against_log(copy, log, anchors, &applied);
     let mut ranked: Vec<Candidate<'_>> = later_copies.into_iter().filter_map(check).collect();
     ranked.sort_by_cached_key(|Candidate { copy, .. }| {
@@ -251,7 +251,7 @@ impl AuthRequirements {
     /// have been off at the raft index `off_at`. `was_off` is the user's `--auth-was-off`.
     pub fn from_inputs(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
         let newer_copy = last_committed_buckets(inputs)
-            .filter(|copy| matches!(state, AuthState::AtIndex(own_index) if copy.0 > own_index));
+            .filter(|copy| matches!(state, AuthState::AtIndex(known) if copy.0 > known));
         if let Some((index, _)) = newer_copy {
             state = AuthState::AtIndex(index);
         }
@@ -361,7 +361,7 @@ fn newest_version(inputs: &Inputs) -> Option<((u64, bool), PathBuf)> {
     });
     let versions = recent.filter_map(|db| {
         let trust = db.bucket_lists.first()?.trust.max(Trust::HasVerifiedTree);
-        let last = auth_copies(db).filter(|candidate| candidate.list.trust == trust);
+        let last = auth_copies(db).filter(|copy| copy.list.trust == trust);
         let version = last.map(|copy| auth_version(&copy.buckets)).max()?;
         Some((version, db.path.clone()))
     });

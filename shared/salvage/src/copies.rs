@@ -95,12 +95,12 @@ impl FoundRecord<'_> {
 pub(crate) type SourcedRecord<'a> = (&'a Record, RecordEvidence);
 
 /// The equal copies of one revision.
-struct Version<'a> {
+struct Variant<'a> {
     record: &'a Record,
     source: RecordEvidence,
     is_logged: bool,
     is_intact: bool,
-    /// The number of members whose verified trees link this version.
+    /// The number of members whose verified trees link this variant.
     votes: usize,
     /// Whether the copies lie at several offsets. Members can have the same layout and lose the
     /// same page, so copies at one offset can be wrong in the same way.
@@ -108,7 +108,7 @@ struct Version<'a> {
     copies: usize,
 }
 
-impl<'a> Version<'a> {
+impl<'a> Variant<'a> {
     /// Sums up the evidence of equal `copies`, which must be sorted by their flaws.
     fn from_copies(copies: &[SourcedRecord<'a>], databases: &[Database], is_logged: bool) -> Self {
         let (record, _) = copies[0];
@@ -156,11 +156,11 @@ impl<'a> Version<'a> {
         (self.record.revision, self.record.key)
     }
 
-    /// Rates the doubt that `rival` casts on this chosen version. `has_majority` means that at
-    /// least two members link this version, and that they outvote all rivals together.
+    /// Rates the doubt that `rival` casts on this chosen variant. `has_majority` means that at
+    /// least two members link this variant, and that they outvote all rivals together.
     fn dispute_with(&self, rival: &Self, has_majority: bool) -> Dispute {
         if rival.revision_and_key() != self.revision_and_key() {
-            // Against a linked version, an unlinked rival counts only if a changed byte can explain
+            // Against a linked variant, an unlinked rival counts only if a changed byte can explain
             // the difference and the log does not settle it.
             let is_credible = rival.is_linked()
                 || !self.is_linked()
@@ -195,35 +195,35 @@ pub(crate) fn best_copies<'a>(
     databases: &[Database],
     timeline: &Timeline<'_>,
 ) -> Result<Vec<FoundRecord<'a>>, SalvageError> {
-    let version = |r: &Record| {
+    let variant = |r: &Record| {
         let is_broken = r.flaw == Flaw::Certain;
         (r.revision, r.key, is_broken, r.content, r.counters_checksum)
     };
-    let order = |r: &Record| (version(r), r.flaw, r.database, r.offset);
+    let order = |r: &Record| (variant(r), r.flaw, r.database, r.offset);
     copies.sort_unstable_by(|a, b| {
         a.0.revision
             .cmp(&b.0.revision)
             .then_with(|| order(a.0).cmp(&order(b.0)))
     });
     let (mut found, mut conflicts) = (Vec::with_capacity(copies.len()), 0);
-    let (mut versions, mut leases) = (Vec::new(), HashMap::new());
+    let (mut variants, mut leases) = (Vec::new(), HashMap::new());
     for same_revision in copies.chunk_by(|a, b| !is_before(a.0.revision, b.0.revision)) {
-        versions.clear();
-        for equal in same_revision.chunk_by(|a, b| version(a.0) == version(b.0)) {
+        variants.clear();
+        for equal in same_revision.chunk_by(|a, b| variant(a.0) == variant(b.0)) {
             let (record, _) = equal[0];
             let lease = match record.revision.is_tombstone {
                 true => leases.get(&record.key).copied().unwrap_or(LeaseId::NONE),
                 false => LeaseId::NONE,
             };
             let is_logged = timeline.confirms(record, lease);
-            versions.push(Version::from_copies(equal, databases, is_logged));
+            variants.push(Variant::from_copies(equal, databases, is_logged));
         }
-        let Some(best) = choose_version(&versions) else {
+        let Some(best) = choose_variant(&variants) else {
             continue;
         };
         let record = best.record;
         // Files that link different keys at many revisions come from different histories.
-        let mut others = versions
+        let mut others = variants
             .iter()
             .filter(|v| v.is_linked() && v.record.database != record.database);
         if let Some(other) = others.find(|other| other.record.key != record.key) {
@@ -246,17 +246,17 @@ pub(crate) fn best_copies<'a>(
 }
 
 /// Chooses by the log, and then by a majority of members. Unlinked copies never outvote linked ones.
-fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
-    let best_sourced = versions.iter().max_by_key(|version| version.source)?;
-    // A version with a weaker source needs a link, the log's support, or a leaf with the same key.
-    let eligible = versions.iter().filter(|version| {
-        version.is_linked()
-            || version.source == best_sourced.source
-            || (version.is_logged
+fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
+    let best_sourced = variants.iter().max_by_key(|variant| variant.source)?;
+    // A variant with a weaker source needs a link, the log's support, or a leaf with the same key.
+    let eligible = variants.iter().filter(|variant| {
+        variant.is_linked()
+            || variant.source == best_sourced.source
+            || (variant.is_logged
                 && (best_sourced.source < RecordEvidence::Linked
-                    || version.resembles(best_sourced)))
-            || (version.source > RecordEvidence::Fragment
-                && version.revision_and_key() == best_sourced.revision_and_key())
+                    || variant.resembles(best_sourced)))
+            || (variant.source > RecordEvidence::Fragment
+                && variant.revision_and_key() == best_sourced.revision_and_key())
     });
     let best = eligible.max_by_key(|v| {
         let source = v.source.min(RecordEvidence::Linked);
@@ -265,8 +265,8 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
         let agreement = (v.votes, v.has_several_offsets, v.copies);
         (evidence, agreement, earliest_location)
     })?;
-    // A rival is another intact version that is no worse in its flaws or its support by the log.
-    let rivals = versions.iter().filter(|v| {
+    // A rival is another intact variant that is no worse in its flaws or its support by the log.
+    let rivals = variants.iter().filter(|v| {
         let is_credible = v.is_intact && v.record.flaw <= best.record.flaw;
         !std::ptr::eq(*v, best) && is_credible && v.is_logged >= best.is_logged
     });
@@ -275,7 +275,7 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
     let disputes = rivals.map(|rival| best.dispute_with(rival, has_majority));
     let dispute = disputes.fold(Dispute::None, Dispute::max);
     let is_in_doubt = !best.is_intact || dispute != Dispute::None;
-    let alternatives = versions.iter().filter(|v| {
+    let alternatives = variants.iter().filter(|v| {
         is_in_doubt
             && v.is_intact
             && v.revision_and_key() == best.revision_and_key()
@@ -292,7 +292,7 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
         is_torn: !best.is_intact,
         is_substitute: best_sourced.is_linked() && !best.is_linked() && !best.is_logged,
         dispute,
-        alternative: alternative.map(|version| version.record),
+        alternative: alternative.map(|variant| variant.record),
         skip_evidence: SkipEvidence::No,
         ends_revision: false,
     })

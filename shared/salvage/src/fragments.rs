@@ -33,11 +33,11 @@ pub(crate) struct Fragment {
 impl Fragment {
     /// Finds the first fragment whose revision begins in `range`.
     pub fn find(bytes: &[u8], range: Range<usize>) -> Option<Self> {
-        let marks = bytes
+        let separators = bytes
             .get(range.start + UNDERSCORE_OFFSET..)?
             .iter()
             .zip(range);
-        let mut candidates = marks.filter(|(byte, _)| **byte == b'_');
+        let mut candidates = separators.filter(|(byte, _)| **byte == b'_');
         candidates.find_map(|(_, offset)| Self::parse_at(bytes, offset))
     }
 

@@ -82,23 +82,23 @@ pub(crate) fn guess_key_states(
             Request::Grant { lease, .. } => drop(guesser.revoked.remove(lease)),
             _ => {}
         }
-        for (write, request) in request.writes().iter().enumerate() {
+        for (position, write) in request.writes().iter().enumerate() {
             let key_write = KeyWrite {
                 entry,
-                write,
-                action: &request.action,
-                condition: request.condition,
+                write: position,
+                action: &write.action,
+                condition: write.condition,
                 bounds,
             };
-            let Action::DeleteUntil(end) = &request.action else {
-                guesser.apply(request.key, &key_write);
+            let Action::DeleteUntil(end) = &write.action else {
+                guesser.apply(write.key, &key_write);
                 continue;
             };
             if sorted_keys.is_empty() {
                 sorted_keys.extend(keys.ids());
                 sorted_keys.sort_unstable_by_key(|key| keys.name(*key));
             }
-            let first = sorted_keys.partition_point(|key| keys.name(*key) < keys.name(request.key));
+            let first = sorted_keys.partition_point(|key| keys.name(*key) < keys.name(write.key));
             let in_range = |key: &&KeyId| is_below(keys.name(**key), end);
             for key in sorted_keys[first..].iter().take_while(in_range) {
                 guesser.apply(*key, &key_write);
@@ -147,7 +147,7 @@ impl Guesser<'_> {
     fn guess_after(&self, key: KeyId, key_write: &KeyWrite<'_>) -> Guess {
         let guess = self.current_guess(key);
         let newest = self.newest[key.position()];
-        let (lowest, highest) = key_write.bounds;
+        let (lower_bound, upper_bound) = key_write.bounds;
         let record_revision = newest.map_or(0, |found| found.record.revision.main);
         let stored_put = newest.filter(|found| !found.record.revision.is_tombstone);
         let content = match key_write.action {
@@ -157,11 +157,11 @@ impl Guesser<'_> {
             Action::Delete | Action::DeleteUntil(_) => None,
         };
         // A write from before the key's newest record cannot be its last one.
-        if highest <= record_revision {
+        if upper_bound <= record_revision {
             return Guess::default();
         }
         // A put with the record's content and a fitting revision is taken to have written it.
-        if lowest < record_revision
+        if lower_bound < record_revision
             && stored_put.is_some_and(|found| Some(found.record.content) == content)
         {
             return Guess {
@@ -174,12 +174,13 @@ impl Guesser<'_> {
         if content.is_some_and(|content| self.revoked.contains_key(&content.lease)) {
             return guess;
         }
-        let is_newer = lowest >= record_revision || guess.outcome == Outcome::MatchesNewestRecord;
+        let is_newer =
+            lower_bound >= record_revision || guess.outcome == Outcome::MatchesNewestRecord;
         let exists = stored_put.is_some_and(|found| !found.is_compacted());
         // `Revision(0)` requires that the key does not exist. Returning `guess` treats the write as failed.
         let (min_revision, is_certain) = match (key_write.condition, guess.outcome) {
             (Condition::Other, _) => return Guess::default(),
-            (Condition::None, _) => (lowest + 1, is_newer),
+            (Condition::None, _) => (lower_bound + 1, is_newer),
             (Condition::Revision(0), Outcome::Deleted { .. }) if content.is_some() => (0, is_newer),
             (Condition::Revision(0), Outcome::Unknown) if content.is_some() && !exists => {
                 (0, is_newer)
@@ -189,7 +190,7 @@ impl Guesser<'_> {
             (Condition::Revision(expected), _) => {
                 // A write that expects an older revision matters only if it led to the deletion.
                 let is_stale = expected < record_revision && (stored_put.is_some() || is_newer);
-                if is_stale || expected < guess.min_revision || expected >= highest {
+                if is_stale || expected < guess.min_revision || expected >= upper_bound {
                     return guess;
                 }
                 (expected + 1, expected == record_revision && exists)

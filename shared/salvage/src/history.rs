@@ -240,10 +240,10 @@ impl<'a> History<'a> {
                 main, is_tombstone, ..
             } = found.record.revision;
             // A deletion does not repeat its revision, so a flipped bit could have raised it.
-            let is_shown = found.evidence == RecordEvidence::Logged
+            let is_plausible = found.evidence == RecordEvidence::Logged
                 || (found.evidence != RecordEvidence::Fragment
                     && main - revision <= if is_tombstone { 1 } else { MAX_REVISION_GAP });
-            if !is_shown {
+            if !is_plausible {
                 return last;
             }
             revision = main;
@@ -361,8 +361,8 @@ fn last_compaction(inputs: &Inputs, timeline: &Timeline<'_>) -> i64 {
         Request::Compact { revision } if revision <= highest => Some(revision),
         _ => None,
     });
-    let stated = inputs
+    let stored = inputs
         .authoritative_databases()
         .map(|db| db.verified.compact_revision);
-    stated.chain(requested).fold(0, i64::max)
+    stored.chain(requested).fold(0, i64::max)
 }

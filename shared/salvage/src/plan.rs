@@ -154,7 +154,7 @@ impl Planner<'_> {
             is_complete: history.complete_until() >= Some(revision),
             ..Plan::default()
         };
-        let mut stored = auth::newest_buckets(self.inputs, database);
+        let mut auth_data = auth::newest_buckets(self.inputs, database);
         if let Some(log) = self.inputs.logs.first() {
             let applied = log.count_until(index.min(log.last_index()))?;
             let can_replay = self.replay == Replay::Possible;
@@ -203,7 +203,7 @@ impl Planner<'_> {
             }
             if index <= log.last_index() {
                 base.log_position = Some(0);
-                stored = auth::buckets_at(self.inputs, log, anchors, applied..=applied)
+                auth_data = auth::buckets_at(self.inputs, log, anchors, applied..=applied)
                     .map(|(_, buckets)| (index, buckets));
             }
         } else if !is_newest {
@@ -224,7 +224,7 @@ impl Planner<'_> {
             && history
                 .last_plausible_record(revision)
                 .is_some_and(|last| last.record.revision.main > revision);
-        base.auth = match &stored {
+        base.auth = match &auth_data {
             Some((auth_index, _)) if *auth_index >= index && !has_later_records => {
                 AuthState::AtIndex(index)
             }
@@ -233,7 +233,7 @@ impl Planner<'_> {
         };
         base.buckets = list
             .small_buckets(&database.bolt)
-            .with_auth_data_of(&stored.unwrap_or_default().1);
+            .with_auth_data_of(&auth_data.unwrap_or_default().1);
         Some(base)
     }
 
@@ -309,10 +309,10 @@ impl Planner<'_> {
             });
             // Prefer anchors up to `end`, the last revision whose state is known in full.
             let end = history.complete_until().filter(|_| !is_retry);
-            let exact = usable.clone().filter(|anchor| Some(anchor.revision) <= end);
+            let complete = usable.clone().filter(|anchor| Some(anchor.revision) <= end);
             // Try one anchor for each version of the authentication data, because some may be lost.
             let mut tried_entries = 0..0;
-            let anchors = exact.chain(usable).filter(|anchor| {
+            let anchors = complete.chain(usable).filter(|anchor| {
                 !tried_entries.contains(&anchor.entry) && {
                     tried_entries = auth::unchanged_auth_range(&log.entries, anchor.entry);
                     self.reaches_highest_revision(anchor.revision, &log.entries[anchor.entry + 1..])
@@ -342,13 +342,13 @@ impl Planner<'_> {
         };
         let same_revision = log.entries[first..].iter().take_while(keeps_revision);
         let last = first + same_revision.count();
-        let stored = auth::buckets_at(self.inputs, log, &history.timeline.anchors, first..=last);
+        let auth_data = auth::buckets_at(self.inputs, log, &history.timeline.anchors, first..=last);
         let applied_index =
-            log.index_before_first + stored.as_ref().map_or(first, |stored| stored.0) as u64;
-        let auth = stored
+            log.index_before_first + auth_data.as_ref().map_or(first, |(count, _)| *count) as u64;
+        let auth = auth_data
             .as_ref()
             .map_or(AuthState::Lost, |_| AuthState::AtIndex(applied_index));
-        let mut buckets = stored.map(|stored| stored.1).unwrap_or_default();
+        let mut buckets = auth_data.map(|(_, buckets)| buckets).unwrap_or_default();
         // The anchor is a put, which an alarm would have rejected.
         buckets.clear_alarms();
         Plan {
@@ -379,7 +379,7 @@ impl Planner<'_> {
             true => confirmed.max(last.record.revision.main),
             false => confirmed,
         };
-        let stored = self
+        let auth_data = self
             .databases_newest_first()
             .find_map(|db| Some((db, auth::newest_buckets(self.inputs, db)?)));
         let has_reliable_index = |db: &Database| {
@@ -394,12 +394,14 @@ impl Planner<'_> {
             applied_index: anchor.map_or(0, |(log, anchor)| {
                 log.index_before_first + anchor.entry as u64 + 1
             }),
-            auth: match &stored {
+            auth: match &auth_data {
                 Some((db, (index, _))) if has_reliable_index(db) => AuthState::AtIndex(*index),
                 Some(_) => AuthState::Outdated,
                 None => AuthState::Lost,
             },
-            buckets: stored.map(|(_, (_, buckets))| buckets).unwrap_or_default(),
+            buckets: auth_data
+                .map(|(_, (_, buckets))| buckets)
+                .unwrap_or_default(),
             ..Plan::default()
         };
         Ok(self.add_keys_and_leases(&history, base))

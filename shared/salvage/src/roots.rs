@@ -96,7 +96,7 @@ impl RootVerifier<'_> {
             .fold(compact_revision, i64::max);
 
         // Walk each tree. A lost page may be replaced by a version whose puts the WAL confirms.
-        let (in_use, inner_pages) = (self.oldest_in_use(), self.named_inner_pages());
+        let (live_puts, inner_pages) = (self.oldest_live_puts(), self.named_inner_pages());
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
             Some(Node::Leaf { records, .. }) => {
                 let is_logged = |record: usize| self.put_indexes[record] > 0;
@@ -111,7 +111,7 @@ impl RootVerifier<'_> {
         let trees = roots.iter().map(|&(page, evidence)| {
             let mut tree = Tree::walk(self.pages, page, compaction);
             if !inner_pages.contains(&page) {
-                tree.first_revision = self.first_revision_if_root(&tree, evidence, &in_use);
+                tree.first_revision = self.first_revision_if_root(&tree, evidence, &live_puts);
             }
             self.extend_last_run(&mut tree, stored_compaction);
             let tree = tree.repair_from_other_versions(self.pages, compaction, is_confirmed);
@@ -142,7 +142,7 @@ impl RootVerifier<'_> {
             ambiguous_keys: BTreeSet::new(),
         };
         for (tree, _) in trees {
-            self.add_version(&mut verified, &tree, compaction);
+            self.merge_tree(&mut verified, &tree, compaction);
         }
         verified
     }
@@ -177,7 +177,7 @@ impl RootVerifier<'_> {
     }
 
     /// Marks the records that `tree` vouches for, and the keys on which the best tree disagrees.
-    fn add_version(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
+    fn merge_tree(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
         let (records, best) = (&self.pages.records, &verified.tree);
         let (is_best, intact) = (tree.root == best.root, best.intact_until());
         for position in tree.records() {
@@ -191,8 +191,8 @@ impl RootVerifier<'_> {
             }
         }
         // Compare the keys that exist at the compaction, if `tree` is intact up to there.
-        let is_old = |position: &usize| records[*position].revision.main <= compaction;
-        let [in_best, in_tree] = [best, tree].map(|tree| tree.records().take_while(is_old));
+        let is_compactable = |position: &usize| records[*position].revision.main <= compaction;
+        let [in_best, in_tree] = [best, tree].map(|tree| tree.records().take_while(is_compactable));
         if is_best || tree.intact_until().main <= compaction || in_best.clone().eq(in_tree.clone())
         {
             return;
@@ -331,16 +331,16 @@ impl RootVerifier<'_> {
     }
 
     /// The first revision of `tree`, or `None` if its top page may be just an inner branch, which
-    /// an outdated list can name too. Live records before it (`in_use`) give such a branch away.
+    /// an outdated list can name too. Live records before it (`live_puts`) give such a branch away.
     fn first_revision_if_root(
         &self,
         tree: &Tree,
         evidence: SubtreeEvidence,
-        in_use: &[Revision],
+        live_puts: &[Revision],
     ) -> Option<Revision> {
         let node = self.pages.nodes.get(&tree.root)?;
         let (first, _) = self.pages.revision_range(node)?;
-        let earlier_leaves = in_use.partition_point(|revision| *revision < first);
+        let earlier_leaves = live_puts.partition_point(|revision| *revision < first);
         // A list is of the tree's commit if it applied the tree's last put, and no later one here.
         let is_same_commit = |list: &BucketList| {
             let later = evidence.last_index + 1..=list.consistent_index;
@@ -367,17 +367,17 @@ impl RootVerifier<'_> {
     }
 
     /// For each leaf, its oldest put that no page shows to be replaced or deleted. Sorted.
-    fn oldest_in_use(&self) -> Vec<Revision> {
+    fn oldest_live_puts(&self) -> Vec<Revision> {
         let mut newest = vec![0; self.key_count];
         for record in &self.pages.records {
             let known = &mut newest[record.key.position()];
             *known = record.revision.main.max(*known);
         }
-        let in_use =
+        let is_live =
             |r: &&Record| !r.revision.is_tombstone && newest[r.key.position()] == r.revision.main;
         let leaves = self.pages.records_by_node();
         let mut oldest: Vec<_> = leaves
-            .filter_map(|leaf| Some(leaf.iter().find(in_use)?.revision))
+            .filter_map(|leaf| Some(leaf.iter().find(is_live)?.revision))
             .collect();
         oldest.sort_unstable();
         oldest

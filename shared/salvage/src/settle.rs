@@ -282,8 +282,8 @@ impl<'a> Corrector<'a> {
 fn expected_revisions(inputs: &BaseKeyInputs<'_>) -> HashMap<KeyId, (i64, usize, usize)> {
     let mut expected: HashMap<KeyId, (i64, usize, usize)> = HashMap::new();
     let entries = inputs.entries.iter().enumerate().skip(inputs.applied);
-    for (entry, request) in entries.filter(|_| inputs.is_replayed) {
-        for (position, write) in request.request.writes().iter().enumerate() {
+    for (entry, Entry { request, .. }) in entries.filter(|_| inputs.is_replayed) {
+        for (position, write) in request.writes().iter().enumerate() {
             if let Condition::Revision(main) = write.condition
                 && main <= inputs.revision
                 && main > expected.get(&write.key).map_or(0, |(known, ..)| *known)

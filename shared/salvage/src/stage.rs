@@ -157,12 +157,12 @@ impl Salvage {
             writer.write_small_bucket(name.as_bytes(), &self.plan.buckets.get(name))?;
         }
         writer.write_small_bucket(b"lease", &self.lease_bucket())?;
-        let marks = if reads_past {
+        let meta = if reads_past {
             BucketRecords::new()
         } else {
             self.compaction_marks()
         };
-        writer.write_small_bucket(b"meta", &marks)?;
+        writer.write_small_bucket(b"meta", &meta)?;
         writer.finish()
     }
 

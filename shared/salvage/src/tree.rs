@@ -27,7 +27,7 @@ pub(crate) struct Tree {
     pub root: u64,
     pub runs: Vec<RecordRun>,
     /// The first revision of each page on the way from the root to the compact revision.
-    path: Vec<Revision>,
+    path_to_compaction: Vec<Revision>,
     /// The first revision that the root names, if the page is known to be a root.
     pub first_revision: Option<Revision>,
     /// Whether the last run is the end of the last leaf.
@@ -81,7 +81,7 @@ impl Tree {
                     let ends_after_compaction =
                         next.is_none_or(|next| next.main > compact_revision);
                     if child_start.main <= compact_revision && ends_after_compaction {
-                        self.path.push(child_start);
+                        self.path_to_compaction.push(child_start);
                     }
                     match pages.fits_parent_range(child, child_start, next) {
                         true => self.descend(pages, child, next, compact_revision, depth + 1),
@@ -143,7 +143,7 @@ impl Tree {
         if self.first_revision.is_none() || intact.main > compact_revision {
             return self;
         }
-        let deepest_first = self.path.iter().rev();
+        let deepest_first = self.path_to_compaction.iter().rev();
         for &first in deepest_first.filter(|revision| !is_before(intact, **revision)) {
             let nodes = pages.nodes.iter();
             let versions = nodes.filter(|(page, node)| {

@@ -560,9 +560,9 @@ impl<'g, 'a> Walker<'g, 'a> {
         let mut order = vec![self.bucket_order];
         order.extend(path.iter().skip(self.root_steps).map(|step| step.element));
         order.extend(element.map(u32::from));
-        let place = fault_location(&self.bucket, path, range.from, range.to);
+        let location = fault_location(&self.bucket, path, range.from, range.to);
         let fault = Fault::new(kind, Some(id), self.context.page_offset(id));
         self.faults
-            .push(fault.with_location(place, order).with_messages(messages));
+            .push(fault.with_location(location, order).with_messages(messages));
     }
 }

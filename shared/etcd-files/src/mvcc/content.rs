@@ -107,7 +107,7 @@ pub(crate) fn scan_keys(
         hash_compacted,
         complete_after: compact,
     };
-    let mut scan = Scan::begin(context, bucket, limits, threads);
+    let mut scan = Scan::run(context, bucket, limits, threads);
     let mut sequence = Sequence::after_compaction(compact);
     let spans = scan.spans.iter().flatten();
     spans
@@ -193,7 +193,7 @@ struct Scan<'s, 'a> {
 
 impl<'s, 'a> Scan<'s, 'a> {
     /// Runs the verifying pass, and further passes if there are too many keys to count at once.
-    fn begin(
+    fn run(
         context: &'s WalkContext<'a>,
         bucket: &'s BucketTree,
         limits: RevisionLimits,
@@ -360,7 +360,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             return Some(whole_unit);
         }
         // The hash also omits compacted deletions, which the `superseded` bitmap does not identify.
-        if span.has_deletions || span.is_incomplete {
+        if span.has_deletions || span.lacks_checkpoint {
             return None;
         }
         // etcd omits no compacted record from the hash if no key exists.
@@ -409,7 +409,7 @@ struct UnitSpan {
     /// The running CRC and byte count after each compacted record, as far as memory allows.
     checkpoints: Vec<(u32, u32)>,
     /// Whether `checkpoints` lacks a compacted record.
-    is_incomplete: bool,
+    lacks_checkpoint: bool,
     /// The unit's records after the file's compact revision.
     sequence: Option<Sequence>,
 }
@@ -436,8 +436,8 @@ impl<'a> LatestSink<'a> {
 
     fn track_newest(&mut self, revision: Revision, key: &[u8]) {
         if revision.main <= self.up_to {
-            let place = RecordPosition::new(self.unit, self.record, revision.is_tombstone);
-            if let Some(older) = self.latest.put(key, place) {
+            let position = RecordPosition::new(self.unit, self.record, revision.is_tombstone);
+            if let Some(older) = self.latest.put(key, position) {
                 self.superseded.add(older);
             }
         }
@@ -524,7 +524,7 @@ impl<'a> KeySink<'a> {
                 to,
                 has_deletions,
                 checkpoints: Vec::new(),
-                is_incomplete: false,
+                lacks_checkpoint: false,
                 sequence: None,
             }),
         }
@@ -577,11 +577,11 @@ impl Sink for KeySink<'_> {
         };
         self.is_compacted = false;
         match u32::try_from(bytes) {
-            Ok(bytes) if self.checkpoints < self.max_checkpoints && !span.is_incomplete => {
+            Ok(bytes) if self.checkpoints < self.max_checkpoints && !span.lacks_checkpoint => {
                 self.checkpoints += 1;
                 span.checkpoints.push((crc, bytes));
             }
-            _ => span.is_incomplete = true,
+            _ => span.lacks_checkpoint = true,
         }
     }
 }

@@ -62,17 +62,17 @@ impl SupersededRecords {
         }
     }
 
-    pub(crate) fn add(&self, place: RecordPosition) {
-        let Some(unit) = self.units.get(place.unit()) else {
+    pub(crate) fn add(&self, position: RecordPosition) {
+        let Some(unit) = self.units.get(position.unit()) else {
             return;
         };
-        let word = place.record() as usize / 64;
+        let word = position.record() as usize / 64;
         let mut bits = unit.lock().unwrap_or_else(PoisonError::into_inner);
         if bits.len() <= word {
             bits.resize(word + 1, 0);
         }
         if let Some(bits) = bits.get_mut(word) {
-            *bits |= 1 << (place.record() % 64);
+            *bits |= 1 << (position.record() % 64);
         }
     }
 

@@ -110,9 +110,9 @@ impl LatestRecords {
         if shard >= self.to.load(Ordering::Relaxed) {
             return None;
         }
-        let previous = guard.slots.len();
+        let slots_before = guard.slots.len();
         let older = guard.put(hash, position);
-        let added_slots = guard.slots.len() - previous;
+        let added_slots = guard.slots.len() - slots_before;
         drop(guard);
         if added_slots > 0
             && self.slots.fetch_add(added_slots, Ordering::Relaxed) + added_slots > self.max_slots
@@ -142,16 +142,16 @@ impl LatestRecords {
     fn defer_shards(&self) {
         let to = self.to.load(Ordering::Relaxed);
         // Keep at least one shard, so that every pass makes progress.
-        let keep = (to - (to - self.from) / 4).max(self.from + 1);
-        if keep >= to {
+        let new_end = (to - (to - self.from) / 4).max(self.from + 1);
+        if new_end >= to {
             return;
         }
         if self
             .to
-            .compare_exchange(to, keep, Ordering::Relaxed, Ordering::Relaxed)
+            .compare_exchange(to, new_end, Ordering::Relaxed, Ordering::Relaxed)
             .is_ok()
         {
-            for shard in keep..to {
+            for shard in new_end..to {
                 if let Some(mut guard) = self.lock(shard) {
                     self.slots.fetch_sub(guard.slots.len(), Ordering::Relaxed);
                     *guard = Shard::default();

@@ -290,9 +290,9 @@ impl WalChecker {
         let length = window.read(offset, 8).ok();
         let length = length.and_then(|bytes| bytes.try_into().ok());
         // The top byte of the length field encodes the padding.
-        let claimed = length.map_or(0, u64::from_le_bytes) & 0x00ff_ffff_ffff_ffff;
+        let claimed_bytes = length.map_or(0, u64::from_le_bytes) & 0x00ff_ffff_ffff_ffff;
         let body = offset + LENGTH_BYTES;
-        let end = body.saturating_add(claimed);
+        let end = body.saturating_add(claimed_bytes);
         if let Some(follows_at) = find_record(window, body, end) {
             let kind = FileFaultKind::BrokenLength { follows_at };
             self.stop_with_fault(kind, name, offset, &[]);
