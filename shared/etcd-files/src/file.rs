@@ -53,6 +53,7 @@ fn check_file_and_trailer(
         let thread = (is_snapshot && known_trailer.is_none())
             .then(|| Builder::new().spawn_scoped(scope, hash));
         let report = check_source(&database, options, progress);
+        // The results nest as spawn, join and read. If no thread could be spawned, hash on this one.
         let trailer = match thread.map(|spawned| spawned.map(ScopedJoinHandle::join)) {
             None => known_trailer,
             Some(Ok(Ok(computed))) => computed.ok(),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The building blocks of etcd's files, for the crate that writes new ones.
+//! The parsers and encoders of etcd's file formats, with which the `salvage` crate reads and writes files.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Ids are hexadecimal strings in JSON, as etcd prints them. As numbers, they would lose digits in
-//! readers that only have floating-point numbers.
+//! Serializes member and cluster ids as hexadecimal strings, as etcd prints them. As JSON numbers, they would
+//! lose digits in readers that only have floating-point numbers.
 
 use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer, Serializer};

@@ -33,7 +33,6 @@ pub(crate) struct Walk<'a> {
     pub(crate) state: DbState,
     pub(crate) faults: FaultLog,
     pub(crate) lost_ranges: Vec<LostRange>,
-    /// The bucket `key`.
     pub(crate) key_bucket: Option<BucketTree>,
 }
 
@@ -226,10 +225,8 @@ impl Walk<'_> {
             if has_old_bbolt_message || !self.context.visited.get(found) {
                 continue;
             }
-            let header = window
-                .read(fault.offset, PAGE_HEADER_BYTES)
-                .ok()
-                .and_then(PageHeader::parse);
+            let bytes = window.read(fault.offset, PAGE_HEADER_BYTES).ok();
+            let header = bytes.and_then(PageHeader::parse);
             let Some(header) = header else { continue };
             let (high_water, is_id_in_use) = (self.context.high_water, true);
             // The page stack is left empty, because only newer versions print it.

@@ -38,7 +38,6 @@ pub enum V2Error {
     /// The database or the WAL is missing.
     #[error("the path is not a complete data directory")]
     NotADataDir,
-    /// A file could not be opened.
     #[error(transparent)]
     Unreadable(#[from] DbError),
     /// The WAL cannot be read to its end.
@@ -200,8 +199,7 @@ struct Entry {
     data: Vec<u8>,
 }
 
-/// `etcdserverpb.Request`. A v3 request also decodes as this: its field 2 is empty or a nested v2
-/// request.
+/// `etcdserverpb.Request`. A v3 request also decodes as this: its field 2 is empty or a nested v2 request.
 #[derive(Message)]
 struct Request {
     #[prost(bytes = "vec", tag = "2")]

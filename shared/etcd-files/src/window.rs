@@ -39,8 +39,7 @@ impl<'s> ReadAheadBuffer<'s> {
         self.source
     }
 
-    /// Reads `bytes` bytes at `offset`. The caller must limit `bytes`, because the buffer grows to
-    /// fit.
+    /// Reads `bytes` bytes at `offset`. The caller must limit `bytes`, because the buffer grows to fit.
     pub fn read(&mut self, offset: u64, bytes: usize) -> io::Result<&[u8]> {
         let requested_bytes = bytes as u64;
         let end = offset

@@ -44,7 +44,7 @@ struct AuthCopy<'a> {
 }
 
 impl AuthCopy<'_> {
-    /// Compares two copies. Ignores password hashes across files: in 3.4 each member makes its own.
+    /// Compares two copies. Ignores password hashes across files, because each 3.4 member makes its own.
     fn agrees_with(&self, other: &Self) -> bool {
         let [ours, theirs] = [self, other].map(|copy| copy.buckets.get("authUsers"));
         let has_same_users = match std::ptr::eq(self.database, other.database) {
@@ -84,10 +84,8 @@ fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
         return Some(first.buckets.clone());
     }
     let count_agreeing = |copy: &&&AuthCopy<'_>| {
-        copies
-            .iter()
-            .filter(|other| other.agrees_with(copy))
-            .count()
+        let agreeing = copies.iter().filter(|other| other.agrees_with(copy));
+        agreeing.count()
     };
     let winner = trusted.rev().max_by_key(count_agreeing);
     let winner = winner
@@ -95,7 +93,7 @@ fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     winner.map(|winner| winner.buckets.clone())
 }
 
-/// The positions around `applied` between which the log does not change the authentication data.
+/// Returns the entries around position `applied` that leave the authentication data unchanged.
 pub(crate) fn unchanged_auth_range(entries: &[Entry], applied: usize) -> Range<usize> {
     let keeps_auth = |entry: &&Entry| !entry.request.changes_auth();
     let (before, after) = entries.split_at(applied);
@@ -112,7 +110,8 @@ struct Candidate<'a> {
     exact_range: Option<Range<usize>>,
 }
 
-/// Accepts `copy` if it is credible, and the log does not change the data between it and the base.
+/// Accepts `copy` if it is credible, and the log does not change the data between it and the base. `applied`
+/// is the range of how many log entries the base may contain.
 fn check_against_log<'a>(
     copy: AuthCopy<'a>,
     log: &Log,
@@ -170,6 +169,7 @@ pub(crate) fn buckets_at(
         let version = (copy.buckets.auth_revision(), copy.buckets.is_auth_enabled());
         Reverse((index <= log.last_index(), copy.list.trust, index, version))
     });
+    // Compare the best copy with those of the same period or, if it cannot be dated, of the same version.
     let best = ranked.first()?;
     let must_agree = ranked.iter().filter(|other| match best.exact_range {
         Some(_) => other.exact_range == best.exact_range,
@@ -183,7 +183,8 @@ pub(crate) fn buckets_at(
     Some((best.applied, agreed_buckets(&copies)?))
 }
 
-/// Returns a sort key for authentication data. Every change but `auth enable` raises the revision.
+/// Returns the *version* of authentication data: its revision and whether it is enabled. Versions sort by
+/// age, because every change but `auth enable` raises the revision.
 fn auth_version(buckets: &SmallBuckets) -> (u64, bool) {
     let revision = buckets.auth_revision().max(REVISION_WITHOUT_USERS);
     (revision, buckets.is_auth_enabled())
@@ -211,10 +212,9 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
         .collect();
     let mut all_copies = inputs.databases.iter().flat_map(auth_copies);
     // `best` needs a meta page, or must be its file's newest version and match a current copy.
+    let mut versions = own_copies.iter().map(|copy| auth_version(&copy.buckets));
     let is_confirmed = best.list.trust >= Trust::PreviousMeta
-        || (own_copies
-            .iter()
-            .all(|other| auth_version(&other.buckets) <= auth_version(&best.buckets))
+        || (versions.all(|version| version <= auth_version(&best.buckets))
             && all_copies
                 .any(|other| other.list.trust == Trust::CurrentMeta && other.agrees_with(best)));
     // Without a meta page, nothing shows which of two versions is real.
@@ -302,6 +302,7 @@ impl AuthRequirements {
         let result = self.newer_buckets.as_ref().or(result);
         let (is_enabled, revision) =
             result.map_or((false, 0), |r| (r.is_auth_enabled(), r.auth_revision()));
+        // Refuse to discard newer data, unless both that data and the user say that authentication was off.
         if let Some((version @ (_, is_enabled_in_newest), path)) = &self.newest
             && result.is_some_and(|result| auth_version(result) < *version)
             && !self.is_lost
@@ -312,8 +313,8 @@ impl AuthRequirements {
         // Disabling raises the revision, so data that is on at the same revision is newer.
         let was_on = self.is_enabled_in_log || self.enabled_revision >= Some(revision);
         let is_outdated = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
-        // "On" needs current data. "Off" needs no sign of "on", and current data or the user's
-        // word.
+        // A result with authentication on needs current data. One with it off needs current data or
+        // `--auth-was-off`, and no file may show that it was on. A pending replay is checked when it ends.
         let is_known = match is_enabled {
             _ if result.is_none() && !self.is_lost => true,
             true => !self.is_lost && !is_outdated,
@@ -354,8 +355,7 @@ fn last_readable_index(logs: &[Log], mut index: u64) -> u64 {
 
 /// Returns the highest [`auth_version`] with which a database ends, and that database's path.
 fn newest_version(inputs: &Inputs) -> Option<((u64, bool), PathBuf)> {
-    // Skip a backup with older keys: a restore since then may have undone its authentication
-    // changes.
+    // Skip a backup with older keys: a restore since then may have undone its authentication changes.
     let recent = inputs.databases.iter().filter(|db| {
         db.has_comparable_indexes || db.verified.highest_revision >= inputs.confirmed_revision()
     });

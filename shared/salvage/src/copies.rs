@@ -2,8 +2,9 @@
 
 //! Chooses among the copies of a record, and states the evidence for the chosen one.
 //!
-//! One revision can be found several times: in different members' files, and in pages that bbolt
-//! has freed. A copy is linked if a verified tree (see `roots`) leads to it.
+//! One revision can be found several times: in different members' files, and in pages that bbolt has freed.
+//! Equal copies form a *variant*. A copy is *linked* if a verified tree leads to it, which is a version of
+//! the bucket `key` that etcd evidently wrote. It is *logged* if a WAL entry asks for it.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -77,6 +78,7 @@ impl FoundRecord<'_> {
         self.evidence >= RecordEvidence::Logged
     }
 
+    /// Whether a compaction removed the record. An unlinked leaf cannot show that for a linked record.
     pub fn is_compacted(&self) -> bool {
         self.skip_evidence == SkipEvidence::ByTree
             || (self.skip_evidence == SkipEvidence::ByUnlinkedLeaf
@@ -97,6 +99,7 @@ pub(crate) type SourcedRecord<'a> = (&'a Record, RecordEvidence);
 /// The equal copies of one revision.
 struct Variant<'a> {
     record: &'a Record,
+    /// The strongest evidence that the location of any copy gives, without the log.
     source: RecordEvidence,
     is_logged: bool,
     is_intact: bool,
@@ -115,23 +118,22 @@ impl<'a> Variant<'a> {
         let database = |copy: &SourcedRecord<'_>| &databases[usize::from(copy.0.database)];
         let linking = copies
             .iter()
-            .filter(|copy| copy.1 >= RecordEvidence::Backup)
+            .filter(|(_, source)| *source >= RecordEvidence::Backup)
             .map(database);
         let voters = linking
             .clone()
             .filter(|db| !db.is_backup())
             .map(|db| db.voter);
+        // A member can have several files, but votes only once.
         let is_first_vote =
             |(position, voter): &(usize, u64)| !voters.clone().take(*position).any(|v| v == *voter);
         let has_several_offsets = copies.iter().any(|copy| copy.0.offset != record.offset);
         let has_whole_last_commit =
             |db: &Database| db.verified.tree.is_whole() && db.last_commit_lists().next().is_some();
+        let sources = copies.iter().map(|(_, source)| *source);
         Self {
             record,
-            source: copies
-                .iter()
-                .map(|copy| copy.1)
-                .fold(RecordEvidence::Fragment, RecordEvidence::max),
+            source: sources.fold(RecordEvidence::Fragment, RecordEvidence::max),
             is_logged: is_logged && record.flaw < Flaw::Certain,
             // A flaw is a sign of overwritten pages. A stronger sign needs stronger evidence.
             is_intact: match record.flaw {

@@ -2,8 +2,8 @@
 
 //! One database file of a salvage, and the checks of which of its pages etcd really wrote.
 //!
-//! A list of buckets is one version of bbolt's root bucket. A tree is one version of the bucket `key`,
-//! and is verified if there is enough evidence that etcd wrote it: a client's value can imitate a page.
+//! A *bucket list* is one version of bbolt's root bucket. A *tree* is one version of the bucket `key`. It is
+//! *verified* if there is enough evidence that etcd wrote it, since a client's value can imitate a page.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -93,8 +93,7 @@ impl<'a> LogEvidence<'a> {
 }
 
 impl Database {
-    /// Finds the file's real trees, ranks its bucket lists, and compares its raft indexes with the
-    /// logs.
+    /// Finds the file's real trees, ranks its bucket lists, and compares its raft indexes with the logs.
     pub fn verify(&mut self, evidence: &LogEvidence<'_>, keys: &KeyInterner) {
         let records = self.pages.records.iter();
         let logged_at: Vec<_> = records.map(|r| evidence.first_put_index(r)).collect();
@@ -117,10 +116,8 @@ impl Database {
             self.forget_pages(&self.pages_inside_values(self.verified.tree.records()));
         }
         for list in &mut self.bucket_lists {
-            if list
-                .key_root
-                .is_some_and(|root| self.verified.roots.contains(&root))
-            {
+            let is_verified = |root: u64| self.verified.roots.contains(&root);
+            if list.key_root.is_some_and(is_verified) {
                 list.trust = list.trust.max(Trust::HasVerifiedTree);
             }
         }

@@ -63,6 +63,7 @@ impl Salvage {
         })?;
         let requirements = self.auth_requirements();
         requirements.check(Some(&auth_buckets))?;
+        // A database that is ahead of the result supplies the authentication data instead.
         let auth_buckets = requirements.newer_buckets.unwrap_or(auth_buckets);
         let (mut written, mut denied_keys) = (ReplayedRecords::new(), BTreeSet::new());
         write_snapshot(snapshot, |writer| {

@@ -57,7 +57,7 @@ struct KeyWrite<'a> {
     write: usize,
     action: &'a Action,
     condition: Condition,
-    /// The write took effect after the first and before the second of these revisions.
+    /// Exclusive lower and upper bounds for the revision of this write, if it took effect.
     bounds: (i64, i64),
 }
 
@@ -174,10 +174,12 @@ impl Guesser<'_> {
         if content.is_some_and(|content| self.revoked.contains_key(&content.lease)) {
             return guess;
         }
+        // This is true if the write is taken to follow the key's newest record.
         let is_newer =
             lower_bound >= record_revision || guess.outcome == Outcome::MatchesNewestRecord;
         let exists = stored_put.is_some_and(|found| !found.is_compacted());
-        // `Revision(0)` requires that the key does not exist. Returning `guess` treats the write as failed.
+        // Decide whether the condition held. Returning `guess` treats the write as failed. Only etcd can
+        // evaluate `Other`. `Revision(n)` requires the mod revision `n` or, for 0, that the key is absent.
         let (min_revision, is_certain) = match (key_write.condition, guess.outcome) {
             (Condition::Other, _) => return Guess::default(),
             (Condition::None, _) => (lower_bound + 1, is_newer),

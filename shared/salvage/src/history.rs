@@ -176,6 +176,7 @@ impl<'a> History<'a> {
                 let writes = timeline.entries[timeline.anchors[index].entry]
                     .request
                     .writes();
+                // An entry writes at most one record for each of its writes, unless it deletes a range.
                 let is_range = |action: &Action| matches!(action, Action::DeleteUntil(_));
                 found.ends_revision |= sub + 1 == writes.len() as i64
                     && !writes.iter().any(|write| is_range(&write.action));
@@ -197,6 +198,7 @@ impl<'a> History<'a> {
                 let mut index = self.position(run[0].revision);
                 for pair in run.windows(2) {
                     let next = self.position_after(index, pair[1].revision);
+                    // The pair counts only if the history has the same keys at both revisions.
                     let is_chosen = [index, next].iter().zip(pair).all(|(index, record)| {
                         self.records.get(*index).is_some_and(|f| {
                             (f.record.revision, f.record.key) == (record.revision, record.key)
@@ -258,6 +260,7 @@ impl<'a> History<'a> {
         let intact_until = self.primary.verified.tree.intact_until();
         let mut expected = intact_until.min(first_uncompacted);
         let start = self.position(expected);
+        // If the tree breaks off just after the last record of a transaction, expect the next transaction.
         let previous = start.checked_sub(1).map(|index| &self.records[index]);
         if previous
             .is_some_and(|p| p.ends_revision && next_sub_revision(p.record.revision) == expected)

@@ -37,8 +37,8 @@ pub(crate) fn base_leases(
     // A lease that is not stored may have existed if the log revokes it later, or if the bucket is lost.
     // Otherwise, etcd rejected the put that names it.
     let may_exist = |lease| revoked_later.contains(&lease) || !inputs.buckets.is_readable("lease");
-    // Apply the grants and revocations of the first `applied` entries, which the base contains. For
-    // later entries, add the leases that their puts need during the replay.
+    // Apply the grants and revocations of the first `applied` entries, which the base contains. For later
+    // entries, add the leases that their puts need during the replay.
     for (position, entry) in inputs.entries.iter().enumerate() {
         match entry.request {
             Request::Alarm { is_raised } => has_alarm = is_raised,

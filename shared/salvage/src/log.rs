@@ -164,6 +164,7 @@ fn hides_entries(fault: &FileFault) -> bool {
     )
 }
 
+/// Splits a WAL into `parts` without gaps, and drops the entries that raft has overwritten.
 struct Reader<'a> {
     parts: Vec<Log>,
     /// The requests that `--force-new-cluster` removed, by index.
@@ -198,6 +199,7 @@ impl Reader<'_> {
             let is_intact = crc32c::crc32c_append(crc, record.data()) == record.crc;
             let data = record.data();
             let mut writes = 0;
+            // `accepted` is `None` if the record is damaged and is skipped.
             let accepted = match record.known_kind() {
                 Some(RecordKind::Crc) => Some(()),
                 _ if !is_intact => None,

@@ -3,7 +3,8 @@
 //! Finds the newest record of each key. An unconfirmed record only fills a gap: it never replaces or
 //! deletes a confirmed one.
 //!
-//! A record is confirmed if a verified bbolt tree or the write-ahead log vouches for it.
+//! A record is *confirmed* if a verified bbolt tree or the write-ahead log vouches for it, and *torn* if its
+//! content is damaged. It counts as *compacted* if a tree or a leaf holds its neighbors but skips it.
 //! `RecordEvidence` is ordered from weak to strong. A `Fragment` is a record outside any leaf.
 
 use std::collections::{BTreeMap, HashMap};
@@ -27,8 +28,7 @@ pub(crate) struct NewestRecords<'a> {
 }
 
 impl<'a> NewestRecords<'a> {
-    /// Finds the newest records up to `revision`. `is_complete` means that no record should be
-    /// lost.
+    /// Finds the newest records up to `revision`. `is_complete` means that no record should be lost.
     pub fn at_revision(
         revision: i64,
         history: &History<'a>,
@@ -95,6 +95,8 @@ impl<'a> NewestRecords<'a> {
         let current_evidence = self.live_record(key).map(|current| current.evidence);
         let may_be_current =
             !record.revision.is_tombstone && found.skip_evidence != SkipEvidence::ByTree;
+        // A confirmed record yields only to another confirmed one. A record of a tree that is intact up to
+        // the compaction (`Complete`) does not yield to a compacted record with less evidence.
         let is_weaker_than_current = (current_evidence >= Some(RecordEvidence::Logged)
             && !found.is_confirmed())
             || (current_evidence == Some(RecordEvidence::Complete)

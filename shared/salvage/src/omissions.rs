@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Compares the result of a salvage with every input file, and names the files that show writes
-//! which the result lacks. A log is a write-ahead log, and `inputs.logs[0]` is the most advanced.
+//! Compares the result of a salvage with every input file, and names the files that show writes which the
+//! result lacks. A log is a write-ahead log, and `inputs.logs[0]` is the most advanced.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A transaction fails if it reads a compacted revision. A replay does not compact as the cluster did,
-//! so such a transaction must be made to fail in another way.
+//! Rewrites logged transactions for a salvage, in which a temporary etcd replays the WAL. A transaction that
+//! read a compacted revision failed in the cluster. The replay skips compactions, so it must be made to fail.
 
 use prost::Message;
 

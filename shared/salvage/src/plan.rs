@@ -83,8 +83,9 @@ fn has_unlogged_put(history: &History<'_>, anchor: &Anchor, revision: i64) -> bo
 }
 
 impl Planner<'_> {
-    /// Tries the last commits, the pages and a whole log, in that order. An inexact plan from the
-    /// pages is returned only if no log can be replayed from its first entry.
+    /// Tries the last commits, the pages and a whole log, in that order. A plan is *exact* if its keys are
+    /// complete and its authentication data is dated. An inexact one is used only if no log can be replayed
+    /// whole.
     pub fn best_plan(&self) -> Result<Plan, SalvageError> {
         let is_exact = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::AtIndex(_));
         let databases = self.databases_newest_first();
@@ -162,6 +163,7 @@ impl Planner<'_> {
                 index <= log.last_index()
                     && self.reaches_highest_revision(revision, log.entries_after(index))
             };
+            // An older commit is usable only if a replay can bring it close to the newest revision.
             if !(is_newest || (can_replay && replay_catches_up())) {
                 return None;
             }
@@ -321,6 +323,7 @@ impl Planner<'_> {
             let bases = anchors
                 .take(MAX_BASES)
                 .map(|anchor| self.base_at_anchor(&history, position, *anchor));
+            // Take the first base whose authentication data survives, or else the first of all.
             if let Some(mut base) = bases.min_by_key(|base| base.auth == AuthState::Lost) {
                 base.is_complete = Some(base.revision) <= end;
                 return Ok(self.add_keys_and_leases(&history, base));
@@ -335,8 +338,7 @@ impl Planner<'_> {
     /// Takes the state after the entry of `anchor` as the base. `position` selects the log.
     fn base_at_anchor(&self, history: &History<'_>, position: usize, anchor: Anchor) -> Plan {
         let (log, first) = (&self.inputs.logs[position], anchor.entry + 1);
-        // The base may extend over entries that change no key, to reach readable authentication
-        // data.
+        // The base may extend over entries that change no key, to reach readable authentication data.
         let keeps_revision = |entry: &&Entry| {
             !entry.request.changes_keys() && !matches!(entry.request, Request::Alarm { .. })
         };

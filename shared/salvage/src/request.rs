@@ -242,7 +242,10 @@ fn changes(request: RaftRequest) -> Vec<(Change, Condition)> {
     let mut changes = Vec::new();
     collect_changes(operation, Condition::None, &mut changes);
     // One put that etcd rejects, for example for its lease, fails the whole transaction.
-    let may_fail = |(change, _): &(Change, Condition)| matches!(change, Change::Put(put) if put.lease != 0 || put.keeps_value || put.keeps_lease);
+    let may_fail = |(change, _): &(Change, Condition)| match change {
+        Change::Put(put) => put.lease != 0 || put.keeps_value || put.keeps_lease,
+        Change::Delete(_) => false,
+    };
     if changes.len() > 1 && changes.iter().any(may_fail) {
         for (_, condition) in &mut changes {
             *condition = Condition::Other;

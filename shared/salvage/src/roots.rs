@@ -19,7 +19,7 @@ use crate::tree::{MAX_DEPTH, Tree};
 
 /// The roots that are tried in one file. Each commit frees one, but bbolt soon reuses those pages.
 const MAX_ROOTS: usize = 64;
-/// An inner branch, unless leftmost, follows more leaves than this: branches stay a quarter full.
+/// Any inner branch but the leftmost has more leaves than this before it, as branches stay a quarter full.
 const MIN_SIBLING_LEAVES: usize = 16;
 
 /// What the verified trees of one file show.
@@ -136,7 +136,7 @@ impl RootVerifier<'_> {
         let mut verified = VerifiedTrees {
             tree: best.map(|(tree, _)| tree).unwrap_or_default(),
             is_linked: vec![false; self.pages.records.len()],
-            roots: roots.iter().map(|root| root.0).collect(),
+            roots: roots.iter().map(|(page, _)| *page).collect(),
             compact_revision,
             highest_revision: total.highest_put.max(stored_compaction).max(1),
             ambiguous_keys: BTreeSet::new(),
@@ -291,8 +291,7 @@ impl RootVerifier<'_> {
                     evidence.highest = main;
                     if !is_tombstone {
                         evidence.highest_put = main;
-                        // A skipped revision, or the empty record of `--bump-revision`, shows a
-                        // compaction.
+                        // A skipped revision, or the empty record of `--bump-revision`, shows a compaction.
                         if (skips && !record.follows_gap) || record.bytes == 0 {
                             evidence.compacted = main - 1;
                         }
@@ -330,8 +329,9 @@ impl RootVerifier<'_> {
             .fold(0, i64::max)
     }
 
-    /// The first revision of `tree`, or `None` if its top page may be just an inner branch, which
-    /// an outdated list can name too. Live records before it (`live_puts`) give such a branch away.
+    /// Returns the first revision of `tree`, or `None` if its top page may be just an inner branch, which an
+    /// outdated list can name too. A real root has no current records before it. `live_puts` has the oldest
+    /// such record of each leaf.
     fn first_revision_if_root(
         &self,
         tree: &Tree,
@@ -341,7 +341,8 @@ impl RootVerifier<'_> {
         let node = self.pages.nodes.get(&tree.root)?;
         let (first, _) = self.pages.revision_range(node)?;
         let earlier_leaves = live_puts.partition_point(|revision| *revision < first);
-        // A list is of the tree's commit if it applied the tree's last put, and no later one here.
+        // A list belongs to the tree's commit if its consistent index covers the tree's last logged put, and
+        // no later put that this file holds.
         let is_same_commit = |list: &BucketList| {
             let later = evidence.last_index + 1..=list.consistent_index;
             (self.is_sound && list.trust == Trust::CurrentMeta)
@@ -353,17 +354,15 @@ impl RootVerifier<'_> {
             (node.is_branch() && earlier_leaves < MIN_SIBLING_LEAVES)
                 || (!tree.has_gap && is_same_commit(list))
         });
-        let is_lowest = || {
-            let mut branches = self.pages.nodes.values().filter(|node| node.is_branch());
-            branches.all(|other| {
-                self.pages
-                    .revision_range(other)
-                    .is_some_and(|other| other.0 >= first)
-            })
+        let no_branch_starts_earlier = || {
+            let branches = self.pages.nodes.values().filter(|node| node.is_branch());
+            let mut ranges = branches.map(|branch| self.pages.revision_range(branch));
+            ranges.all(|range| range.is_some_and(|(start, _)| start >= first))
         };
         let first_record = self.pages.records_of(node).first();
         let has_start = first_record.is_none_or(|record| !record.follows_gap);
-        (has_start && (is_listed_as_root || (earlier_leaves == 0 && is_lowest()))).then_some(first)
+        (has_start && (is_listed_as_root || (earlier_leaves == 0 && no_branch_starts_earlier())))
+            .then_some(first)
     }
 
     /// For each leaf, its oldest put that no page shows to be replaced or deleted. Sorted.

@@ -154,14 +154,12 @@ impl Salvage {
     pub fn oldest_etcd(&self) -> MinorVersion {
         let uses_auth =
             self.is_auth_enabled() || self.replayed_requests().any(Request::changes_auth);
-        let has_hash = self.replayed_requests().any(|r| {
-            matches!(
-                r,
-                Request::Auth {
-                    has_hashed_password: true,
-                    ..
-                }
-            )
+        let has_hash = self.replayed_requests().any(|request| match request {
+            Request::Auth {
+                has_hashed_password,
+                ..
+            } => *has_hashed_password,
+            _ => false,
         });
         let oldest_for_format = if has_hash {
             FIRST_VERSION_WITH_PASSWORD_HASHES

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads every page of a database. Nothing that is found here is trusted yet.
+//! Reads every page of a database, without trusting any yet. It collects *nodes*, which are branches and
+//! leaves of the bucket `key`, and *bucket lists*, which are versions of bbolt's root bucket.
 
 use std::ops::Range;
 

@@ -60,7 +60,6 @@ impl BaseKeys {
     }
 }
 
-/// The inputs of [`select_base_keys`].
 pub(crate) struct BaseKeyInputs<'a> {
     pub history: &'a History<'a>,
     pub keys: &'a KeyInterner,
@@ -71,6 +70,7 @@ pub(crate) struct BaseKeyInputs<'a> {
     pub applied: usize,
     /// Whether the database's B+tree lacks no record. Only a certain `Guess` then overrules it.
     pub is_complete: bool,
+    /// Whether an etcd is available to replay the entries after `applied`.
     pub is_replayed: bool,
 }
 
@@ -176,6 +176,7 @@ impl BaseRecord {
 
 /// Why the user should review a record that is kept. `None` if its evidence is sufficient.
 fn doubt_about(found: FoundRecord<'_>, inputs: &BaseKeyInputs<'_>) -> Option<ReviewReason> {
+    // A compaction also removes deletions, so an old record outside the tree may belong to a deleted key.
     let may_be_deleted =
         found.record.revision.main <= inputs.history.compact_revision && !inputs.is_complete;
     match found.dispute {

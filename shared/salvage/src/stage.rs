@@ -248,6 +248,7 @@ impl Salvage {
     fn requests(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
         self.entries_to_replay().into_iter().flat_map(move |(log, entries)| {
             let stored_compaction = self.plan.compact_revision;
+            // If the base's compaction is requested only after the base, it must not affect earlier reads.
             let is_requested_after_base = entries
                 .iter()
                 .any(|e| matches!(e.request, Request::Compact { revision } if revision == stored_compaction));

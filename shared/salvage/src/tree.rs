@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Walks one version of the B+tree of the bucket `key`. A child that does not fit its parent is a gap.
+//! Walks one version of the B+tree of the bucket `key`, to learn which revisions it still covers. A child
+//! that does not fit its parent is a *gap*. Gaps up to the compact revision matter most, because there only
+//! the tree shows which records must exist. Later revisions are consecutive.
 
 use std::ops::Range;
 

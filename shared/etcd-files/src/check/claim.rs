@@ -102,12 +102,8 @@ pub(crate) fn claim_page(
         return fail(kind, messages());
     }
     if !matches!(header.kind(), PageKind::Branch | PageKind::Leaf) {
-        return fail(
-            FaultKind::WrongPageType {
-                flags: header.flags,
-            },
-            messages(),
-        );
+        let flags = header.flags;
+        return fail(FaultKind::WrongPageType { flags }, messages());
     }
 
     // Claim the overflow pages.

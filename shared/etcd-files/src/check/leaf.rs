@@ -67,6 +67,7 @@ pub(crate) fn order_fault(
 /// The faults and nested buckets in one leaf.
 #[derive(Default)]
 pub(crate) struct LeafFindings {
+    /// The element index, the fault, and the messages that etcd is predicted to print for it.
     pub(crate) faults: Vec<(u16, FaultKind, Vec<EtcdMessage>)>,
     /// The element index, name and value of each bucket. Values are truncated to [`HEAD_BYTES`].
     pub(crate) buckets: Vec<(u16, Vec<u8>, Vec<u8>)>,
@@ -171,12 +172,11 @@ pub(crate) fn out_of_bounds(index: u16, element: LeafElement, page_bytes: u64) -
 
 /// Predicts etcd's messages for an invalid element.
 pub(crate) fn element_messages(kind: &FaultKind) -> Vec<EtcdMessage> {
-    let undecodable = [
-        "failed to unmarshal mvccpb.KeyValue",
-        "cannot unmarshal event",
-    ];
     match kind {
-        FaultKind::NotAKeyValue => EtcdMessage::any_of(&undecodable),
+        FaultKind::NotAKeyValue => EtcdMessage::any_of(&[
+            "failed to unmarshal mvccpb.KeyValue",
+            "cannot unmarshal event",
+        ]),
         FaultKind::ElementOutOfBounds { .. } => EtcdMessage::any_of(&[
             "unexpected fault address",
             "slice bounds out of range",

@@ -14,7 +14,6 @@ use crate::fault::FaultLog;
 /// Each thread takes about this many batches of units, so that all finish at a similar time.
 const BATCHES_PER_THREAD: usize = 16;
 
-/// The combined results of all threads.
 pub(crate) struct WalkResults<K> {
     /// One per unit, in key order.
     pub(crate) tallies: Vec<UnitTally>,
@@ -25,7 +24,8 @@ pub(crate) struct WalkResults<K> {
     pub(crate) sinks: Vec<K>,
 }
 
-/// Walks the units that `is_wanted` selects. Each thread gets its own sink from `make_sink`.
+/// Walks the units that `is_wanted` selects by index. `name` and `order` are the bucket's name and position.
+/// Each thread passes its records to its own sink from `make_sink`.
 pub(crate) fn walk_units<K: Sink>(
     context: &WalkContext<'_>,
     mode: Mode,

@@ -25,9 +25,7 @@ pub(crate) fn truncated_page_messages(
     (from, to): (Option<&[u8]>, Option<&[u8]>),
     stack: &[u64],
 ) -> Vec<EtcdMessage> {
-    let Some(page) = read_padded_page(context, id) else {
-        return EtcdMessage::beyond_file();
-    };
+    let page = read_padded_page(context, id).unwrap_or_default();
     let Some(header) = PageHeader::parse(&page) else {
         return EtcdMessage::beyond_file();
     };

@@ -13,6 +13,7 @@ pub(crate) struct Unit {
     /// The subtree's keys must be in `from..to`. `None` leaves that end open.
     pub(crate) from: Option<Box<[u8]>>,
     pub(crate) to: Option<Box<[u8]>>,
+    /// The path from the file's root page to `page`.
     pub(crate) path: Box<[TreePathStep]>,
     /// The number of leading steps of `path` that are in the root bucket.
     pub(crate) root_steps: usize,
@@ -27,8 +28,6 @@ pub(crate) struct UnitTally {
     pub(crate) branch_pages: u64,
     pub(crate) leaf_pages: u64,
     pub(crate) overflow_pages: u64,
-    /// The depth of the deepest page below the unit's root.
-    pub(crate) depth: u64,
     /// CRC-32C over each key followed by its value.
     pub(crate) crc: u32,
 }
@@ -44,7 +43,6 @@ impl UnitTally {
         self.branch_pages += next.branch_pages;
         self.leaf_pages += next.leaf_pages;
         self.overflow_pages += next.overflow_pages;
-        self.depth = self.depth.max(next.depth);
     }
 
     pub(crate) fn pages(&self) -> u64 {

@@ -109,7 +109,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         (units.unwrap_or_default(), tally)
     }
 
-    /// Walks one unit of the bucket with this name and [`order`](super::BucketTree::order).
+    /// Walks one unit of the bucket `name`. `order` is its position among the buckets, for sorting faults.
     pub(crate) fn walk(
         &mut self,
         name: &str,
@@ -160,7 +160,6 @@ impl<'g, 'a> Walker<'g, 'a> {
         let Some(open_page) = self.open(site) else {
             return;
         };
-        self.tally.depth = self.tally.depth.max(depth as u64);
         self.tally.overflow_pages += (open_page.bytes / self.context.page_bytes).saturating_sub(1);
         if open_page.header.kind() == PageKind::Branch {
             self.tally.branch_pages += 1;

@@ -112,7 +112,7 @@ pub enum FileFaultKind {
     /// The log has no record of the raft snapshot.
     SnapshotNotInWal {
         index: u64,
-        /// Whether the member can start from an older snapshot or from the first entry instead.
+        /// Whether etcd skips the snapshot, because it can start from an older one or from the first entry.
         is_passed_over: bool,
     },
     /// The database is older than the raft snapshot, and the snapshot's `.snap.db` is missing.

@@ -112,9 +112,9 @@ pub(crate) fn for_page_header(
     stack: &[u64],
 ) -> Vec<EtcdMessage> {
     let mut messages = Vec::new();
-    // Old bbolt versions trust the id in the header.
+    // Old bbolt versions trust the id in the header, and print it as a signed integer.
     let old_message = |problem: &str| {
-        let text = format!("page {}: {problem}", as_go_int(header.id));
+        let text = format!("page {}: {problem}", header.id.cast_signed());
         EtcdMessage::for_old_bbolt(freepages_message(&text, /* stack */ None))
     };
     if header.id > high_water {
@@ -147,9 +147,9 @@ pub(crate) fn for_page_header(
     messages
 }
 
-/// Predicts the messages for a page that is referenced twice.
+/// Predicts the messages for a page that is referenced twice. bbolt prints its id as a signed integer.
 pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdMessage> {
-    let text = format!("page {}: multiple references", as_go_int(id));
+    let text = format!("page {}: multiple references", id.cast_signed());
     vec![
         EtcdMessage::for_old_bbolt(freepages_message(&text, /* stack */ None)),
         EtcdMessage::for_new_bbolt(freepages_message(&text, Some(stack))),
@@ -179,11 +179,6 @@ fn freepages_message(text: &str, stack: Option<&[u64]>) -> String {
         format!(" (stack: [{}])", pages.join(" "))
     });
     format!("freepages: failed to get all reachable pages ({text}{stack})")
-}
-
-/// Converts a page number to a signed integer, because bbolt prints it as one.
-fn as_go_int(id: u64) -> i64 {
-    id.cast_signed()
 }
 
 /// Predicts the message of `verifyKeyOrder`, which old bbolt versions lack. `page` is the leaf or,

@@ -45,8 +45,7 @@ pub fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, DbError>
             files.kind = FilesKind::RaftSnapshot;
             files.single_file = Some(path.to_owned());
         } else {
-            let is_snapshot = has_trailer(stat.len());
-            files.kind = if is_snapshot {
+            files.kind = if has_trailer(stat.len()) {
                 FilesKind::Snapshot
             } else {
                 FilesKind::Database
@@ -100,9 +99,8 @@ pub fn sorted_file_names(dir: &Path) -> Result<Vec<String>, DbError> {
 }
 
 fn has_entry(dir: &Path, matches_name: impl Fn(&str) -> bool) -> Result<bool, DbError> {
-    Ok(sorted_file_names(dir)?
-        .iter()
-        .any(|name| matches_name(name)))
+    let names = sorted_file_names(dir)?;
+    Ok(names.iter().any(|name| matches_name(name)))
 }
 
 /// Parses the index in `<16 hex digits>.snap.db`.

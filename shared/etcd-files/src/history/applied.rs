@@ -34,6 +34,7 @@ pub fn compare_with_log<S: Source>(
     progress: &(dyn Fn(Progress) + Sync),
 ) {
     let Some(state) = &report.state else { return };
+    // A damaged or changing tree can lack records for other reasons.
     if report.verdict > Verdict::Warning {
         return;
     }

@@ -30,7 +30,7 @@ pub(super) struct AppliedLogTail {
     replays_any_put: bool,
     /// Whether an entry after the consistent index deletes keys that it does not name.
     replays_any_deletion: bool,
-    /// The entry after the consistent index that can have made the last write.
+    /// The index of an entry after the consistent index that can have made `last_write`.
     pub(super) replays_last_write: Option<u64>,
 }
 

@@ -74,11 +74,8 @@ impl FoundRecords {
 
     /// Returns the sorted keys with their numbers.
     pub(super) fn keys(&self) -> Vec<(&[u8], usize)> {
-        let mut keys: Vec<_> = self
-            .keys
-            .iter()
-            .map(|(key, number)| (key.as_slice(), *number))
-            .collect();
+        let numbered = self.keys.iter();
+        let mut keys: Vec<_> = numbered.map(|(key, n)| (key.as_slice(), *n)).collect();
         keys.sort_unstable();
         keys
     }

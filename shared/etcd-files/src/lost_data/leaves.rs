@@ -73,8 +73,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         }
     }
 
-    /// Returns a leaf's bytes and element count, or `None` if it is unreadable or has no wanted
-    /// key.
+    /// Returns a leaf's bytes and element count, or `None` if it is unreadable or has no wanted key.
     fn leaf(&mut self, page: u64, is_wanted: impl Fn(&[u8]) -> bool) -> Option<(&[u8], u16)> {
         let first_page = self.read(page, 0)?;
         let header = PageHeader::parse(first_page)?;

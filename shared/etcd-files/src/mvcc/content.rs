@@ -170,7 +170,8 @@ struct RevisionLimits {
     complete_after: i64,
 }
 
-/// The state between the passes over the bucket.
+/// The state between the passes over the bucket. `tallies` and `spans` have one element for each unit, and
+/// `tally` is the total. `superseded` marks the records whose key has a later record.
 struct Scan<'s, 'a> {
     context: &'s WalkContext<'a>,
     bucket: &'s BucketTree,

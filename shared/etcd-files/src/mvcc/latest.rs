@@ -24,6 +24,7 @@ pub(crate) struct LatestRecords {
     /// This pass covers the shards `from..to`.
     from: usize,
     to: AtomicUsize,
+    /// The number of slots that all shards have allocated together.
     slots: AtomicUsize,
     max_slots: usize,
 }
@@ -45,7 +46,7 @@ struct Slot {
 pub(crate) struct RecordPosition(u64);
 
 impl RecordPosition {
-    /// Packs the fields so that positions sort in revision order.
+    /// Packs 31 bits of unit, 32 of record and 1 for a deletion, so that positions sort in revision order.
     pub(crate) fn new(unit: usize, record: u32, is_tombstone: bool) -> Self {
         let unit = (unit as u64) & 0x7fff_ffff;
         Self(unit << 33 | u64::from(record) << 1 | u64::from(is_tombstone))

@@ -142,9 +142,9 @@ impl WalChecker {
         let last = self
             .last_entry
             .map_or(snapshot_index, |last| last.index.max(snapshot_index));
-        if let Some(state) = self
-            .hard_state
-            .filter(|state| state.commit > last && !self.is_broken)
+        if let Some(state) = self.hard_state
+            && state.commit > last
+            && !self.is_broken
         {
             let kind = FileFaultKind::CommitPastEnd {
                 commit: state.commit,
@@ -156,7 +156,7 @@ impl WalChecker {
         }
     }
 
-    /// Checks one record. Returns false if reading must stop.
+    /// Checks the record at `offset..next` of the segment `name`. Returns false if reading must stop.
     fn check_record(
         &mut self,
         record: &Record,
@@ -271,9 +271,8 @@ impl WalChecker {
             self.full_last_segment = Some(name.to_owned());
         }
         let trailing_bytes = bytes.saturating_sub(offset).min(TRAILING_SEARCH_BYTES);
-        let has_trailing_data = window
-            .read(offset, usize::try_from(trailing_bytes).unwrap_or(0))
-            .is_ok_and(|bytes| bytes.iter().any(|&byte| byte != 0));
+        let trailing = window.read(offset, usize::try_from(trailing_bytes).unwrap_or(0));
+        let has_trailing_data = trailing.is_ok_and(|bytes| bytes.iter().any(|&byte| byte != 0));
         let records_end = offset.saturating_add(RECORD_SEARCH_BYTES);
         if is_last && let Some(follows_at) = find_record(window, offset, records_end) {
             let kind = FileFaultKind::RecordsBehindEnd { follows_at };

@@ -22,6 +22,7 @@ pub struct WalHistory {
     /// The latest snapshot that a leader sent in place of entries.
     received: Option<EntryPosition>,
     commit: EntryPosition,
+    /// The member's current term, from its latest state record.
     term: u64,
     member_changes: Vec<MemberChange>,
     /// The term in which each member first announced itself.
@@ -146,7 +147,7 @@ impl WalHistory {
         self.started.entry(member_id).or_insert(term);
     }
 
-    /// Adds a record of raft's state.
+    /// Adds a state record, which holds raft's `HardState`: the term, the vote and the commit index.
     pub fn add_state(&mut self, term: u64, has_voted_for_another: bool, commit: u64) {
         self.term = term;
         if commit != self.commit.index {

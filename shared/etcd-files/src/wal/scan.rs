@@ -191,17 +191,14 @@ fn classify(request: Option<Request>, data: &[u8]) -> (EntryKind, Option<u64>) {
 struct Request {
     /// Every health check lists the alarms through the log.
     #[prost(message, optional, tag = "10")]
-    alarm: Option<IgnoredMessage>,
+    alarm: Option<()>,
     #[prost(message, optional, tag = "1300")]
-    cluster_version: Option<IgnoredMessage>,
+    cluster_version: Option<()>,
     #[prost(message, optional, tag = "1301")]
     member_attributes: Option<MemberAttributes>,
     #[prost(oneof = "AuthChange", tags = "1100, 1103")]
     auth: Option<AuthChange>,
 }
-
-#[derive(PartialEq, Message)]
-struct IgnoredMessage {}
 
 /// `membershippb.ClusterMemberAttrSetRequest`.
 #[derive(PartialEq, Message)]
