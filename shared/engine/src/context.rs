@@ -60,8 +60,8 @@ impl Environment {
     /// Returns the unfinished run with the operation, cluster and member of `new`, or else `new`.
     pub fn resume_or_begin(&self, new: Run) -> Result<Run, ShownError> {
         let mut runs = self.unfinished_runs(new.operation)?.into_iter();
-        let found = runs.find(|run| run.cluster == new.cluster && run.old_id == new.old_id);
-        Ok(found.unwrap_or(new))
+        let earlier = runs.find(|run| run.cluster == new.cluster && run.old_id == new.old_id);
+        Ok(earlier.unwrap_or(new))
     }
 
     /// Restores the `--ssh` flag that [`Options::remember_node`] appended to the flags of `run`.

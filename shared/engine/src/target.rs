@@ -52,8 +52,8 @@ pub async fn locate(
             let located = find(observation, name, is_known_node(cluster, name));
             located.map(|located| (name.to_owned(), located))
         });
-        let found = by_member_name.or_else(|error| by_typed_name.map_err(|_| error));
-        found.map_err(|error| match hint(observation) {
+        let result = by_member_name.or_else(|error| by_typed_name.map_err(|_| error));
+        result.map_err(|error| match hint(observation) {
             Some(hint) => error.with_hint(hint),
             None => error,
         })
@@ -62,7 +62,7 @@ pub async fn locate(
     // Several clusters can share nodes. If the member is in another one, observe that one instead.
     let target_cluster = match (unfinished, find_by_names(&observation)) {
         (Some(run), _) => run.cluster.parse().ok(),
-        (None, Ok((_, found))) => ClusterView::new(&observation).other_cluster_of(&found.target),
+        (None, Ok((_, member))) => ClusterView::new(&observation).other_cluster_of(&member.target),
         (None, Err(_)) => None,
     };
     let other_cluster = target_cluster.filter(|cluster| Some(*cluster) != observation.cluster_id);
@@ -166,13 +166,13 @@ fn has_member_settings(member: &MemberObservation) -> bool {
 
 /// Labels a member with its id and peer URLs, because two members can have the same name.
 fn unique_label(member: &MemberObservation) -> String {
-    let (who, peer_urls) = match (&member.listed, &member.process) {
+    let (identity, peer_urls) = match (&member.listed, &member.process) {
         (Some(listed), _) => (listed.id.to_string(), listed.peer_urls.clone()),
         (None, Some(process)) => (process.name.clone(), advertised_peer_urls(process)),
         (None, None) => return format!("\"{}\"", member.label),
     };
     let urls_text = peer_urls.join(",");
-    format!("\"{}\" ({who} at {urls_text})", member.label)
+    format!("\"{}\" ({identity} at {urls_text})", member.label)
 }
 
 /// Whether `name` is a Kubernetes node. Such a node is a valid target even without an entry or a process,
@@ -236,15 +236,15 @@ fn advertised_peer_urls(process: &ProcessObservation) -> Vec<String> {
 }
 
 fn shares_url(process: &ProcessObservation, member: &ListedMember) -> bool {
-    let own_urls = advertised_peer_urls(process);
-    member.peer_urls.iter().any(|url| own_urls.contains(url))
+    let advertised = advertised_peer_urls(process);
+    member.peer_urls.iter().any(|url| advertised.contains(url))
 }
 
 /// Compares two entries by id, and anything else by peer URL.
 fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
     let advertises_any = |member: &MemberObservation, urls: &[String]| {
-        let own_urls = member.process.as_ref().map(advertised_peer_urls);
-        own_urls
+        let advertised = member.process.as_ref().map(advertised_peer_urls);
+        advertised
             .unwrap_or_default()
             .iter()
             .any(|url| urls.contains(url))

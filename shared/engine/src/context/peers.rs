@@ -27,8 +27,8 @@ pub(crate) struct Peers {
     healthy: Vec<String>,
     has_leader: bool,
     /// The labels of all other members, and of those that are known to be down.
-    others: String,
-    down: String,
+    other_names: String,
+    down_names: String,
     /// The round-robin counter that selects an endpoint from `healthy`.
     rotation: Cell<usize>,
 }
@@ -61,8 +61,8 @@ impl Context {
             cluster: observation.cluster_id,
             healthy: survivors.into_iter().filter_map(endpoint).collect(),
             has_leader: majority_leader(observation).is_some(),
-            others: labels(candidate.remaining_members()),
-            down: labels(candidate.voters_to_bring_back()),
+            other_names: labels(candidate.remaining_members()),
+            down_names: labels(candidate.voters_to_bring_back()),
             rotation: self.peers.rotation.clone(),
         };
     }
@@ -88,13 +88,13 @@ impl Context {
     /// Returns an error that names the members to bring back. If none is known to be down, the
     /// network may be at fault, so the hint warns against restarting a member that is running.
     pub fn no_survivor_error(&self) -> ShownError {
-        match self.peers.down.as_str() {
+        match self.peers.down_names.as_str() {
             "" => ShownError::failed(
                 "no member confirms a read; the connection from this machine may have failed",
             )
             .with_hint(format!(
                 "Check {} on their nodes. Start only members that are not running, then resume.",
-                match self.peers.others.as_str() {
+                match self.peers.other_names.as_str() {
                     "" => "the members",
                     names => names,
                 }

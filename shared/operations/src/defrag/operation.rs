@@ -44,7 +44,7 @@ pub struct Defrag {
     /// Whether an earlier process of this run has begun to restart members with the new quota.
     resumes_quota_change: bool,
     /// The member whose restart an earlier process did not finish.
-    interrupted: Option<Voter>,
+    interrupted_restart: Option<Voter>,
     /// The other run that holds the lock in etcd, if any.
     foreign_lock: Option<LockHolder>,
     snapshot_stamp: String,
@@ -144,7 +144,7 @@ impl Defrag {
             contents: None,
             checked_changes: Vec::new(),
             quota_refusals: Vec::new(),
-            interrupted: quota.restarting_member().cloned(),
+            interrupted_restart: quota.restarting_member().cloned(),
             resumes_quota_change,
             quota,
             foreign_lock: lock_holder.filter(|holder| holder.run != run.run),
@@ -269,7 +269,7 @@ impl Operation for Defrag {
         }
         let mut steps: Steps<Self> = Vec::new();
         // Finish an interrupted restart first, because the other steps need that member to be running.
-        if let Some(member) = &self.interrupted {
+        if let Some(member) = &self.interrupted_restart {
             steps.push(Box::new(RaiseQuota(member.clone())));
         }
         steps.push(Box::new(Observe {
@@ -295,7 +295,7 @@ impl Operation for Defrag {
             steps.push(Box::new(Defragment(member.clone())));
         }
         for member in &self.quota.members {
-            let interrupted_id = self.interrupted.as_ref().map(|voter| voter.id);
+            let interrupted_id = self.interrupted_restart.as_ref().map(|voter| voter.id);
             if interrupted_id != Some(member.id) {
                 steps.push(Box::new(RaiseQuota(member.clone())));
             }

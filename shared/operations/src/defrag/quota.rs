@@ -53,12 +53,12 @@ impl Step<Defrag> for RaiseQuota {
         let checked = defrag.checked_changes.iter().map(|checked| &checked.change);
         let mut changes = checked.chain(&defrag.quota.changes);
         let change = changes.find(|change| change.member.id == self.0.id);
-        let place = change.map_or_else(String::new, |planned| {
+        let location = change.map_or_else(String::new, |planned| {
             format!(" in {}", planned.change.location())
         });
         let (name, quota) = (&self.0.target.name, format_size(defrag.quota.bytes));
         let effect = format!(
-            "Set the quota of {name} to {quota}{place}, restart it, and wait until it has caught up."
+            "Set the quota of {name} to {quota}{location}, restart it, and wait until it has caught up."
         );
         StepText::new(effect, [])
     }
@@ -175,12 +175,12 @@ impl Defrag {
             other => other.map_err(|error| self.restart_failure(error.into_shown()))?,
         }
         // The kubelet may yet restart the pod for a manifest that an interrupted attempt wrote.
-        let delay = if had_wanted_quota && is_pod {
+        let min_wait = if had_wanted_quota && is_pod {
             KUBELET_DELAY
         } else {
             Duration::ZERO
         };
-        self.wait_for_quota(node, &change.member, bytes, delay)
+        self.wait_for_quota(node, &change.member, bytes, min_wait)
             .await?;
         let _progress = self
             .context
@@ -193,24 +193,24 @@ impl Defrag {
         Ok(())
     }
 
-    /// Waits for at least `delay`, and until the voter is healthy with a quota of `bytes`.
+    /// Waits for at least `min_wait`, and until the voter is healthy with a quota of `bytes`.
     async fn wait_for_quota(
         &mut self,
         node: &ReachedNode,
         voter: &Voter,
         bytes: u64,
-        delay: Duration,
+        min_wait: Duration,
     ) -> Result<(), Failure> {
         let (began, mut node_checked_at) = (Instant::now(), Instant::now());
         let cause = loop {
             self.observe(/* with_hashes */ false).await?;
             self.check_voters_remain()?;
             match self.running_quota(voter.id) {
-                Some(quota) if quota == bytes && began.elapsed() >= delay => return Ok(()),
+                Some(quota) if quota == bytes && began.elapsed() >= min_wait => return Ok(()),
                 Some(quota) if began.elapsed() > RESTART_DEADLINE => {
                     break format!("it runs with a quota of {}", format_size(quota));
                 }
-                _ if began.elapsed() > self.context.options.wait_timeout() + delay => {
+                _ if began.elapsed() > self.context.options.wait_timeout() + min_wait => {
                     break "the time of `--wait` has passed".to_owned();
                 }
                 None if node_checked_at.elapsed() > NODE_INTERVAL => {

@@ -88,15 +88,15 @@ impl Defrag {
     }
 
     fn plan_json(&self, member: &MemberView<'_>) -> serde_json::Value {
-        let known = |value: u64| member.observed.status.value().map(|_| value);
+        let if_responding = |value: u64| member.observed.status.value().map(|_| value);
         json!({
             "name": member.label(),
             "id": member.id(),
             "is_selected": self.selected(member).is_some(),
-            "size_bytes": known(member.database_bytes()),
+            "size_bytes": if_responding(member.database_bytes()),
             "quota_bytes": member.quota_bytes(),
-            "expected_gain_bytes": known(reclaimable_bytes(member)),
-            "expected_pause_seconds": known(member.expected_defrag_pause().as_secs()),
+            "expected_gain_bytes": if_responding(reclaimable_bytes(member)),
+            "expected_pause_seconds": if_responding(member.expected_defrag_pause().as_secs()),
             "disk_free_bytes": self.selected(member).and_then(|member| member.space.free_bytes),
         })
     }
@@ -224,12 +224,12 @@ impl Defrag {
         report.subject = format!("the quota to {}", format_size(bytes));
         let mut persistence_advice = view.quota_persistence_note(bytes);
         let (mut cleanups, mut has_drop_in) = (Vec::new(), false);
-        for done in &self.quota.changes {
-            let name = &done.member.target.name;
+        for applied in &self.quota.changes {
+            let name = &applied.member.target.name;
             report
                 .facts
-                .push(("quota", format!("{name} in {}", done.change.location())));
-            match &done.change {
+                .push(("quota", format!("{name} in {}", applied.change.location())));
+            match &applied.change {
                 // The only file that a quota change creates is a systemd drop-in.
                 QuotaChange::File(edit) => has_drop_in |= edit.before.is_none(),
                 QuotaChange::Container { .. } => {
@@ -243,7 +243,7 @@ impl Defrag {
         let paragraph = |text: &str, commands: &[String]| {
             commands
                 .iter()
-                .fold(text.to_owned(), |text, it| format!("{text}\n  $ {it}"))
+                .fold(text.to_owned(), |text, line| format!("{text}\n  $ {line}"))
         };
         let next = view.after_raising_quota(self.contents.as_ref());
         report.next = vec![persistence_advice, paragraph(&next.text, &next.commands)];

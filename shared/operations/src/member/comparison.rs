@@ -37,12 +37,12 @@ impl ReplacementState {
             process: None,
         };
         if may_differ || is_of_other_cluster {
-            let data =
+            let summary =
                 read_file_summary(context, &self.observation, &resolved, Rc::clone(node)).await;
             self.file_summary = Some(DivergedFileSummary {
                 // An empty database is at revision 1.
                 has_answered_empty: self.live_revision() == Some(1),
-                ..data.unwrap_or_default()
+                ..summary.unwrap_or_default()
             });
             return;
         }

@@ -203,8 +203,8 @@ impl ReplacementState {
 
     /// Whether the target accepts connections, but did not complete a TLS handshake in time.
     pub(crate) fn has_handshake_timeout(&self) -> bool {
-        let seen = self.target_observation();
-        let error = seen.and_then(|seen| seen.linearizable_read.error());
+        let observed = self.target_observation();
+        let error = observed.and_then(|observed| observed.linearizable_read.error());
         self.node.runtime == RuntimeState::Running
             && error.is_some_and(|error| error.kind == ProbeErrorKind::HandshakeTimeout)
     }
@@ -267,10 +267,10 @@ impl ReplacementState {
 
     /// Whether the process crash-loops, or has exhausted a restart policy such as `on-failure:5`.
     fn has_died(&self) -> bool {
-        let last = self.node.exit_log_line.as_deref();
+        let line = self.node.exit_log_line.as_deref();
         match self.node.runtime {
             RuntimeState::CrashLooping => true,
-            RuntimeState::Stopped => last.is_some_and(|last| fatal_line([last]).is_some()),
+            RuntimeState::Stopped => line.is_some_and(|line| fatal_line([line]).is_some()),
             _ => false,
         }
     }
@@ -309,7 +309,7 @@ impl ReplacementState {
     }
 
     /// The settings with which the successor starts.
-    pub(crate) fn new_start(&self, options: &Options) -> node::JoinSettings {
+    pub(crate) fn join_settings(&self, options: &Options) -> node::JoinSettings {
         node::JoinSettings {
             initial_cluster: self.initial_cluster(options),
             removed: self.node.forbidden_flags.clone(),

@@ -315,11 +315,11 @@ impl ClusterOperation for LeaderMove {
             .iter()
             .filter_map(|member| member.hash_kv.error())
             .any(|error| error.kind == ProbeErrorKind::NoAnswer);
-        let differs = self
+        let data_differs = self
             .refusals()
             .iter()
-            .any(|it| it.id == RefusalId::HashUnequal);
-        let with_hashes = with_hashes && (differs || !self.has_hash_timed_out);
+            .any(|refusal| refusal.id == RefusalId::HashUnequal);
+        let with_hashes = with_hashes && (data_differs || !self.has_hash_timed_out);
         self.observation = self.context.observe(with_hashes).await?;
         Ok(())
     }

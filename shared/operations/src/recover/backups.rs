@@ -120,14 +120,14 @@ impl Recovery {
 
     /// Checks the newest backups, lists them in `refusal`, and advises the highest revision.
     async fn offer_backups(&self, refusal: &mut Refusal) {
-        let found = self.find_backups().await;
-        let copy = self.copy_directory.path.join("backup.db");
+        let backups = self.find_backups().await;
+        let current_copy = self.copy_directory.path.join("backup.db");
         let best_copy = self.copy_directory.path.join("best.db");
         let (mut lines, mut usable_count) = (Vec::new(), 0);
         let mut best: Option<(&Backup, i64)> = None;
-        for backup in found.iter().take(MAX_CHECKS) {
-            let _ = fs::remove_file(&copy);
-            let checked = self.verify_and_read_revision(backup, &copy).await;
+        for backup in backups.iter().take(MAX_CHECKS) {
+            let _ = fs::remove_file(&current_copy);
+            let checked = self.verify_and_read_revision(backup, &current_copy).await;
             let state = match &checked {
                 Ok(revision) => format!("revision {revision}, sound"),
                 Err(error) => {
@@ -141,7 +141,7 @@ impl Recovery {
             let Ok(revision) = checked else { continue };
             // Copying a file can change its time, so the revision decides.
             if best.is_none_or(|(_, highest)| revision > highest)
-                && (backup.node.is_none() || fs::rename(&copy, &best_copy).is_ok())
+                && (backup.node.is_none() || fs::rename(&current_copy, &best_copy).is_ok())
             {
                 best = Some((backup, revision));
             }
@@ -150,9 +150,9 @@ impl Recovery {
                 break;
             }
         }
-        let _ = fs::remove_file(&copy);
-        if found.len() > lines.len() {
-            let rest = pluralize((found.len() - lines.len()) as u64, "older file");
+        let _ = fs::remove_file(&current_copy);
+        if backups.len() > lines.len() {
+            let rest = pluralize((backups.len() - lines.len()) as u64, "older file");
             lines.push(format!("not checked: {rest}"));
         }
         let text = &mut refusal.remedy;
@@ -317,13 +317,13 @@ impl Recovery {
                 modified: metadata.modified().ok()?.try_into().ok()?,
             })
         });
-        let mut found: Vec<_> = local.collect();
+        let mut backups: Vec<_> = local.collect();
         let servers = self.members.iter().flat_map(|member| &member.server);
         let configured =
             Vec::from_iter(servers.filter_map(|server| server.snapshot_directory.as_deref()));
         for node in self.nodes_to_search() {
             for (path, metadata) in backup_files_on(&node, &configured).await {
-                found.push(Backup {
+                backups.push(Backup {
                     node: Some(Rc::clone(&node)),
                     path,
                     bytes: metadata.size_bytes,
@@ -336,11 +336,11 @@ impl Recovery {
                 .iter()
                 .any(|end| path.ends_with(end))
         };
-        found.retain(|backup| {
+        backups.retain(|backup| {
             !is_not_a_backup(&backup.path) && !backup.path.contains(controls_terminal)
         });
-        found.sort_by_key(|backup| std::cmp::Reverse(backup.modified));
-        found
+        backups.sort_by_key(|backup| std::cmp::Reverse(backup.modified));
+        backups
     }
 }
 
@@ -354,10 +354,10 @@ async fn backup_files_on(node: &Workspace, configured: &[&str]) -> Vec<(String, 
     let server = node.paths.data_dir.split_once("/server/db");
     let data_dir_snapshots = server.map(|(root, _)| format!("{root}/server/db/snapshots"));
     directories.extend(data_dir_snapshots);
-    let mut found = Vec::new();
+    let mut files = Vec::new();
     for directory in directories {
         for (name, metadata) in node.list_files(&directory).await.unwrap_or_default() {
-            found.push((format!("{directory}/{name}"), metadata));
+            files.push((format!("{directory}/{name}"), metadata));
         }
     }
     for (parent, prefix, file) in DATED_DIRECTORIES {
@@ -367,9 +367,9 @@ async fn backup_files_on(node: &Workspace, configured: &[&str]) -> Vec<(String, 
             let path = format!("{parent}/{name}/{file}");
             let metadata = node.metadata(&path).await.ok().flatten();
             if let Some(metadata) = metadata.filter(Metadata::is_file) {
-                found.push((path, metadata));
+                files.push((path, metadata));
             }
         }
     }
-    found
+    files
 }

@@ -115,10 +115,11 @@ impl Recovery {
             )));
         }
         // If systemd may manage a container, a new run also prints the command that overrides this.
-        let is_held = |refusal: &&mut Refusal| refusal.id == RefusalId::HeldByAService;
-        if let Some(held) = refusals.iter_mut().find(is_held) {
+        let is_about_systemd = |refusal: &&mut Refusal| refusal.id == RefusalId::HeldByAService;
+        if let Some(refusal) = refusals.iter_mut().find(is_about_systemd) {
             let consent = self.rerun_command("recover --even-if-held", |_| {});
-            held.commands.extend((!self.is_resumed).then_some(consent));
+            let consent = (!self.is_resumed).then_some(consent);
+            refusal.commands.extend(consent);
         }
         Failure::check_refusals(refusals)
     }

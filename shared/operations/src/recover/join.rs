@@ -38,7 +38,7 @@ impl Recovery {
             let message = format!("{} does not have the restored data", node.view.place);
             return Err(Failure::failed(message));
         }
-        let (settings, stamp) = (self.new_start(node), &self.record.stamp);
+        let (settings, stamp) = (self.start_settings(node), &self.record.stamp);
         node.manager.write_join_settings(&settings, stamp).await?;
         let definition = self.definition(self.record.first)?;
         node.manager.start(&definition).await?;

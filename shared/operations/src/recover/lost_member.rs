@@ -170,7 +170,7 @@ impl Recovery {
         let entries = [self.first_member(), member].map(Member::initial_cluster_entries);
         let start = JoinSettings {
             initial_cluster: entries.join(","),
-            ..self.new_start(node)
+            ..self.start_settings(node)
         };
         node.manager.write_join_settings(&start, &stamp).await?;
         Ok(node.manager.start(&self.definition(position)?).await?)

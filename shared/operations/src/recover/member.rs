@@ -53,9 +53,12 @@ pub(crate) struct Node {
 
 /// Returns `entry` with the peer URLs from the member's own settings, which it would start with. The listed
 /// URLs can come from another member's outdated configuration.
-pub(crate) fn with_advertised_urls(entry: &ListedMember, seen: &MemberObservation) -> ListedMember {
+pub(crate) fn with_advertised_urls(
+    entry: &ListedMember,
+    observed: &MemberObservation,
+) -> ListedMember {
     ListedMember {
-        peer_urls: Target::new(Some(entry), seen.process.as_ref()).peer_urls,
+        peer_urls: Target::new(Some(entry), observed.process.as_ref()).peer_urls,
         ..entry.clone()
     }
 }
@@ -267,14 +270,14 @@ impl Member {
     /// Finds this member by its peer URLs, in the member list or else among all that responded.
     pub fn find_in<'a>(&self, observation: &'a Observation) -> Option<&'a MemberObservation> {
         let mut listed = observation.listed();
-        let entry = listed.find(|(entry, seen)| {
+        let entry = listed.find(|(entry, observed)| {
             self.has_any_peer_url(&entry.peer_urls)
-                || self.has_any_peer_url(&with_advertised_urls(entry, seen).peer_urls)
+                || self.has_any_peer_url(&with_advertised_urls(entry, observed).peer_urls)
         });
-        entry.map(|(_, seen)| seen).or_else(|| {
-            let mut answering = observation.members.iter().filter(|seen| seen.answered());
-            answering.find(|seen| {
-                self.has_any_peer_url(&Target::new(None, seen.process.as_ref()).peer_urls)
+        entry.map(|(_, observed)| observed).or_else(|| {
+            let mut answering = observation.members.iter().filter(|m| m.answered());
+            answering.find(|observed| {
+                self.has_any_peer_url(&Target::new(None, observed.process.as_ref()).peer_urls)
             })
         })
     }

@@ -96,7 +96,7 @@ impl Operation for Recovery {
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
         self.undo_as_requested().await?;
-        let mut saved = (0..self.members.len()).filter_map(|it| self.saved_definition(it).ok()?);
+        let mut saved = (0..self.members.len()).filter_map(|i| self.saved_definition(i).ok()?);
         let sentence = match saved.any(|definition| definition.had_displaced_data) {
             true => "rolled back, except for the data that was deleted or moved before this run",
             false => "rolled back: the members have their old data and settings again",

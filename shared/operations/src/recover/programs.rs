@@ -356,8 +356,8 @@ async fn candidate_programs(
     let mut programs = Vec::new();
     if let Some(image) = node.manager.pod_image().await? {
         let _mount_guard = MOUNT_LOCK.lock().await;
-        let found = with_io_timeout(from_image(workspace, &image, names)).await;
-        programs.extend(found.map_err(|error| workspace.error("read etcd's image", error))?);
+        let program = with_io_timeout(from_image(workspace, &image, names)).await;
+        programs.extend(program.map_err(|error| workspace.error("read etcd's image", error))?);
     }
     for name in names {
         for path in BINARY_DIRECTORIES.map(|directory| format!("{directory}/{name}")) {

@@ -60,14 +60,14 @@ impl Recovery {
         source: Source,
     ) -> Result<(DatabaseSummary, i64), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
-        let commit = async |client: EtcdClient| {
+        let flush_database = async |client: EtcdClient| {
             let revision = client.status().await?.header.revision;
             // etcd commits its database before it sends the first part of a snapshot.
             client.snapshot().await?.next().await?;
             Ok(revision)
         };
         let last_index = self.stage_for_replay(source).await?;
-        let live_revision = self.replay(last_index, commit).await?;
+        let live_revision = self.replay(last_index, flush_database).await?;
         self.wait_for_exit(workspace).await?;
         let _progress = self.context.progress("checking the database", None);
         let path = workspace.scratch_path(STAGED_DATABASE);
@@ -192,11 +192,11 @@ impl Recovery {
         let socket = UnixSocket::of_replay(workspace);
         let timeout = Duration::from_secs(30);
         // The socket has no TLS. This setting only avoids loading the system's certificates.
-        let unused = net::TlsMaterial {
+        let no_certificates = net::TlsMaterial {
             insecure: true,
             ..Default::default()
         };
-        let tls = Arc::new(net::client_config(&unused)?);
+        let tls = Arc::new(net::client_config(&no_certificates)?);
         let dialer = Dialer::new(tls, timeout).with_tunnel(Arc::new(socket));
         // The address is a placeholder, because the dialer always opens the socket.
         let endpoint = Endpoint::parse("http://replay:2379", /* default_tls */ false)?;

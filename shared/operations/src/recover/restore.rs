@@ -103,8 +103,8 @@ impl Recovery {
         // Cut off the space that bbolt has preallocated.
         let file = fs::File::options().write(true).open(copy);
         (file.and_then(|file| file.set_len(checked.used_bytes))).map_err(local_error(copy))?;
-        let found = check_database(copy, &self.context).await?;
-        if !found.is_sound || (found.hash, found.revision) != (checked.hash, checked.revision) {
+        let copied = check_database(copy, &self.context).await?;
+        if !copied.is_sound || (copied.hash, copied.revision) != (checked.hash, checked.revision) {
             return Err(ShownError::failed(
                 "the copy of the database on this machine differs from the one that was checked",
             ));
@@ -118,11 +118,11 @@ impl Recovery {
     pub(crate) async fn restore(&self, data: &RecoveredData) -> Result<ClusterId, ShownError> {
         // Clients may have seen the revision of a damaged database, unless that number is garbage.
         let revisions = self.databases().filter_map(|database| database.revision);
-        let highest = revisions
+        let highest_seen = revisions
             .filter(|revision| *revision < IMPLAUSIBLE_REVISION)
             .chain(data.salvage.iter().map(|s| s.summary.highest_revision))
             .fold(self.record.highest_revision.max(data.revision), i64::max);
-        let revision = highest + REVISION_BUMP;
+        let revision = highest_seen + REVISION_BUMP;
         match &self.replayed_summary {
             Some(replayed) => {
                 self.restore_replayed(replayed, &data.snapshot, revision)
@@ -161,10 +161,10 @@ impl Recovery {
             let restored = workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}/snap/db"));
             let checked = workspace.verify_database(&restored).await?;
             match checked.revision.unwrap_or(0) {
-                found if found >= revision => Ok(()),
-                found => Err(workspace.error(
+                actual if actual >= revision => Ok(()),
+                actual => Err(workspace.error(
                     "restore the database",
-                    format!("the result has revision {found} instead of {revision}"),
+                    format!("the result has revision {actual} instead of {revision}"),
                 )),
             }
         };

@@ -45,7 +45,7 @@ impl Recovery {
     /// Stops the first member and returns to the step before its start, unless it has taken a write.
     async fn undo_start(&mut self) -> Result<(), Failure> {
         let (node, workspace) = self.first_member().node_and_workspace()?;
-        let is_unused = async || {
+        let has_no_writes = async || {
             let history = read_history(&self.context, workspace, &self.copy_directory).await?;
             // Only a log that still begins at its first entry can prove that nothing was written.
             let complete_history = history.filter(|history| history.offset() == 0);
@@ -53,11 +53,11 @@ impl Recovery {
         };
         // Checking before the stop avoids stopping a cluster that is in use. The check is repeated
         // afterwards, because a write may have arrived in between.
-        if !self.has_new_data(node) || !is_unused().await? {
+        if !self.has_new_data(node) || !has_no_writes().await? {
             return Ok(());
         }
         node.manager.stop().await?;
-        if is_unused().await? {
+        if has_no_writes().await? {
             self.record.step = StepId::Swap;
             self.save_record()?;
         }

@@ -183,16 +183,16 @@ impl Recovery {
         let needs_replay = salvage.needs_replay();
         let replayed = needs_replay.then(|| self.copy_directory.path.join("replayed.db"));
         if let Some(replayed) = &replayed {
-            let local = self.copy_directory.path.join("staged");
-            let directory = local.clone();
+            let staged_dir = self.copy_directory.path.join("staged");
+            let directory = staged_dir.clone();
             let stage = move |on_progress: ProgressCallback<'_>| {
                 Ok((salvage.stage(&directory, on_progress)?, salvage))
             };
-            let end;
-            (end, salvage) = self.run_with_progress(stage).await?;
-            self.upload_staged(&local).await?;
-            std::fs::remove_dir_all(&local).map_err(local_error(&local))?;
-            self.replay_to_snapshot(end, replayed).await?;
+            let last_index;
+            (last_index, salvage) = self.run_with_progress(stage).await?;
+            self.upload_staged(&staged_dir).await?;
+            std::fs::remove_dir_all(&staged_dir).map_err(local_error(&staged_dir))?;
+            self.replay_to_snapshot(last_index, replayed).await?;
         }
         let draft = draft.to_owned();
         self.run_with_progress(move |on_progress| {

@@ -49,11 +49,11 @@ impl Recovery {
             let journal = Journal::open(&runs_dir, &self.context.lock_holder.run)?;
             // A resumed run keeps the saved definition, because stopping the member may have changed it.
             if self.saved_definition(position)?.is_none() {
-                let mut definition = node.manager.definition(&self.new_start(node)).await?;
+                let mut definition = node.manager.definition(&self.start_settings(node)).await?;
                 let view = ClusterView::new(&self.observation);
                 let member = view.member_of(&self.members[position].record.target);
                 definition.had_displaced_data =
-                    member.is_some_and(|it| it.displaced_database().is_some());
+                    member.is_some_and(|m| m.displaced_database().is_some());
                 journal.save_definition(&definition)?;
             }
         }
@@ -246,7 +246,7 @@ impl Recovery {
     }
 
     /// The settings with which the first member starts the new cluster.
-    pub(crate) fn new_start(&self, node: &Node) -> JoinSettings {
+    pub(crate) fn start_settings(&self, node: &Node) -> JoinSettings {
         JoinSettings {
             initial_cluster: self.first_member().initial_cluster_entries(),
             removed: node.view.forbidden_flags.clone(),

@@ -98,14 +98,14 @@ impl Removal {
 
     /// Says what stops working together with the member.
     pub(super) fn dependents_warning(&self) -> Option<String> {
-        let (node, view) = (&self.record.node, &self.state.node);
+        let (node_name, node_view) = (&self.record.node, &self.state.node);
         // `joins_itself` marks RKE2 and k3s, which run etcd and the kubelet in one service.
-        if view.joins_itself {
+        if node_view.joins_itself {
             return Some(format!(
-                "The whole server on {node} stops with its member, including the node's kubelet."
+                "The whole server on {node_name} stops with its member, including the node's kubelet."
             ));
         }
-        if view.dependent_api_server.is_some() {
+        if node_view.dependent_api_server.is_some() {
             let clients = match &self.api_clients {
                 ApiClients::Unknown => {
                     " The control-plane endpoint could not be read, so check that it is not this node."
@@ -119,7 +119,7 @@ impl Removal {
                 ApiClients::NoneFound => "",
             };
             return Some(format!(
-                "The API server on {node} uses only this member, so it stops working. Take it out of \
+                "The API server on {node_name} uses only this member, so it stops working. Take it out of \
                  your load balancer, because a TCP check does not notice that.{clients}"
             ));
         }
@@ -157,12 +157,12 @@ impl Removal {
     /// Lists the nodes whose `--etcd-servers` has the member. `None` if no API server was found.
     pub(super) fn stale_api_servers(&self) -> Option<Vec<&str>> {
         let hosts = self.member_hosts();
-        let is_old = |url: &String| {
+        let names_member = |url: &String| {
             Endpoint::parse(url, /* default_tls */ true)
                 .is_ok_and(|endpoint| hosts.contains(&endpoint.host))
         };
         let servers = self.api_servers.as_ref()?.iter();
-        let stale = servers.filter(|server| server.etcd_servers.iter().any(is_old));
+        let stale = servers.filter(|server| server.etcd_servers.iter().any(names_member));
         Some(stale.map(|server| server.node.as_str()).collect())
     }
 }

@@ -57,17 +57,17 @@ impl Removal {
         } = request;
         let cluster = environment.cluster();
         let runs = environment.unfinished_runs(Kind::Remove)?;
-        let found = target::locate(&cluster, name, None, |_| None).await;
-        let is_same = |run: &&Run| match &found {
+        let located = target::locate(&cluster, name, None, |_| None).await;
+        let is_same_member = |run: &&Run| match &located {
             Ok((observation, _, resolved)) => {
                 resolved.is_subject_of(run, name, observation.cluster_id)
             }
             Err(_) => run.is_unfinished_with_name(name),
         };
-        if let Some(run) = runs.iter().find(is_same) {
+        if let Some(run) = runs.iter().find(is_same_member) {
             return Self::reopen(environment, run, destroyed).await;
         }
-        let (mut observation, _, resolved) = found?;
+        let (mut observation, _, resolved) = located?;
         check_destroyed(&observation, &resolved, name, destroyed)?;
         if Candidate::new(ClusterView::new(&observation), resolved.target.clone()).is_joining() {
             tokio::time::sleep(JOIN_TIME).await;

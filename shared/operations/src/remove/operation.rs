@@ -206,7 +206,7 @@ impl ClusterOperation for Removal {
 }
 
 impl MemberOperation for Removal {
-    fn view(&self) -> &NodeView {
+    fn node_view(&self) -> &NodeView {
         &self.state.node
     }
 
@@ -224,8 +224,8 @@ impl MemberOperation for Removal {
         self.definition = Some(definition);
     }
 
-    fn new_start(&self) -> JoinSettings {
-        self.state.new_start(&self.context.options)
+    fn join_settings(&self) -> JoinSettings {
+        self.state.join_settings(&self.context.options)
     }
 
     fn runs_successor(&self) -> bool {

@@ -15,7 +15,7 @@ use crate::steps::ClusterOperation as _;
 impl Removal {
     /// Builds the summary to confirm, with the failures tolerated before and after the removal.
     pub(super) fn describe_plan(&self) -> Summary {
-        let (run, candidate, view) = (self.context.run(), self.candidate(), &self.state.node);
+        let (run, candidate, node) = (self.context.run(), self.candidate(), &self.state.node);
         let (name, member) = (&run.member, candidate.member());
         let healthy = candidate.survivors().count();
         let voters = candidate.other_voters().count();
@@ -26,7 +26,7 @@ impl Removal {
         let mut facts = vec![("state", status.to_owned())];
         let mut notes = Vec::new();
         if self.machine == MachineAccess::Reached {
-            facts.push(("process", format!("{}: {}", view.place, view.runtime_text)));
+            facts.push(("process", format!("{}: {}", node.place, node.runtime_text)));
         } else if run.old_id.is_none() {
             notes.push(format!("There is nothing to do: {name} is not a member, and no etcd process of it was reached."));
         } else if !candidate.is_joining() {
@@ -44,7 +44,7 @@ impl Removal {
         }
         notes.extend(self.dependents_warning());
         // `is_shrink`: a healthy voter is removed. `joins_itself`: it is a k3s or RKE2 server.
-        if self.record.is_shrink && (view.joins_itself || view.dependent_api_server.is_some()) {
+        if self.record.is_shrink && (node.joins_itself || node.dependent_api_server.is_some()) {
             notes.push(
                 "Drain the node first, because its kubelet may not report afterwards.".to_owned(),
             );
@@ -64,7 +64,7 @@ impl Removal {
                 "target": self.state.target,
                 "old_id": run.old_id,
                 "stops_member": self.record.stops_member,
-                "stops_api_server": view.dependent_api_server,
+                "stops_api_server": node.dependent_api_server,
                 "tolerance": { "now": now, "after": after },
             }),
             notes,

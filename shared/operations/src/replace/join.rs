@@ -106,7 +106,8 @@ impl Step<Replacement> for Recreate {
 
     fn describe(&self, replacement: &Replacement) -> StepText {
         let (node, view) = (&replacement.node, &replacement.state.node);
-        let (new, stamp) = (&replacement.new_start(), &replacement.context.run().stamp);
+        let new = &replacement.join_settings();
+        let stamp = &replacement.context.run().stamp;
         let commands = node.manual_commands(NodeStep::Recreate { new, stamp });
         if let Some(effect) = &view.terms.recreate {
             return StepText::new(effect, commands);
@@ -136,7 +137,7 @@ impl Step<Replacement> for Recreate {
         })?;
         let Replacement { context, node, .. } = &*replacement;
         context.check_before_change().await?;
-        let (settings, stamp) = (replacement.new_start(), context.run().stamp);
+        let (settings, stamp) = (replacement.join_settings(), context.run().stamp);
         node.write_join_settings(&settings, &stamp).await?;
         context.check_before_change().await?;
         node.start(definition).await?;
@@ -191,7 +192,7 @@ impl Step<Replacement> for Wait {
 async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> {
     let activity = "waiting for the new member";
     let progress = replacement.context.progress(activity, None);
-    let begun = Instant::now();
+    let began = Instant::now();
     let mut promotion_error = None;
     let mut has_warned = false;
     let mut quorum_wait = Retry::for_seconds(ELECTION_SECONDS);
@@ -200,7 +201,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
         if Wait.is_done(replacement) {
             return Ok(());
         }
-        let awaited = waiting_message(&replacement.state);
+        let wait_text = waiting_message(&replacement.state);
         let is_list_confirmed = replacement.state.observation.has_current_list();
         match replacement.state.entry().cloned() {
             // Waiting does not fix wrong data. The next step reports it.
@@ -233,21 +234,21 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
         } else if !quorum_wait.next_attempt() {
             return Err(replacement.context.no_survivor_error().into());
         }
-        if begun.elapsed() > replacement.context.options.wait_timeout() {
-            return Err(timeout_failure(replacement, &awaited, promotion_error));
+        if began.elapsed() > replacement.context.options.wait_timeout() {
+            return Err(timeout_failure(replacement, &wait_text, promotion_error));
         }
         let view = &replacement.state.node;
-        if !has_warned && let Some(warning) = start_warning(view, &awaited, begun.elapsed()) {
+        if !has_warned && let Some(warning) = start_warning(view, &wait_text, began.elapsed()) {
             replacement.context.warn(&warning);
             has_warned = true;
         }
-        progress.set_message(awaited);
+        progress.set_message(wait_text);
         replacement.context.pause().await?;
     }
 }
 
 /// Explains a long wait if the member crashes or stays stopped. It may still start later.
-fn start_warning(view: &NodeView, awaited: &str, waited: Duration) -> Option<String> {
+fn start_warning(view: &NodeView, wait_text: &str, waited: Duration) -> Option<String> {
     let (place, advice) = (&view.place, &view.terms.not_started_advice);
     let log_line = view.exit_log_line.as_deref().map(node::log_message);
     let log_line = log_line.unwrap_or_default();
@@ -255,7 +256,7 @@ fn start_warning(view: &NodeView, awaited: &str, waited: Duration) -> Option<Str
     match view.runtime {
         // A new pod can inherit the restart count of the old one before it has logged anything.
         RuntimeState::CrashLooping if is_overdue || !log_line.is_empty() => Some(format!(
-            "{awaited}; {place} is {}: {log_line}",
+            "{wait_text}; {place} is {}: {log_line}",
             view.runtime_text
         )),
         RuntimeState::Stopped if is_overdue && !advice.is_empty() => {
@@ -319,11 +320,11 @@ pub(crate) fn waiting_message(state: &ReplacementState) -> String {
 /// Builds the timeout error, with every known reason why the member is not in sync.
 fn timeout_failure(
     Replacement { state, context, .. }: &Replacement,
-    awaited: &str,
+    wait_text: &str,
     promotion_error: Option<Box<ShownError>>,
 ) -> Failure {
     let mut error = ShownError::failed(format!(
-        "the new member is not in sync after {} s: {awaited}",
+        "the new member is not in sync after {} s: {wait_text}",
         context.options.wait_timeout().as_secs()
     ));
     if let Some(why) = promotion_error {

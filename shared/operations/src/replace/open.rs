@@ -49,18 +49,18 @@ impl Repair {
     /// insists on replacing it.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
         let takes_over = false;
-        let found = LocatedMember::locate(environment.clone(), name, takes_over).await?;
-        let view = ClusterView::new(&found.observation);
-        let candidate = Candidate::new(view, found.located.target.clone());
-        if found.unfinished.is_none()
+        let located = LocatedMember::locate(environment.clone(), name, takes_over).await?;
+        let view = ClusterView::new(&located.observation);
+        let candidate = Candidate::new(view, located.resolved.target.clone());
+        if located.unfinished.is_none()
             && !environment.options.overrides(RefusalId::TargetHealthy)
             && let Some(run) = Promotion::find_or_create_run(&candidate, name, &environment)?
         {
             let promotion =
-                Promotion::new(environment, found.cluster, found.observation, run).await;
+                Promotion::new(environment, located.cluster, located.observation, run).await;
             return Ok(Self::Promote(Box::new(promotion)));
         }
-        let replacement = Replacement::from_located(found, name, takes_over).await?;
+        let replacement = Replacement::from_located(located, name, takes_over).await?;
         let mut replacement = replacement
             .restart_if_finished_elsewhere(environment, name)
             .await?;
@@ -77,7 +77,7 @@ struct LocatedMember {
     observation: Observation,
     /// The name under which the member was found.
     member_name: String,
-    located: ResolvedTarget,
+    resolved: ResolvedTarget,
     unfinished: Option<Run>,
 }
 
@@ -104,7 +104,7 @@ impl LocatedMember {
                 .and_then(|run| rescue_hint(run, /* is_listed */ false));
             rescue.or_else(|| missing_member_hint(observation, name))
         };
-        let (observation, member_name, located) =
+        let (observation, member_name, resolved) =
             target::locate(&cluster, name, resumed_run, hint).await?;
         let cluster_id = ClusterView::new(&observation).answering_cluster();
         if let Some(resumed_run) = resumed_run {
@@ -112,7 +112,7 @@ impl LocatedMember {
         }
         let unfinished = resumed_run.or_else(|| {
             runs.iter()
-                .find(|run| located.is_subject_of(run, name, cluster_id))
+                .find(|run| resolved.is_subject_of(run, name, cluster_id))
         });
         Ok(Self {
             unfinished: unfinished.cloned(),
@@ -120,7 +120,7 @@ impl LocatedMember {
             cluster,
             observation,
             member_name,
-            located,
+            resolved,
         })
     }
 }
@@ -243,14 +243,14 @@ impl Replacement {
         name: &str,
         takes_over: bool,
     ) -> Result<Self, ShownError> {
-        let found = LocatedMember::locate(environment, name, takes_over).await?;
-        Self::from_located(found, name, takes_over).await
+        let located = LocatedMember::locate(environment, name, takes_over).await?;
+        Self::from_located(located, name, takes_over).await
     }
 
     /// Opens the member's node, and continues the run in the local journal, if any. Otherwise,
     /// `takes_over` continues the run that is recorded on the node.
     async fn from_located(
-        found: LocatedMember,
+        located: LocatedMember,
         name: &str,
         takes_over: bool,
     ) -> Result<Self, ShownError> {
@@ -259,14 +259,14 @@ impl Replacement {
             cluster,
             observation,
             member_name,
-            mut located,
+            mut resolved,
             unfinished,
-        } = found;
+        } = located;
         let (mut options, unfinished) = (environment.options, unfinished.as_ref());
         let cluster_id = ClusterView::new(&observation).answering_cluster();
         if let Some(run) = unfinished {
-            if located.target.name.is_empty() {
-                located.target.name.clone_from(&run.member);
+            if resolved.target.name.is_empty() {
+                resolved.target.name.clone_from(&run.member);
             }
             // Reuse the run's `--aside-dir`, because part of the old data may be there already.
             if !takes_over && options.aside_dir.is_none() {
@@ -279,19 +279,19 @@ impl Replacement {
         let mut node = open_node(
             &cluster,
             &observation,
-            &located,
+            &resolved,
             &member_name,
             &run,
             &mut options,
         )
         .await?;
         let mut state =
-            ReplacementState::read(&cluster, &*node, observation, located.target).await?;
+            ReplacementState::read(&cluster, &*node, observation, resolved.target).await?;
         if unfinished.is_some() {
             state.continue_run(&run);
         } else if let Some(record) = state.node.record.as_ref().filter(|_| takes_over) {
             check_same_cluster(&record.member, &record.cluster, cluster_id)?;
-            run = from_record(record, name);
+            run = run_from_record(record, name);
             node.set_run_id(&run.run);
             state.continue_run(&run);
         }
@@ -309,14 +309,14 @@ impl Replacement {
 async fn open_node(
     cluster: &Cluster,
     observation: &Observation,
-    located: &ResolvedTarget,
+    resolved: &ResolvedTarget,
     member_name: &str,
     run: &Run,
     options: &mut Options,
 ) -> Result<Box<dyn MemberManager>, ShownError> {
     // Opening a node takes over the node helpers with the same run id. If another process is still
     // executing this run, use a new id, so that a read-only command does not disturb it.
-    let helper_run = match is_in_use(&options.runs_dir, &run.run)? {
+    let helper_run_id = match is_in_use(&options.runs_dir, &run.run)? {
         true => Run::new(Kind::Node, member_name).run,
         false => run.run.clone(),
     };
@@ -324,11 +324,11 @@ async fn open_node(
     let request = NodeRequest {
         settings: cluster.settings(),
         observation,
-        target: &located.target,
+        target: &resolved.target,
         target_name: member_name,
-        process: located.process.as_ref(),
+        process: resolved.process.as_ref(),
         aside_dir: aside_dir.as_deref(),
-        run_id: &helper_run,
+        run_id: &helper_run_id,
     };
     match cluster.open_node(&request, options).await? {
         OpenOutcome::Ready(mut node) => {
@@ -378,10 +378,10 @@ fn update_run(
         run.furthest = Some(StepId::Verify);
     }
     // Forget the snapshot, so that a new one is taken, if nothing is removed yet or the file is gone.
-    let can_be_renewed = state.id_to_remove().is_some()
+    let is_nothing_removed = state.id_to_remove().is_some()
         || (run.old_id.is_none() && run.furthest < Some(StepId::SetAside));
     run.snapshot
-        .take_if(|path| can_be_renewed || !path.is_file());
+        .take_if(|path| is_nothing_removed || !path.is_file());
     // The journal has a restart policy once the step `Save` has finished. Until then, the local definition is
     // ignored, because the step may still have to write the record on the node.
     let stored = match run.restart_policy {
@@ -461,8 +461,9 @@ fn is_finished_elsewhere(run: &Run, state: &ReplacementState) -> bool {
     let (node, unreadable) = (&state.node, [RefusalId::HelperFailed, RefusalId::NoHelper]);
     let mut obstacles = node.obstacles.iter();
     let was_node_read = obstacles.all(|o| !unreadable.contains(&o.refusal));
-    let is_clean = node.lock.is_none() && node.record.is_none() && !node.data.in_container_layer;
-    idle > Some(IDLE_SECONDS) && is_voter && state.entry_is_successor() && was_node_read && is_clean
+    let is_released = node.lock.is_none() && node.record.is_none() && !node.data.in_container_layer;
+    let is_idle = idle > Some(IDLE_SECONDS);
+    is_idle && is_voter && state.entry_is_successor() && was_node_read && is_released
 }
 
 /// Returns the definition in the node's record, if it is for this run and `old_id`. A run that goes
@@ -482,7 +483,7 @@ fn was_continued_elsewhere(run: &Run, lock: Option<&LockHolder>) -> bool {
 }
 
 /// A run that was started on another machine, where it may have reached any step.
-fn from_record(record: &RunRecord, member_name: &str) -> Run {
+fn run_from_record(record: &RunRecord, member_name: &str) -> Run {
     Run {
         run: record.run.clone(),
         member: record.member.clone(),
@@ -532,7 +533,7 @@ mod tests {
         assert!(!was_continued_elsewhere(&run, Some(&lock("r", "ours"))));
         assert!(!was_continued_elsewhere(&run, Some(&lock("x", "theirs"))));
         assert!(!was_continued_elsewhere(&run, None));
-        let taken_over = from_record(&RunRecord::default(), "n2");
+        let taken_over = run_from_record(&RunRecord::default(), "n2");
         assert_eq!(taken_over.furthest, Some(StepId::Verify));
     }
 }

@@ -106,11 +106,12 @@ impl Operation for Replacement {
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
-        self.undo().await
+        self.restore_or_withdraw().await
     }
 
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
-        Ok(self.restore_if_listed().await?.then_some(Outcome::Refused))
+        let is_restored = self.restore_after_refusal().await?;
+        Ok(is_restored.then_some(Outcome::Refused))
     }
 
     fn report(&self) -> Result<Report, ShownError> {
@@ -155,7 +156,7 @@ impl ClusterOperation for Replacement {
 }
 
 impl MemberOperation for Replacement {
-    fn view(&self) -> &NodeView {
+    fn node_view(&self) -> &NodeView {
         &self.state.node
     }
 
@@ -173,11 +174,11 @@ impl MemberOperation for Replacement {
         self.definition = Some(definition);
     }
 
-    fn new_start(&self) -> JoinSettings {
-        self.state.new_start(&self.context.options)
+    fn join_settings(&self) -> JoinSettings {
+        self.state.join_settings(&self.context.options)
     }
 
-    fn record(&self, definition: &MemberDefinition) -> Option<RunRecord> {
+    fn node_record(&self, definition: &MemberDefinition) -> Option<RunRecord> {
         let run = self.context.run();
         Some(RunRecord {
             run: run.run,

@@ -16,20 +16,22 @@ use crate::steps::{ClusterOperation as _, MemberOperation as _};
 impl Replacement {
     /// Builds the plan's summary, with the member failures tolerated before, during and afterwards.
     pub(super) fn describe_plan(&self) -> Summary {
-        let (state, candidate, join_settings) = (&self.state, self.candidate(), self.new_start());
-        let (view, name) = (&state.node, &state.target.name);
+        let (state, candidate, join_settings) =
+            (&self.state, self.candidate(), self.join_settings());
+        let (node, name) = (&state.node, &state.target.name);
         let healthy = candidate.survivors().count();
-        let others = candidate.other_voters().count();
+        let other_voters = candidate.other_voters().count();
         let now = candidate.view.quorum.tolerance;
         // A new voter counts towards the quorum before it has started. A learner does not.
-        let during = tolerance(healthy, others + usize::from(!candidate.adds_learner()));
-        let after = tolerance(healthy + 1, others + 1);
+        let voters_during = other_voters + usize::from(!candidate.adds_learner());
+        let during = tolerance(healthy, voters_during);
+        let after = tolerance(healthy + 1, other_voters + 1);
         let format_tolerance = |tolerance: i64| match tolerance {
             0.. => tolerance.to_string(),
             _ => "no quorum".to_owned(),
         };
-        let mut facts = vec![("process", format!("{}: {}", view.place, view.runtime_text))];
-        let message = view.exit_log_line.as_deref().map(node::log_message);
+        let mut facts = vec![("process", format!("{}: {}", node.place, node.runtime_text))];
+        let message = node.exit_log_line.as_deref().map(node::log_message);
         facts.extend(message.map(|message| ("last log message", message)));
         facts.push((
             "failures tolerated",
@@ -65,17 +67,17 @@ impl Replacement {
             details: json!({
                 "target": state.target,
                 "old_id": candidate.removes,
-                "place": view.place,
+                "place": node.place,
                 "entry": entry,
                 "process": process,
-                "process_text": view.runtime_text,
-                "last_words": view.exit_log_line,
+                "process_text": node.runtime_text,
+                "last_words": node.exit_log_line,
                 "start": start(entry, process),
                 "initial_cluster": join_settings.initial_cluster,
                 "removed_settings": join_settings.removed,
                 "tolerance": { "now": now, "meanwhile": during, "after": after },
             }),
-            notes: view
+            notes: node
                 .notes
                 .iter()
                 .cloned()

@@ -11,24 +11,24 @@ use super::Replacement;
 use crate::steps::{ClusterOperation as _, MemberOperation as _, remove_member};
 
 impl Replacement {
-    fn has_begun(&self, step: StepId) -> bool {
+    fn has_begun_step(&self, step: StepId) -> bool {
         self.context.run().furthest >= Some(step)
     }
 
     /// Whether the old member is still listed or, if there was none to remove, its data is untouched.
-    fn can_restore(&self) -> bool {
-        let is_untouched = !self.has_begun(StepId::SetAside);
-        let Some(old) = self.context.run().old_id else {
-            return is_untouched;
+    fn can_restore_old_member(&self) -> bool {
+        let is_data_in_place = !self.has_begun_step(StepId::SetAside);
+        let Some(old_id) = self.context.run().old_id else {
+            return is_data_in_place;
         };
         // An unconfirmed list may be older than the removal. The old process would then start with
         // an empty data directory.
         let observation = &self.state.observation;
-        (observation.has_current_list() || is_untouched)
-            && observation.listed().any(|(entry, _)| entry.id == old)
+        (observation.has_current_list() || is_data_in_place)
+            && observation.listed().any(|(entry, _)| entry.id == old_id)
     }
 
-    async fn restore(&mut self) -> Result<(), Failure> {
+    async fn restore_old_process(&mut self) -> Result<(), Failure> {
         self.context.check_lock_not_lost().await?;
         let Some(definition) = &self.definition else {
             return Ok(());
@@ -46,7 +46,7 @@ impl Replacement {
     }
 
     /// Restores the old member after a refusal. Returns false if that is impossible or unsafe.
-    pub(super) async fn restore_if_listed(&mut self) -> Result<bool, Failure> {
+    pub(super) async fn restore_after_refusal(&mut self) -> Result<bool, Failure> {
         // A rejoin is part of a recovery, whose members must never start with their old data.
         if self.is_rejoin || self.restart_hazard().is_some() {
             return Ok(false);
@@ -54,11 +54,11 @@ impl Replacement {
         // A failed observation only matters once the removal has begun, because the previous
         // observation may then list a member that is gone.
         if let Err(failure) = self.observe(/* with_hashes */ false).await
-            && self.has_begun(StepId::Remove)
+            && self.has_begun_step(StepId::Remove)
         {
             return Err(failure);
         }
-        if !self.can_restore() {
+        if !self.can_restore_old_member() {
             return Ok(false);
         }
         let lock = self.state.node.lock.as_ref();
@@ -67,26 +67,26 @@ impl Replacement {
             || lock.is_some_and(|lock| lock.run == self.context.lock_holder.run)
         {
             self.context.lock_for_rollback().await?;
-            self.restore().await?;
+            self.restore_old_process().await?;
         }
         Ok(true)
     }
 
     /// Restores the old member for `rollback` if still possible, or else withdraws the new one.
-    pub(super) async fn undo(&mut self) -> Result<(Outcome, String), Failure> {
+    pub(super) async fn restore_or_withdraw(&mut self) -> Result<(Outcome, String), Failure> {
         self.context.lock_for_rollback().await?;
         self.observe_uncached(/* with_hashes */ true).await?;
         let name = self.state.target.name.clone();
-        if self.can_restore() {
+        if self.can_restore_old_member() {
             // `Withdrawn` is the outcome of any run that ends with the member stopped.
             if let Some(hazard) = self.restart_hazard() {
                 return Ok((Outcome::Withdrawn, format!("withdrawn: {hazard}")));
             }
-            self.restore().await?;
+            self.restore_old_process().await?;
             let sentence = format!("rolled back: \"{name}\" is as it was before");
             return Ok((Outcome::RolledBack, sentence));
         }
-        let outcome = self.withdraw().await?;
+        let outcome = self.withdraw_new_member().await?;
         let sentence = match outcome {
             Outcome::Overtaken => format!(
                 "nothing to roll back: a voter has already replaced the old \"{name}\"; the \
@@ -101,20 +101,21 @@ impl Replacement {
     }
 
     /// Stops and removes the new member. If it already votes, it stays: the outcome is `Overtaken`.
-    async fn withdraw(&mut self) -> Result<Outcome, Failure> {
+    async fn withdraw_new_member(&mut self) -> Result<Outcome, Failure> {
         if !self.state.observation.has_current_list() {
             let message = "cannot roll back, because no quorum confirmed the member list";
             return Err(Failure::failed(message));
         }
-        let entry = self.state.entry().cloned();
-        if entry.is_none() && !self.has_begun(StepId::Add) {
+        let new_entry = self.state.entry().cloned();
+        if new_entry.is_none() && !self.has_begun_step(StepId::Add) {
             let sentence =
                 "the old member was already removed, and etcd never accepts its id again";
             let remedy = "Resume the replacement instead.";
             let refusal = Refusal::new(RefusalId::TooLate, sentence, remedy);
             return refuse(refusal.with_commands([self.context.resume_command()]));
         }
-        if let Some(voter) = entry.as_ref().filter(|e| e.is_started() && !e.is_learner) {
+        let started_entry = new_entry.as_ref().filter(|entry| entry.is_started());
+        if let Some(voter) = started_entry.filter(|entry| !entry.is_learner) {
             // The run is closed even if the voter is unhealthy. A new run can replace it, with all checks.
             if let Some(reason) = self.state.target_health().as_ref().and_then(|h| h.reason()) {
                 let name = base::shell::quote(&voter.name);
@@ -129,8 +130,8 @@ impl Replacement {
         self.context.check_before_change().await?;
         self.node.stop().await?;
         // An interrupted rollback may have removed the entry already.
-        if let Some(entry) = entry {
-            remove_member(self, entry.id).await?;
+        if let Some(new_entry) = new_entry {
+            remove_member(self, new_entry.id).await?;
         }
         Ok(Outcome::Withdrawn)
     }

@@ -73,7 +73,7 @@ pub(crate) trait ClusterOperation: Operation {
 /// An operation that takes one member out of the cluster.
 pub(crate) trait MemberOperation: ClusterOperation {
     /// The member's node as last observed.
-    fn view(&self) -> &NodeView;
+    fn node_view(&self) -> &NodeView;
 
     /// The members that are still to be removed from etcd's list, the target first.
     fn removals(&self) -> Vec<MemberId>;
@@ -84,10 +84,10 @@ pub(crate) trait MemberOperation: ClusterOperation {
     fn set_definition(&mut self, definition: MemberDefinition);
 
     /// The settings with which the member would join again.
-    fn new_start(&self) -> JoinSettings;
+    fn join_settings(&self) -> JoinSettings;
 
     /// The record to leave on the node, if any, so that another machine can resume the operation.
-    fn record(&self, _: &MemberDefinition) -> Option<RunRecord> {
+    fn node_record(&self, _: &MemberDefinition) -> Option<RunRecord> {
         None
     }
 

@@ -173,7 +173,7 @@ impl<O: MemberOperation> Step<O> for Save {
     }
 
     fn describe(&self, operation: &O) -> StepText {
-        let place = &operation.view().place;
+        let place = &operation.node_view().place;
         let effect = format!("Save the configuration of {place}.");
         StepText::new(effect, self.node.manual_commands(NodeStep::Save))
     }
@@ -181,11 +181,11 @@ impl<O: MemberOperation> Step<O> for Save {
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
         let (context, run) = (operation.context(), operation.context().run());
         context.check_before_change().await?;
-        let mut definition = self.node.definition(&operation.new_start()).await?;
+        let mut definition = self.node.definition(&operation.join_settings()).await?;
         let member = operation.candidate().member().cloned();
-        definition.had_displaced_data = member.is_some_and(|it| it.displaced_database().is_some());
+        definition.had_displaced_data = member.is_some_and(|m| m.displaced_database().is_some());
         // An earlier run may have stopped the member and disabled its restarts. Save the original policy.
-        if !definition.was_running && !operation.view().restarts_by_itself {
+        if !definition.was_running && !operation.node_view().restarts_by_itself {
             let runs = load_runs(&context.options.runs_dir)?;
             let is_same = |other: &&Run| other.member == run.member && other.cluster == run.cluster;
             if let Some(earlier) = definition_before_stop(runs.iter().filter(is_same)) {
@@ -194,7 +194,7 @@ impl<O: MemberOperation> Step<O> for Save {
             }
         }
         context.journal()?.save_definition(&definition)?;
-        if let Some(record) = operation.record(&definition) {
+        if let Some(record) = operation.node_record(&definition) {
             context.allow_full_disk(self.node.write_record(&record).await)?;
         }
         context.write_event(Event::saved(&definition))?;

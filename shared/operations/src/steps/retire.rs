@@ -51,15 +51,15 @@ impl<O: MemberOperation> Step<O> for Stop {
     }
 
     fn is_done(&self, operation: &O) -> bool {
-        let data = &operation.view().data;
+        let data = &operation.node_view().data;
         // Data needs no lock if it is absent, or private to the stopped container.
         let is_data_protected =
             data.locked_by_us || data.in_container_layer || !data.member_present;
-        operation.runs_successor() || (stays_down(operation.view()) && is_data_protected)
+        operation.runs_successor() || (stays_down(operation.node_view()) && is_data_protected)
     }
 
     fn describe(&self, operation: &O) -> StepText {
-        let view = operation.view();
+        let view = operation.node_view();
         let effect = format!(
             "Stop {} ({}), prevent it from restarting, and lock its database.",
             view.place, view.runtime_text
@@ -111,8 +111,8 @@ impl<O: MemberOperation> Step<O> for RemoveMembers {
         // Somebody may have started the member again, or the helper that held its database may be gone.
         if let Some(stop) = self.after.as_ref().filter(|stop| !stop.is_done(operation)) {
             stop.stop(operation).await?;
-            if !stays_down(operation.view()) {
-                let place = &operation.view().place;
+            if !stays_down(operation.node_view()) {
+                let place = &operation.node_view().place;
                 let message =
                     format!("{place} was stopped twice, but something keeps restarting it");
                 let hint = "Find and stop whatever restarts it (a service, a script, Compose or \
@@ -202,14 +202,14 @@ impl<O: MemberOperation> Step<O> for SetAside {
     }
 
     fn is_done(&self, operation: &O) -> bool {
-        let data = &operation.view().data;
+        let data = &operation.node_view().data;
         data.in_container_layer
             || (!data.member_present && !data.wal_present && !data.has_data_to_move(&self.stamp))
             || operation.has_successor_data()
     }
 
     fn describe(&self, operation: &O) -> StepText {
-        let (view, stamp) = (operation.view(), &self.stamp);
+        let (view, stamp) = (operation.node_view(), &self.stamp);
         let paths = view.data.paths_on_node.join(" and ");
         let effect = match &view.data.aside {
             None => format!(
@@ -239,7 +239,7 @@ impl<O: MemberOperation> Step<O> for SetAside {
             // A full disk had no room for the node's lock file and run record, so write them now.
             self.node.lock(&context.lock_holder).await?;
             let definition = operation.definition();
-            if let Some(record) = definition.and_then(|saved| operation.record(saved)) {
+            if let Some(record) = definition.and_then(|saved| operation.node_record(saved)) {
                 self.node.write_record(&record).await?;
             }
         }

@@ -29,30 +29,30 @@ pub(super) fn check_unreplicated_writes(state: &ReplacementState) -> Option<Refu
 
 /// Describes the data in the member's files that the cluster may lack, if there is any.
 fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
-    let (data, name) = (state.file_summary.as_ref()?, &state.target.name);
+    let (files, name) = (state.file_summary.as_ref()?, &state.target.name);
     let WalIdentity { member, cluster } = state.node.data.identity?;
     let cluster_revision = state.view().revision()?;
     let is_same_cluster = Some(cluster) == state.observation.cluster_id;
-    if let Some(member_revision) = data.revision
+    if let Some(member_revision) = files.revision
         && member_revision > cluster_revision
-        && (data.is_database_sound || !is_same_cluster)
+        && (files.is_database_sound || !is_same_cluster)
     {
         return Some(format!(
             "{name} has other data at revision {member_revision}, and the cluster is only at revision {cluster_revision}"
         ));
     }
-    let is_alone = matches!(&data.members[..], [only] if only.id == member);
+    let is_alone = matches!(&files.members[..], [only] if only.id == member);
     if is_same_cluster {
         // If the member that founded the cluster is wiped, it founds another with the same ids.
-        let has_split_off = (is_alone && (data.is_database_sound || data.is_alone_in_log))
+        let has_split_off = (is_alone && (files.is_database_sound || files.is_alone_in_log))
             || state.view().responder(&state.target) == Responder::OtherCluster;
         if !has_split_off {
             return None;
         }
-    } else if data.members.len() > 1
-        && !data.is_alone_in_log
-        && !data.is_restored
-        && supersedes(cluster_revision, data.revision.unwrap_or(0))
+    } else if files.members.len() > 1
+        && !files.is_alone_in_log
+        && !files.is_restored
+        && supersedes(cluster_revision, files.revision.unwrap_or(0))
     {
         // The jump in revision shows that the running cluster comes from a recovery, which already
         // discarded this data. That holds only if the member has not run alone or been restored.
@@ -61,14 +61,14 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
     let live_revision = state.live_revision();
     // An empty database is at revision 1. An unknown revision (`None`) also counts as empty here. A
     // restored database never does, because its log does not show what it holds.
-    let is_empty = live_revision.max(data.revision) <= Some(1) && !data.is_restored;
+    let is_empty = live_revision.max(files.revision) <= Some(1) && !files.is_restored;
     // Comparing the files proves nothing if the running member has since passed their revision.
     let cluster_has_its_data =
-        is_empty || (data.is_contained_in_cluster && live_revision <= data.revision);
-    match data.writes {
+        is_empty || (files.is_contained_in_cluster && live_revision <= files.revision);
+    match files.writes {
         Some(0) if cluster_has_its_data => None,
         // Its files could not be read, but it reported that it has never stored a key.
-        None if is_empty && data.has_answered_empty => None,
+        None if is_empty && files.has_answered_empty => None,
         Some(0) | None => Some(format!(
             "{name} has data of a separate cluster ({cluster}), and nothing shows that the running cluster has all of it"
         )),

@@ -53,14 +53,14 @@ pub(super) fn check_version(
         let remedy = "Check that its etcd version matches the cluster's.";
         return is_needed.then(|| Refusal::new(RefusalId::ImageVersionUnknown, sentence, remedy));
     };
-    let cluster = candidate.survivor_versions().min()?;
-    let mut sentence = format!("{place} has etcd {installed}, but the cluster runs {cluster}");
-    let id = if installed.minor_pair() < cluster.minor_pair() {
+    let oldest = candidate.survivor_versions().min()?;
+    let mut sentence = format!("{place} has etcd {installed}, but the cluster runs {oldest}");
+    let id = if installed.minor_pair() < oldest.minor_pair() {
         RefusalId::ImageTooOld
-    } else if installed.skips_a_minor_from(cluster) {
+    } else if installed.skips_a_minor_from(oldest) {
         RefusalId::ImageTooNew
     } else {
-        let minimum = minimum_before_upgrade_to(installed).filter(|minimum| cluster < *minimum)?;
+        let minimum = minimum_before_upgrade_to(installed).filter(|minimum| oldest < *minimum)?;
         sentence += &format!(" and needs at least {minimum} for that upgrade");
         RefusalId::ImageTooNew
     };
@@ -127,12 +127,12 @@ pub(super) fn check_disk_space(state: &ReplacementState) -> Option<Refusal> {
     let database = state.most_advanced().map_or(0, |m| m.database_bytes());
     // The database exists twice while it is received.
     let needed = database.saturating_mul(2).saturating_add(WAL_BYTES);
-    let extra_bytes = match &data.aside {
+    let reusable_bytes = match &data.aside {
         // What the new member has already received needs no more space.
         _ if has_new_data => data.disk_bytes,
         Some(aside) => aside.freed_bytes,
         None => 0,
     };
-    let available = data.free_bytes.saturating_add(extra_bytes);
+    let available = data.free_bytes.saturating_add(reusable_bytes);
     refusal(&data.data_dir, available, needed).filter(|_| available < needed)
 }

@@ -115,11 +115,10 @@ fn evidence_of_other_member(state: &ReplacementState, candidate: &Candidate<'_>)
     }
     // The data has another cluster id, which a restore or a mistaken start can cause. It still
     // counts as the target's if its member list names this cluster's nodes.
-    let live_member = state.target_observation().filter(|seen| {
-        seen.header()
-            .is_some_and(|h| h.cluster_id == identity.cluster)
-    });
-    let live_list = live_member.and_then(|seen| seen.member_list.value());
+    let live_member = state
+        .target_observation()
+        .filter(|m| m.header().is_some_and(|h| h.cluster_id == identity.cluster));
+    let live_list = live_member.and_then(|m| m.member_list.value());
     let stored_list = state.file_summary.as_ref().map(|data| &data.members);
     let list = live_list.or(stored_list);
     if was_checked_by_this_run(state)
