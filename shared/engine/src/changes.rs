@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Lists what a run had changed when a step was refused, and what was undone.
+//! Tells the user, after a step was refused, what the operation had already changed and what was undone.
 
 use crate::journal::{Outcome, Run};
 use crate::{Context, Kind, StepId};

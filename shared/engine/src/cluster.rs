@@ -46,6 +46,7 @@ struct Discovery {
     streams: Option<Arc<dyn StreamFactory>>,
     etcdctl: Option<PodEtcdctl>,
     login: Option<cluster::access::Login>,
+    /// The endpoints that an observation asks first.
     seeds: Vec<Endpoint>,
     processes: Vec<ProcessObservation>,
     cache_keys: CacheKeys,
@@ -128,9 +129,7 @@ impl Cluster {
     /// Whether the API server responded during discovery.
     pub fn is_api_server_reachable(&self) -> bool {
         let discovery = self.discovery.borrow();
-        let kubernetes = discovery
-            .as_ref()
-            .and_then(|discovery| discovery.kubernetes.as_ref());
+        let kubernetes = discovery.as_ref().and_then(|d| d.kubernetes.as_ref());
         kubernetes.is_some_and(|kubernetes| kubernetes.reachable == Some(Ok(())))
     }
 

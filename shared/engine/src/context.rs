@@ -90,15 +90,18 @@ pub struct Context {
     /// The node on which the lock file is written, if the operation changes one node.
     pub node: Option<Rc<dyn MemberManager>>,
     pub(crate) progress: Rc<Progress>,
+    /// The members through which the run talks to the cluster.
     pub(crate) peers: Peers,
     pub(crate) lease: Rc<Lease>,
     pub(crate) is_locked: bool,
+    /// The lock file on this machine, for a run that may be unable to write the lock in etcd.
     pub(crate) local_lock: Option<cli::system::Lock>,
     /// Whether the current step may have changed something.
     pub(crate) has_changed: Cell<bool>,
+    /// When the quorum was first seen to be missing. It limits the total wait for an election.
     pub(crate) no_quorum_since: Cell<Option<Instant>>,
 
-    /// The `resume` argument of the run that contains this one.
+    /// If this run is a step of another, the name with which the user resumes that outer run.
     outer_run: Option<String>,
     run: RefCell<Run>,
     journal: Option<Journal>,
@@ -167,8 +170,7 @@ impl Context {
         }
     }
 
-    /// Returns the state of this run according to its journal, including the events of this
-    /// process.
+    /// Returns the state of this run according to its journal, including the events of this process.
     pub fn run(&self) -> Run {
         self.run.borrow().clone()
     }

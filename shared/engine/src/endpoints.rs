@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The endpoints of each cluster, where several run on the same nodes.
+//! Tells apart the endpoints of etcd clusters that share nodes, so that an operation talks only to its own.
 
 use diagnosis::model::{ClusterId, Observation};
 use diagnosis::view::ClusterView;

@@ -7,8 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// The replacement of a member. It is the default because the first journal format names no
-    /// operation.
+    /// The replacement of a member. It is the default because the first journal format names no operation.
     #[default]
     Node,
     Recover,

@@ -34,11 +34,9 @@ impl ResolvedTarget {
     }
 }
 
-/// Observes the cluster that has the member `name`. Returns the name under which it was found.
-///
-/// For an `unfinished` run, the member's own name is tried before the one that the user gave, because it
-/// still matches after the entry has been removed.
-/// `hint` can add advice to the error about an unknown name.
+/// Observes the cluster that has the member `name`. Also returns the name under which it was found. For an
+/// `unfinished` run, the member's own name is tried before the one that the user gave, because it still
+/// matches after the entry has been removed. `hint` can add advice to the error about an unknown name.
 pub async fn locate(
     cluster: &Cluster,
     name: &str,
@@ -243,11 +241,8 @@ fn shares_url(process: &ProcessObservation, member: &ListedMember) -> bool {
 /// Compares two entries by id, and anything else by peer URL.
 fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
     let advertises_any = |member: &MemberObservation, urls: &[String]| {
-        let advertised = member.process.as_ref().map(advertised_peer_urls);
-        advertised
-            .unwrap_or_default()
-            .iter()
-            .any(|url| urls.contains(url))
+        let mut advertised = member.process.iter().flat_map(advertised_peer_urls);
+        advertised.any(|url| urls.contains(&url))
     };
     match (&a.listed, &b.listed) {
         (Some(a), Some(b)) => a.id == b.id,

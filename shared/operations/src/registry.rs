@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reopens an unfinished run of any operation.
+//! Reopens an unfinished run (one execution of an operation) for the commands `resume` and `rollback`.
 
 use base::error::ShownError;
 use engine::command::Continuation;
@@ -81,6 +81,7 @@ impl Unfinished<'_> {
                 "`--destroyed` only applies to a recovery or a removal",
             ));
         }
+        // `name` has the form of a recovery's run id, but this machine has no journal of it.
         if let Some(stamp) = base::stamp::of_recovery(name).filter(|_| run.is_none()) {
             return Err(missing_recovery_error(name, stamp, &environment.options));
         }
@@ -90,14 +91,12 @@ impl Unfinished<'_> {
         }
         match run.map(|run| (run.operation, run)) {
             None | Some((Kind::Node, _)) => {
-                driver
-                    .drive(Replacement::reopen(environment, name, continuation))
-                    .await
+                let replacement = Replacement::reopen(environment, name, continuation);
+                driver.drive(replacement).await
             }
             Some((Kind::Remove, run)) => {
-                driver
-                    .drive(Removal::reopen(environment, run, destroyed))
-                    .await
+                let removal = Removal::reopen(environment, run, destroyed);
+                driver.drive(removal).await
             }
             Some((Kind::Defrag, run)) => driver.drive(Defrag::reopen(environment, run)).await,
             Some((Kind::MoveLeader, run)) => {
@@ -105,9 +104,8 @@ impl Unfinished<'_> {
             }
             Some((Kind::Promote, run)) => driver.drive(Promotion::reopen(environment, run)).await,
             Some((Kind::Recover, run)) => {
-                driver
-                    .drive(Recovery::reopen(environment, run, destroyed))
-                    .await
+                let recovery = Recovery::reopen(environment, run, destroyed);
+                driver.drive(recovery).await
             }
         }
     }

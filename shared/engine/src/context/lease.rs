@@ -61,11 +61,10 @@ impl Lease {
 
 /// The time until the next renewal. It is short after a failure, such as during an election.
 fn renewal_delay(was_renewed: bool) -> Duration {
-    if was_renewed {
+    match was_renewed {
         // This leaves time for a failed renewal, an election and another attempt.
-        TIME_TO_LIVE / 4
-    } else {
-        Duration::from_secs(1)
+        true => TIME_TO_LIVE / 4,
+        false => Duration::from_secs(1),
     }
 }
 

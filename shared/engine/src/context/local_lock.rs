@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A lock on this machine, for runs that cannot write the key to etcd.
+//! A lock file on this machine. It stands in for the lock in etcd while an alarm forbids writing that key.
 
 use base::error::ShownError;
 use cli::system::{Lock, private_file};
@@ -24,11 +24,8 @@ impl Context {
             })?;
         if self.local_lock.is_none() {
             let sentence = "another process on this machine is changing this cluster";
-            let refusal = Refusal::new(
-                RefusalId::AnotherReplace,
-                sentence,
-                "Wait for it to finish.",
-            );
+            let remedy = "Wait for it to finish.";
+            let refusal = Refusal::new(RefusalId::AnotherReplace, sentence, remedy);
             return refuse(refusal.with_commands([self.options.command("status")]));
         }
         Ok(())

@@ -67,14 +67,11 @@ impl Context {
     }
 
     fn warn_no_etcd_lock(&self, reason: &str) {
-        self.warn(&match self.node {
-            Some(_) => {
-                format!("{reason}, so only the lock file on the node prevents a concurrent run")
-            }
-            None => {
-                format!("{reason}, so no lock prevents a concurrent run by another user or machine")
-            }
-        });
+        let consequence = match self.node {
+            Some(_) => "only the lock file on the node prevents a concurrent run",
+            None => "no lock prevents a concurrent run by another user or machine",
+        };
+        self.warn(&format!("{reason}, so {consequence}"));
     }
 
     /// Takes the lock in etcd. The key of an earlier process of this run is taken over if the
@@ -161,9 +158,8 @@ impl Context {
         }
     }
 
-    /// Reads the holder of the lock file, or `None` if the file is missing. A run uses no such file
-    /// if it has no node, or if the data is in a container's own layer. This process then counts as
-    /// the holder.
+    /// Reads the holder of the lock file, or `None` if it is missing. This process counts as the holder if
+    /// the run uses no such file, because it has no node or the data is in a container's own layer.
     async fn read_lock_file(&self) -> Result<Option<LockHolder>, Failure> {
         let Some(node) = &self.node else {
             return Ok(Some(self.lock_holder.clone()));
@@ -182,8 +178,7 @@ impl Context {
         }
     }
 
-    /// Fails after Ctrl-C, or if this process no longer holds the lock. Call this before every
-    /// change.
+    /// Fails after Ctrl-C, or if this process no longer holds the lock. Call this before every change.
     pub async fn check_before_change(&self) -> Result<(), Failure> {
         self.check_stop()?;
         self.has_changed.set(true);

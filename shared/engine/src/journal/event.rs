@@ -18,8 +18,7 @@ pub struct Entry {
     pub event: Event,
 }
 
-/// What happened in a run (one operation). [`Run`](super::Run) describes the fields of `Begun` and
-/// `Resumed`.
+/// What happened in a run. [`Run`](super::Run) describes the fields of `Begun` and `Resumed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum Event {

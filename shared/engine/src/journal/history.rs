@@ -29,8 +29,7 @@ pub struct Run {
     pub named: String,
     /// The cluster id in hexadecimal.
     pub cluster: String,
-    /// The member that the run acts on, if any. In a replacement or removal, this is the one to
-    /// remove.
+    /// The member that the run acts on, if any. In a replacement or removal, this is the one to remove.
     pub old_id: Option<MemberId>,
     /// Where the member's process runs.
     pub place: String,

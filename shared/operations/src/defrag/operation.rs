@@ -33,7 +33,7 @@ pub struct Defrag {
     pub(super) had_alarm: bool,
     /// Why the members' data was not compared at the end, if it was not.
     pub(super) not_compared_reason: Option<String>,
-    /// The voters when this process began, if a quorum confirmed them.
+    /// The ids and names of the voters when this process began, if a quorum confirmed them.
     voters: Vec<(MemberId, String)>,
     /// The analysis of the database's contents before the compaction.
     pub(super) contents: Option<Contents>,
@@ -286,7 +286,8 @@ impl Operation for Defrag {
             steps.push(Box::new(Compact));
         }
         for (position, member) in self.members.iter().enumerate() {
-            // If the leader is selected, it is the last member.
+            // A selected leader is the last member. With a quota change, the later steps move it
+            // themselves.
             if position + 1 == self.members.len() && self.quota.members.is_empty() {
                 steps.push(Box::new(TransferLeadership(MoveLeader {
                     from: Some(member.id),

@@ -175,10 +175,9 @@ impl Defrag {
             other => other.map_err(|error| self.restart_failure(error.into_shown()))?,
         }
         // The kubelet may yet restart the pod for a manifest that an interrupted attempt wrote.
-        let min_wait = if had_wanted_quota && is_pod {
-            KUBELET_DELAY
-        } else {
-            Duration::ZERO
+        let min_wait = match had_wanted_quota && is_pod {
+            true => KUBELET_DELAY,
+            false => Duration::ZERO,
         };
         self.wait_for_quota(node, &change.member, bytes, min_wait)
             .await?;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks on a member's node that it would start again as it is now, and has room to grow.
+//! Checks a member's node before `defrag --quota` restarts it: the member must come back with the same data
+//! and version, and have room for the larger database.
 
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::quota::{NodeCapacity, configured_bytes};
@@ -12,7 +13,7 @@ use node::view::{NodeView, Obstacle};
 
 use super::Defrag;
 use super::quota_record::{Change, Voter};
-use crate::member::refusals::certificate;
+use crate::member::refusals::certificate::validity_problem;
 use crate::nodes::{self, ReachedNode};
 
 /// An obstacle is something on a node that blocks a replacement. These only prevent moving the
@@ -119,9 +120,8 @@ impl Defrag {
         let (node_view, view) = (self.check_safe_to_start(voter, node).await?, self.view());
         // A member with an expired certificate keeps its connections, but cannot reconnect after a restart.
         let mut certificates = node_view.data.certificates.iter();
-        if let Some(fault) = certificates.find_map(|own_certificate| {
-            certificate::validity_problem(own_certificate, &voter.target, view.now())
-        }) {
+        let fault = certificates.find_map(|c| validity_problem(c, &voter.target, view.now()));
+        if let Some(fault) = fault {
             return self.refuse_unsafe_restart(voter, &fault);
         }
         if let Some(running) = view.member(voter.id).and_then(|m| m.observed.version())

@@ -66,11 +66,8 @@ impl Defrag {
                 .into();
         }
         // A NOSPACE alarm leads to a compaction first, which may free more and shorten the pause.
-        let (gain_prefix, pause_prefix) = if self.had_alarm {
-            ("at least ", "up to")
-        } else {
-            ("", "about")
-        };
+        let gain_prefix = if self.had_alarm { "at least " } else { "" };
+        let pause_prefix = if self.had_alarm { "up to" } else { "about" };
         let seconds = member.expected_defrag_pause().as_secs();
         let pause = match self.selected(member) {
             Some(_) => format!("{pause_prefix} {seconds} s"),
@@ -218,6 +215,7 @@ impl Defrag {
             report.warnings.push(warning);
         }
         let done_steps = self.context.run().done;
+        // The sizes before and after are only reported if a member was defragmented.
         if done_steps.iter().all(|(id, _)| *id != StepId::Defragment) {
             report.facts.retain(|(label, _)| *label != "size");
         }

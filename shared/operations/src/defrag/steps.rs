@@ -19,6 +19,7 @@ use crate::steps::{ClusterOperation as _, MoveLeader};
 
 /// How long the members may take to agree on a revision at which their hashes can be compared.
 const COMPARE_SECONDS: u32 = 10;
+/// How often [`test_writes`] writes to a large database, which may grow with each of its first commits.
 const TEST_WRITE_COUNT: u32 = 4;
 
 /// Discards old revisions, but only during a NOSPACE alarm. Normally the API server compacts,

@@ -14,7 +14,9 @@ use super::state::ReplacementState;
 use crate::member_files::forced::{DivergedFileSummary, read_file_summary, unreplicated_writes};
 
 impl ReplacementState {
-    /// Looks for writes that only this member has. Call it before its data is set aside.
+    /// Looks for writes that only this member has, before its data is set aside. The refusals read the
+    /// result from `file_summary` if its data may have diverged, or from `unreplicated_writes` if it was
+    /// removed.
     pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {
         // Only its files show whether a stopped member was restored from a later backup.
         let is_stopped_member =

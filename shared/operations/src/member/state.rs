@@ -125,7 +125,7 @@ impl ReplacementState {
         ClusterView::new(&self.observation)
     }
 
-    /// The target among the other members, without regard to its node or the options.
+    /// Divides the members into the target and the others, without regard to its node or the options.
     pub(crate) fn base_candidate(&self) -> Candidate<'_> {
         Candidate::new(self.view(), self.target.clone())
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The checks of the members' files, on their nodes or on copies on this machine.
+//! Lists and checks a member's database and log, for a recovery or before they are set aside. The check
+//! runs on the member's node if possible, and otherwise on copies on this machine.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,7 +25,8 @@ use super::workspace::Workspace;
 
 const COPIES_PREFIX: &str = ".recover-copies-";
 
-/// A private directory that is removed on drop or, after a kill, by the next recovery.
+/// A private local directory for copied files. It is removed on drop or, after a kill, by the next
+/// `create`.
 pub(crate) struct CopyDirectory {
     pub path: PathBuf,
     lock: Option<Lock>,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads the files of a member that has left the cluster, before an operation sets them aside.
+//! Looks in a member's files for writes that the cluster lacks, before `node` or `remove` sets them aside.
+//! The member may have run alone, been restored, or been dropped by `--force-new-cluster`.
 
 use std::rc::Rc;
 
@@ -110,9 +111,8 @@ async fn read_log(
     node: ReachedNode,
     copies: &CopyDirectory,
 ) -> Option<WalHistory> {
-    read_history(context, &open_workspace(&node).await?, copies)
-        .await
-        .ok()?
+    let workspace = open_workspace(&node).await?;
+    read_history(context, &workspace, copies).await.ok()?
 }
 
 /// Opens the files only for reading, so the timestamp that would name a scratch directory is left empty.

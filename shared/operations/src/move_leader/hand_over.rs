@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The step that transfers the leadership, and moves it back if that isolates a voter.
+//! The step that transfers the leadership to the *successor*, and moves it back if that isolates a voter.
 //!
 //! The checks cannot always prevent this, because etcd can report a link between two followers as
 //! connected although it drops every packet.
@@ -92,7 +92,8 @@ impl Step<LeaderMove> for HandOver {
         let confirmed = engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
             operation.observe(/* with_hashes */ false).await?;
             let is_overdue = self.successor_leads(operation) && began.elapsed() > FOLLOW_TIMEOUT;
-            Ok((!self.is_done(operation) && !is_overdue).then(|| problem.clone()))
+            let keeps_waiting = !self.is_done(operation) && !is_overdue;
+            Ok(keeps_waiting.then(|| problem.clone()))
         })
         .await;
         let Some(sentence) = self.move_back_if_isolated(operation).await? else {
@@ -126,7 +127,8 @@ impl HandOver {
         isolated.map(|voter| voter.label())
     }
 
-    /// Returns a sentence about the result, or `None` if the transfer isolated no voter.
+    /// If a voter is isolated, tries to give the leadership back to the previous leader, and describes the
+    /// result. Returns `None` if no voter is isolated.
     pub(super) async fn move_back_if_isolated(
         &self,
         operation: &mut LeaderMove,

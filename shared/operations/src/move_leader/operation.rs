@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Selects the new leader, and describes the plan and the result.
+//! The `move-leader` operation: selects the new leader (the *successor*), lists the steps and rolls back.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ impl LeaderMove {
             // Skip the lookup, so that the user learns of the lost quorum instead of an unknown name.
             Some(_) if view.quorum.healthy_voters == 0 => None,
             Some(name) => {
-                let located = target::find(&observation, name, false)?;
+                let located = target::find(&observation, name, /* is_node */ false)?;
                 let member = view
                     .member_of(&located.target)
                     .filter(|member| member.listed().is_some());
@@ -59,16 +59,15 @@ impl LeaderMove {
                 };
                 Some(member.ok_or_else(unlisted)?)
             }
+            // Keep the current leader if even the fastest follower has a much slower disk.
             None => match view.fastest_successor(|_| true) {
                 Some(follower) if view.is_slower_than_leader(follower) => view.current_leader(),
                 fastest => fastest,
             },
         };
+        let cluster_id = observation.cluster_id.map(|id| id.to_string());
         let run = Run {
-            cluster: observation
-                .cluster_id
-                .map(|id| id.to_string())
-                .unwrap_or_default(),
+            cluster: cluster_id.unwrap_or_default(),
             old_id: successor.map(MemberView::id),
             ..Run::new(Kind::MoveLeader, "move-leader")
         };
@@ -149,14 +148,11 @@ impl LeaderMove {
     }
 }
 
-/// Observes twice, because a disk may have become slow only recently. The second time compares the data.
+/// Samples the metrics twice, because a disk may have become slow only recently. Also compares the data.
 async fn observe_twice(cluster: &Cluster) -> Result<Observation, ShownError> {
     let first = cluster.observe_without_hashes().await?;
-    if first
-        .members
-        .iter()
-        .all(|member| member.metrics.value().is_none())
-    {
+    let has_metrics = first.members.iter().any(|m| m.metrics.value().is_some());
+    if !has_metrics {
         return cluster.observe_members(/* with_hashes */ true).await;
     }
     tokio::time::sleep(SAMPLE_INTERVAL).await;
@@ -244,6 +240,7 @@ impl Operation for LeaderMove {
         true
     }
 
+    /// Closes the run. The leadership is moved back only if the transfer has cut a voter off.
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
         let run = self.context.run();
         let mut result = None;
@@ -277,17 +274,14 @@ impl Operation for LeaderMove {
         let from = previous_leader.map_or_else(String::new, |leader| format!(" from \"{leader}\""));
         let next =
             "A later election can move it again, so also correct the cause if a member is slow.";
+        let schema = "kubectl-etcd/move-leader-report/v1";
         Ok(Report {
             warnings: self.unhealthy_voter_warnings(),
             subject: format!("the leadership{from} to \"{name}\""),
             result: "every healthy voter follows it".to_owned(),
             details: json!({ "leader": name, "previous_leader": previous_leader }),
             next: vec![next.to_owned()],
-            ..Report::new(
-                &self.context,
-                "kubectl-etcd/move-leader-report/v1",
-                Outcome::Moved,
-            )
+            ..Report::new(&self.context, schema, Outcome::Moved)
         })
     }
 }
@@ -309,16 +303,11 @@ impl ClusterOperation for LeaderMove {
     /// After a hash has timed out, more would only add load to a slow cluster. They are then requested
     /// only if the data differed, because that refusal would otherwise be lost.
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
-        self.has_hash_timed_out |= self
-            .observation
-            .members
-            .iter()
-            .filter_map(|member| member.hash_kv.error())
-            .any(|error| error.kind == ProbeErrorKind::NoAnswer);
-        let data_differs = self
-            .refusals()
-            .iter()
-            .any(|refusal| refusal.id == RefusalId::HashUnequal);
+        let members = self.observation.members.iter();
+        let mut hash_errors = members.filter_map(|member| member.hash_kv.error());
+        self.has_hash_timed_out |= hash_errors.any(|error| error.kind == ProbeErrorKind::NoAnswer);
+        let refusals = self.refusals();
+        let data_differs = refusals.iter().any(|r| r.id == RefusalId::HashUnequal);
         let with_hashes = with_hashes && (data_differs || !self.has_hash_timed_out);
         self.observation = self.context.observe(with_hashes).await?;
         Ok(())

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds backups on this machine and on the nodes, verifies them, and suggests the best one to
-//! restore.
+//! Finds and verifies backups here and on the nodes, so that a recovery without usable data can suggest
+//! one.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -182,6 +182,7 @@ impl Recovery {
         copy: &Path,
         refusal: &mut Refusal,
     ) {
+        // The distribution restores backups with its own procedure, so no `recover` command is offered.
         if refusal.id == RefusalId::NotOursToChange {
             refusal.remedy += " Restore it on that node, or copy it to the same path on another.";
             if let Some(distribution) = self.observation.distribution()
@@ -253,10 +254,9 @@ impl Recovery {
         if backup.node.is_some() {
             // `copy` exists if the download was an archive. The archive is then deleted, because those of
             // RKE1 hold private keys.
-            let moved = if copy.exists() {
-                fs::remove_file(&path)
-            } else {
-                fs::rename(&path, copy)
+            let moved = match copy.exists() {
+                true => fs::remove_file(&path),
+                false => fs::rename(&path, copy),
             };
             moved.map_err(local_error(&path))?;
         }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks the preconditions of a recovery, in the snapshot and on the nodes, before any change.
+//! Checks the preconditions of a recovery, in the snapshot and on the nodes, before any change. The *first
+//! member* restores the data and starts the new cluster. A member *rejoins* if it will be in that cluster.
 
 use base::human::human_bytes;
 use base::shell::quote;
@@ -47,27 +48,24 @@ impl Recovery {
 
     /// Refuses a snapshot from a newer minor release than that of the member that restores it.
     pub(crate) fn check_snapshot_version(&self) -> Result<(), Failure> {
-        let written_by = self.snapshot_summary.as_ref().and_then(|snapshot| {
+        let written_by: Option<Version> = self.snapshot_summary.as_ref().and_then(|snapshot| {
             let identity = snapshot.identity.as_ref()?;
             let version = identity.storage_version.as_ref();
             version.or(identity.cluster_version.as_ref())?.parse().ok()
         });
-        let versions = written_by.zip(self.first_member().version);
-        match versions.map(|(a, b): (Version, Version)| (a.minor_pair(), b.minor_pair())) {
-            Some((snapshot, member)) if snapshot > member => refuse(Refusal::new(
-                RefusalId::CannotRecoverHere,
-                format!(
-                    "the snapshot was taken on etcd {}.{}, but {} runs the older etcd {}.{}",
-                    snapshot.0,
-                    snapshot.1,
-                    self.first_member().name(),
-                    member.0,
-                    member.1
-                ),
-                "change the members to the snapshot's etcd version, or use an older snapshot",
-            )),
-            _ => Ok(()),
+        let Some((snapshot, installed)) = written_by.zip(self.first_member().version) else {
+            return Ok(());
+        };
+        if snapshot.minor_pair() <= installed.minor_pair() {
+            return Ok(());
         }
+        let name = self.first_member().name();
+        let sentence = format!(
+            "the snapshot was taken on etcd {}.{}, but {name} runs the older etcd {}.{}",
+            snapshot.major, snapshot.minor, installed.major, installed.minor
+        );
+        let remedy = "change the members to the snapshot's etcd version, or use an older snapshot";
+        refuse(Refusal::new(RefusalId::CannotRecoverHere, sentence, remedy))
     }
 
     /// Refuses if a member fails because of its node or settings, which a recovery does not change.

@@ -29,11 +29,12 @@ pub(crate) async fn read_server(
     let installation = node.installation.as_ref()?;
     let distribution = installation
         .distribution
-        .filter(|it| it.joins_automatically())?;
+        .filter(|distribution| distribution.joins_automatically())?;
     let unit = installation.unit.clone()?;
     let loaded_unit = Unit::list(machine, &[&unit]).await.ok()?.pop()?;
     let settings = RancherServer::load(machine, distribution, Some(&loaded_unit));
     let settings = settings.await.ok()?;
+    // Other servers join this one at its peer host, on the distribution's own port.
     let mut endpoint = Endpoint::parse(target.peer_urls.first()?, /* default_tls */ true).ok()?;
     (endpoint.tls, endpoint.port) = (true, settings.join_port());
     // The printed procedure writes this file to tell the server which other server to join.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads every member's files and turns the checks into the input of `diagnosis::recovery`.
+//! Reads every member's files for a recovery. The facts from them form a `Survey`, from which `diagnosis`
+//! derives the `Evidence`: which data can be restored (the *source*), and what that would lose.
 
 use base::error::ShownError;
 use base::human::human_bytes;
@@ -175,8 +176,7 @@ impl Recovery {
         self.survey_for(self.requested_source())
     }
 
-    /// Collects the facts about all members, with the member at index `requested` as the chosen
-    /// source.
+    /// Collects the facts about all members, with the member at index `requested` as the source.
     pub(super) fn survey_for(&self, requested: Option<usize>) -> Survey<'_> {
         let members = self.members.iter().map(|m| self.member_facts(m, requested));
         Survey {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Starts the new cluster and joins the other members with the steps of a replacement.
+//! The last steps of a recovery. The *first member*, which has the restored data, starts alone as the new
+//! cluster. The others then join it with the steps of a replacement. A `position` indexes `members`.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -249,6 +250,7 @@ impl Recovery {
         Ok(Endpoint::parse(url, /* default_tls */ true)?)
     }
 
+    /// Returns the member's container, manifest or unit, as it was saved before the member was stopped.
     pub(crate) fn definition(&self, position: usize) -> Result<MemberDefinition, ShownError> {
         let name = self.members[position].name();
         self.saved_definition(position)?

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Continues a recovery after a member of the new cluster was destroyed.
+//! Handles `resume --destroyed` for a recovery whose new cluster has started and then lost a machine.
 
 use std::time::{Duration, Instant};
 

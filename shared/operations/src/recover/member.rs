@@ -25,6 +25,7 @@ use crate::member_files::workspace::Workspace;
 
 #[derive(Default)]
 pub(crate) struct Member {
+    /// The part that is stored for `resume`.
     pub record: MemberRecord,
     /// The member's id in the newest member list.
     pub id: Option<MemberId>,
@@ -90,15 +91,11 @@ impl Member {
         };
         // With `is_node`, an unobserved member has no process instead of causing an error.
         let process = target::find(observation, url, /* is_node */ true)?.process;
-        let request = NodeRequest {
-            settings: recovery.context.cluster.settings(),
-            observation,
-            target: &record.target,
-            target_name: &record.target.name,
-            process: process.as_ref(),
-            aside_dir: None,
-            run_id: &recovery.context.lock_holder.run,
+        let resolved = target::ResolvedTarget {
+            target: record.target.clone(),
+            process: process.clone(),
         };
+        let request = crate::nodes::open_request(&recovery.context, observation, &resolved);
         let mut member = Self::default();
         member.connect(recovery, &request).await?;
         if let Some(node) = &member.node {

@@ -48,10 +48,9 @@ impl Recovery {
         // Opening the journal locks out any other process that runs this recovery. Do that first,
         // because opening a node would take over that process's node helpers.
         context.open_journal()?;
+        let members = record.members.clone();
         let mut recovery = Self::observe(context, record).await?;
-        recovery
-            .add_members(recovery.record.members.clone())
-            .await?;
+        recovery.add_members(members).await?;
         recovery.check_destroyed(destroyed)?;
         Ok(recovery)
     }
@@ -76,6 +75,7 @@ impl Recovery {
         })
     }
 
+    /// Opens the node of each member, and appends the member even if its node is unreachable.
     pub(crate) async fn add_members(
         &mut self,
         records: Vec<MemberRecord>,

@@ -24,6 +24,7 @@ use crate::member_files::files::state_if_sound;
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
     pub cluster_id: Option<ClusterId>,
+    /// What each member's files hold, in the order of `Recovery::members`.
     pub candidates: Vec<Candidate>,
     /// The data that is restored, in words.
     pub source: Option<String>,
@@ -73,6 +74,7 @@ impl Recovery {
         }
         let evidence = self.evidence()?;
         plan.candidates.clone_from(&evidence.candidates);
+        // The members' files can have different cluster ids. Prefer that of the member named by `--source`.
         let (candidates, requested) = (evidence.candidates.iter(), &self.record.choices.source);
         let requested = candidates
             .clone()

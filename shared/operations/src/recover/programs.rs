@@ -135,7 +135,7 @@ impl Program {
 }
 
 impl Programs {
-    /// Finds the restore tool for the member's node, and also etcd if a replay may be needed.
+    /// Finds the restore tool for the node that starts the new cluster, and etcd if a replay may be needed.
     pub async fn find(
         member: &Member,
         choices: &Choices,
@@ -254,6 +254,7 @@ async fn find_replay_etcd(
     if let Some(refusal) = too_old_refusal(member.name(), installed, needs.oldest_etcd) {
         return refuse(refusal);
     }
+    // The replay uses `--force-new-cluster`, with which some releases panic if the log adds a learner.
     let release_with_learner_fix = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
     let required_upgrade =
         |version| release_with_learner_fix(version).filter(|_| needs.replays_a_learner);
@@ -265,10 +266,8 @@ async fn find_replay_etcd(
             return isolate(program, workspace, needs.peers_use_tls).await;
         }
     }
-    let (name, wanted) = (
-        member.name(),
-        required_upgrade(installed).unwrap_or(installed),
-    );
+    let name = member.name();
+    let wanted = required_upgrade(installed).unwrap_or(installed);
     let sentence = if wanted == installed {
         format!("no etcd {installed} binary could be run on the node of {name} to replay the log")
     } else {

@@ -29,6 +29,7 @@ pub struct Choices {
     pub etcd_binary: Option<PathBuf>,
 }
 
+/// The progress of a recovery. The *source* is the database and log that it restores.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub choices: Choices,

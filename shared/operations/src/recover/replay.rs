@@ -95,6 +95,8 @@ impl Recovery {
     pub(super) async fn stage_for_replay(&self, source: Source) -> Result<u64, ShownError> {
         let workspace = self.recreate_scratch().await?;
         let applied_index = self.evidence()?.base(source).applied_index;
+        // `start` is the last point from which the log can be replayed without skipping what the base
+        // lacks.
         let parts = || {
             let owner = source.log?;
             let log = self.members[owner].files.log()?;

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Restores the source as a new data directory in the first member's scratch directory, and keeps a
-//! snapshot of it on this machine.
+//! Turns the data that a recovery chose (the *source*) into a new data directory, and keeps a snapshot of
+//! it on this machine. The work is done in a scratch directory on the node of the *first member*, which
+//! starts the new cluster. A database is *replayed* once a temporary etcd has applied the source's log to
+//! it.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -64,7 +64,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// Whether the first member is unreachable while all others still have their old data in place.
+    /// Whether the new cluster has only its first member, and that is unreachable. All other members that
+    /// this run has locked (those with a recorded `address`) must still have their old data in place.
     pub(crate) fn is_only_member_unreachable(&self) -> bool {
         let mut others = self.members.iter().filter(|member| {
             member.record.address.is_some() && member.name() != self.first_member().name()
@@ -97,12 +98,10 @@ impl Recovery {
             "{name}, the first member of the new cluster, is unreachable"
         ))
         .with_hint("Bring its node back, then resume.");
+        let context = &self.context;
         let (action, command) = match self.is_only_member_unreachable() {
-            true => (
-                "roll back and recover again",
-                self.context.rollback_command(),
-            ),
-            false => ("run", self.context.resume_command()),
+            true => ("roll back and recover again", context.rollback_command()),
+            false => ("run", context.resume_command()),
         };
         Err(error.with_hint(format!(
             "If that machine is permanently lost, {action}:\n  {command} --destroyed {}",
@@ -200,6 +199,7 @@ impl Recovery {
         if let Some(workspace) = &self.first_member().workspace {
             workspace.remove_scratch().await?;
         }
+        // Return to the first step, from which a resumed run starts over.
         self.record.step = StepId::Lock;
         self.save_record()?;
         Ok(self.refresh_nodes().await?)

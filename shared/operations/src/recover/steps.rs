@@ -34,7 +34,7 @@ impl Recovery {
             return self.prepare(&mut Plan::default()).await;
         }
         self.stop_old_members_again().await?;
-        // A removal needs a member of the new cluster that can be reached.
+        // Destroyed members can only be removed through a reachable member of the new cluster.
         if !self.is_only_member_unreachable() {
             self.remove_destroyed().await?;
         }
@@ -114,8 +114,7 @@ impl Recovery {
         self.choose_source(&self.evidence()?).map(drop)
     }
 
-    /// Replays, salvages or copies the source. Refuses if the loss is worse than the user has
-    /// accepted.
+    /// Replays, salvages or copies the source. Refuses if the loss is worse than the user has accepted.
     pub(super) async fn recover_data(&mut self) -> Result<(), Failure> {
         let mut evidence = self.evidence()?;
         let source = self.choose_source(&evidence)?;

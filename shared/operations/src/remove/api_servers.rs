@@ -26,6 +26,7 @@ pub(super) enum ApiClients {
         url: String,
         source: String,
     },
+    /// It is not the control-plane endpoint, but the user's kubeconfig names it.
     ThisKubeconfig,
     NoneFound,
 }
@@ -41,6 +42,7 @@ impl Removal {
     async fn find_api_clients(&self) -> Option<ApiClients> {
         let server = self.state.node.dependent_api_server?;
         let candidate = self.candidate();
+        // Collect every name and address of the member's node, to test whether a URL leads to it.
         let kube_node = candidate.member().and_then(|m| m.observed.node.clone());
         let mut node = NodeObservation {
             name: self.record.node.clone(),

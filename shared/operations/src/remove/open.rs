@@ -30,7 +30,7 @@ pub struct Request<'a> {
     pub is_prompted: bool,
 }
 
-/// `removal.json`, which describes the member after its entry is gone.
+/// `removal.json`, from which a resumed run knows the member after it has left etcd's member list.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Record {
     pub target: Target,
@@ -50,14 +50,10 @@ impl Record {
 impl Removal {
     /// Opens a new removal, or reopens the unfinished removal of the same member.
     pub async fn open(environment: Environment, request: Request<'_>) -> Result<Self, ShownError> {
-        let Request {
-            name,
-            destroyed,
-            is_prompted,
-        } = request;
+        let (name, destroyed) = (request.name, request.destroyed);
         let cluster = environment.cluster();
         let runs = environment.unfinished_runs(Kind::Remove)?;
-        let located = target::locate(&cluster, name, None, |_| None).await;
+        let located = target::locate(&cluster, name, /* unfinished */ None, |_| None).await;
         let is_same_member = |run: &&Run| match &located {
             Ok((observation, _, resolved)) => {
                 resolved.is_subject_of(run, name, observation.cluster_id)
@@ -69,6 +65,7 @@ impl Removal {
         }
         let (mut observation, _, resolved) = located?;
         check_destroyed(&observation, &resolved, name, destroyed)?;
+        // A learner or an unstarted member may have been added just now, so give it time to connect.
         if Candidate::new(ClusterView::new(&observation), resolved.target.clone()).is_joining() {
             tokio::time::sleep(JOIN_TIME).await;
             observation = cluster.observe_without_hashes().await?;
@@ -106,7 +103,8 @@ impl Removal {
             removal.state.compare_files(&removal.context, node).await;
         }
         removal.record.stops_member = removal.context.node.is_some();
-        if removal.machine == MachineAccess::Unreachable && (is_prompted || !destroyed.is_empty()) {
+        let is_loss_confirmed = request.is_prompted || !destroyed.is_empty();
+        if removal.machine == MachineAccess::Unreachable && is_loss_confirmed {
             removal.machine = MachineAccess::Destroyed;
         }
         removal.inspect_api_servers().await;

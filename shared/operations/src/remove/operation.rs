@@ -28,11 +28,13 @@ pub struct Removal {
     /// The latest observation. `state.node` is empty unless the node was reached.
     pub(super) state: ReplacementState,
     pub(super) record: Record,
+    /// Whether the member's node was reached, is unreachable, or was declared destroyed by the user.
     pub(super) machine: MachineAccess,
     /// False if the member's vote is needed for its own removal, as in a cluster of two.
     pub(super) stops_first: bool,
     /// Whether a node has Cluster API's files. They show that Cluster API manages the machines.
     pub(super) has_cluster_api: bool,
+    /// The container, manifest or unit that ran the member, once it is saved for a rollback.
     pub(super) definition: Option<MemberDefinition>,
     pub(super) snapshot_stamp: String,
     /// `None` if no API server's flags could be read.
@@ -97,9 +99,8 @@ impl Operation for Removal {
 
     fn checkpoint(&mut self, _: StepId) -> Result<(), ShownError> {
         if !self.context.has_begun() {
-            self.context
-                .journal()?
-                .save_json(Record::FILE, &self.record)?;
+            let journal = self.context.journal()?;
+            journal.save_json(Record::FILE, &self.record)?;
         }
         Ok(())
     }
@@ -177,9 +178,7 @@ impl ClusterOperation for Removal {
         if self.record.stops_member && self.machine == MachineAccess::Unreachable {
             blockers = vec![self.unreachable_node_refusal()];
         }
-        let has_ownership_refusal = blockers
-            .iter()
-            .any(|blocker| blocker.id == RefusalId::NotOursToChange);
+        let has_ownership_refusal = blockers.iter().any(|b| b.id == RefusalId::NotOursToChange);
         if self.has_cluster_api && !self.removals().is_empty() && !has_ownership_refusal {
             blockers.insert(0, cluster_api_refusal(None));
         }
@@ -228,6 +227,7 @@ impl MemberOperation for Removal {
         self.state.join_settings(&self.context.options)
     }
 
+    /// Whether somebody has added a new member in the place of the removed one. It must be left alone.
     fn runs_successor(&self) -> bool {
         let (entry, old_id) = (self.state.entry(), self.context.run().old_id);
         self.removals().is_empty() && entry.is_some_and(|entry| Some(entry.id) != old_id)

@@ -35,11 +35,9 @@ impl Removal {
                  confirming, you state that its machine is permanently gone."
             ));
         }
-        if self.machine != MachineAccess::Reached
-            && candidate
-                .survivors()
-                .all(|m| m.observed.metrics.value().is_none())
-        {
+        let mut survivors = candidate.survivors();
+        let lacks_metrics = survivors.all(|m| m.observed.metrics.value().is_none());
+        if self.machine != MachineAccess::Reached && lacks_metrics {
             notes.push("The members' metrics could not be read, so it is unknown whether one of them is still connected to it.".to_owned());
         }
         notes.extend(self.dependents_warning());

@@ -40,11 +40,8 @@ impl Step<Replacement> for Add {
     fn describe(&self, replacement: &Replacement) -> StepText {
         let (state, learner) = (&replacement.state, replacement.candidate().adds_learner());
         let (name, urls) = (&state.target.name, state.target.peer_urls.join(","));
-        let (role, flag) = if learner {
-            ("learner", "--learner ")
-        } else {
-            ("voter", "")
-        };
+        let role = if learner { "learner" } else { "voter" };
+        let flag = if learner { "--learner " } else { "" };
         let add = format!(
             "member add {} {flag}--peer-urls={}",
             quote(name),
@@ -99,6 +96,7 @@ impl Step<Replacement> for Recreate {
             state.node.runtime,
             RuntimeState::Running | RuntimeState::CrashLooping
         );
+        // `Stop` disabled the restarts, so this step is not done until the saved policy is back.
         let policy = definition.as_ref().map(|saved| &saved.restart_policy);
         let has_original_policy = policy.is_none_or(|policy| *policy == state.node.restart_policy);
         state.runs_successor() && is_started && has_original_policy

@@ -219,6 +219,7 @@ impl Replacement {
             run.member.clone_from(&state.target.name);
             let cluster_id = state.observation.cluster_id.map(|id| id.to_string());
             run.cluster = cluster_id.unwrap_or_default();
+            // A rejoin is marked as unfinished from the start, and has no old member to remove.
             run.old_id = state
                 .id_to_remove()
                 .filter(|_| state.unfinished_run.is_none());
@@ -391,7 +392,7 @@ fn update_run(
     Ok(stored.or_else(|| saved_on_node(state.node.record.as_ref(), &run.run, run.old_id)))
 }
 
-/// Whether a run in `cluster` can belong to the cluster that answers.
+/// Whether a run's `cluster` id is that of the cluster that answers. Also true if none answers.
 fn matches_cluster(cluster: &str, answering: Option<ClusterId>) -> bool {
     answering.is_none_or(|answering| answering.to_string() == cluster)
 }
@@ -402,7 +403,7 @@ fn check_same_cluster(
     answering: Option<ClusterId>,
 ) -> Result<(), ShownError> {
     match answering {
-        Some(answering) if !matches_cluster(cluster, Some(answering)) => Err(ShownError::usage(format!(
+        Some(answering) if answering.to_string() != cluster => Err(ShownError::usage(format!(
             "the unfinished replacement of \"{member}\" belongs to cluster {cluster}, but cluster {answering} was reached"
         ))
         .with_hint("pass the access flags with which the replacement was started")
@@ -438,10 +439,9 @@ fn rescue_hint(run: &Run, is_listed: bool) -> Option<String> {
     // The scripts exist only if this machine has the run's journal, with a saved definition.
     run.last_at?;
     load_definition(&run.folder).ok()??;
-    let script = if is_listed {
-        RESCUE_BEFORE
-    } else {
-        RESCUE_AFTER
+    let script = match is_listed {
+        true => RESCUE_BEFORE,
+        false => RESCUE_AFTER,
     };
     Some(format!(
         "its settings are kept: run \"{}\" on its node to re-create it, then resume",

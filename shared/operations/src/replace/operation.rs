@@ -33,11 +33,11 @@ pub struct Replacement {
     pub(super) definition: Option<MemberDefinition>,
     /// Whether the member joins a recovered cluster, so that it must never run its old settings again.
     pub(super) is_rejoin: bool,
+    /// The timestamp in the name of the snapshot that this process takes.
     pub(super) snapshot_stamp: String,
-    /// The other members when this process began.
+    /// The ids and names of the other members when this process began.
     pub(super) others: Vec<(MemberId, String)>,
-    /// The API server's readiness at the end, as a sentence. It is an error if the server is not
-    /// ready.
+    /// A sentence about the API server after the last step: `Ok` if it is ready, `Err` if not.
     pub(super) api_server_status: Option<Result<String, String>>,
 }
 

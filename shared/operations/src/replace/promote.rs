@@ -32,8 +32,7 @@ pub struct Promotion {
 }
 
 impl Promotion {
-    /// Returns a healthy member's unfinished promotion, or a new run if it awaits promotion.
-    /// Returns `None` if there is nothing to promote.
+    /// Returns a healthy member's unfinished promotion, a new run if it awaits promotion, or else `None`.
     pub(crate) fn find_or_create_run(
         candidate: &Candidate<'_>,
         given_name: &str,
@@ -169,6 +168,7 @@ impl Operation for Promotion {
         Ok((outcome, sentence))
     }
 
+    /// Closes the run. If `Verify` refused, the promotion has already happened and stays.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
         Ok(Some(match self.is_voter() {
             true => Outcome::Promoted,

@@ -42,18 +42,17 @@ impl Replacement {
                 format_tolerance(after)
             ),
         ));
-        let id = candidate
-            .removes
-            .map_or_else(String::new, |id| format!(" ({id})"));
-        if candidate
-            .removes
-            .is_some_and(|id| candidate.view.has_wrong_data(id))
-        {
+        let old_id = candidate.removes;
+        let id = old_id.map_or_else(String::new, |id| format!(" ({id})"));
+        if old_id.is_some_and(|id| candidate.view.has_wrong_data(id)) {
             let loss =
                 format!("any writes that only {name} has; its old data is set aside, not deleted");
             facts.push(("loses", loss));
         }
-        let cluster_api = state.observation.has_cluster_api();
+        let mut notes = node.notes.clone();
+        if state.observation.has_cluster_api() {
+            notes.push(CLUSTER_API_WARNING.to_owned());
+        }
         let (entry, process) = (state.entry_state(), state.process_state());
         Summary {
             schema: "kubectl-etcd/replace-plan/v1",
@@ -66,7 +65,7 @@ impl Replacement {
             facts,
             details: json!({
                 "target": state.target,
-                "old_id": candidate.removes,
+                "old_id": old_id,
                 "place": node.place,
                 "entry": entry,
                 "process": process,
@@ -77,12 +76,7 @@ impl Replacement {
                 "removed_settings": join_settings.removed,
                 "tolerance": { "now": now, "meanwhile": during, "after": after },
             }),
-            notes: node
-                .notes
-                .iter()
-                .cloned()
-                .chain(cluster_api.then(|| CLUSTER_API_WARNING.to_owned()))
-                .collect(),
+            notes,
             refusals: self.refusals(),
             ..Summary::default()
         }
@@ -111,11 +105,8 @@ impl Replacement {
     /// Reports the new member, the place of the old data, and the members that still need repair.
     pub(super) fn describe_result(&self) -> Report {
         let (state, options, run) = (&self.state, &self.context.options, self.context.run());
-        let mut report = Report::new(
-            &self.context,
-            "kubectl-etcd/replace-report/v1",
-            Outcome::Replaced,
-        );
+        let schema = "kubectl-etcd/replace-report/v1";
+        let mut report = Report::new(&self.context, schema, Outcome::Replaced);
         // A member is broken if it is unhealthy, lost its files, or was removed by `--also-remove`.
         let mut healthy = state.survivors();
         healthy.retain(|member| member.displaced_database().is_none());

@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Undoes a replacement, after a refusal or for `rollback`. While the old member is still listed,
-//! its process is restored from its saved definition. Later, the new member can only be withdrawn.
+//! Undoes a replacement, when a step is refused or the user runs `rollback`.
+//!
+//! A replacement saves the member's *definition* (its container, manifest or unit), stops it, removes it
+//! from etcd's member list, renames its data (`SetAside`), and adds a new member. Until the removal, the
+//! old member can be *restored* from that definition. Afterwards, the new one can only be *withdrawn*:
+//! stopped and removed.
 
 use diagnosis::model::{Refusal, RefusalId};
 use engine::journal::Outcome;
@@ -15,19 +19,21 @@ impl Replacement {
         self.context.run().furthest >= Some(step)
     }
 
-    /// Whether the old member is still listed or, if there was none to remove, its data is untouched.
+    /// Whether the old member is still listed. A run without an `old_id` had no started member to remove,
+    /// so it can be undone until it renames the data.
     fn can_restore_old_member(&self) -> bool {
         let is_data_in_place = !self.has_begun_step(StepId::SetAside);
         let Some(old_id) = self.context.run().old_id else {
             return is_data_in_place;
         };
-        // An unconfirmed list may be older than the removal. The old process would then start with
-        // an empty data directory.
+        // A list that no quorum confirmed may be older than the removal. Trust it only while the data is in
+        // place, because the old process would otherwise start with an empty data directory.
         let observation = &self.state.observation;
         (observation.has_current_list() || is_data_in_place)
             && observation.listed().any(|(entry, _)| entry.id == old_id)
     }
 
+    /// Puts the saved definition back. If none was saved, the run has not stopped the member yet.
     async fn restore_old_process(&mut self) -> Result<(), Failure> {
         self.context.check_lock_not_lost().await?;
         let Some(definition) = &self.definition else {
@@ -35,7 +41,7 @@ impl Replacement {
         };
         let is_healthy = self.state.target_health().is_some_and(|h| h.is_healthy());
         match self.node.restore(definition).await {
-            // Somebody has re-created the member in the meantime.
+            // Somebody has re-created the member in the meantime, so the failure does no harm.
             Err(error) if is_healthy => {
                 let text = format!("the member is healthy and was left as it is: {error}");
                 self.context.warn(&text);
@@ -47,7 +53,8 @@ impl Replacement {
 
     /// Restores the old member after a refusal. Returns false if that is impossible or unsafe.
     pub(super) async fn restore_after_refusal(&mut self) -> Result<bool, Failure> {
-        // A rejoin is part of a recovery, whose members must never start with their old data.
+        // The member must stay stopped if it is joining a recovered cluster (`is_rejoin`), which its old
+        // data does not belong to, or if its data was deleted or moved while it ran (`restart_hazard`).
         if self.is_rejoin || self.restart_hazard().is_some() {
             return Ok(false);
         }
@@ -61,11 +68,10 @@ impl Replacement {
         if !self.can_restore_old_member() {
             return Ok(false);
         }
-        let lock = self.state.node.lock.as_ref();
-        // Without a saved definition or a lock file, this run has not changed the node.
-        if self.definition.is_some()
-            || lock.is_some_and(|lock| lock.run == self.context.lock_holder.run)
-        {
+        let lock_file = self.state.node.lock.as_ref();
+        let has_lock_file = lock_file.is_some_and(|lock| lock.run == self.context.lock_holder.run);
+        let has_changed_node = self.definition.is_some() || has_lock_file;
+        if has_changed_node {
             self.context.lock_for_rollback().await?;
             self.restore_old_process().await?;
         }
@@ -78,7 +84,7 @@ impl Replacement {
         self.observe_uncached(/* with_hashes */ true).await?;
         let name = self.state.target.name.clone();
         if self.can_restore_old_member() {
-            // `Withdrawn` is the outcome of any run that ends with the member stopped.
+            // The old member must stay stopped. `Withdrawn` covers every run that cannot be fully undone.
             if let Some(hazard) = self.restart_hazard() {
                 return Ok((Outcome::Withdrawn, format!("withdrawn: {hazard}")));
             }
@@ -106,6 +112,7 @@ impl Replacement {
             let message = "cannot roll back, because no quorum confirmed the member list";
             return Err(Failure::failed(message));
         }
+        // The old member is no longer listed, so an entry for this node is the new member's.
         let new_entry = self.state.entry().cloned();
         if new_entry.is_none() && !self.has_begun_step(StepId::Add) {
             let sentence =

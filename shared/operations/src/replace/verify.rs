@@ -89,7 +89,7 @@ pub(crate) fn verification_error(
         .or_else(|| alarm_error(&state.view(), options))
 }
 
-/// Why the target is not a healthy voter with the same leader and data as the others.
+/// Why the new or promoted member is not a healthy voter with the same leader and data as the others.
 pub(crate) fn new_voter_error(candidate: &Candidate<'_>, options: &Options) -> Option<ShownError> {
     let fail = |message: String| Some(ShownError::failed(message));
     let (view, name) = (&candidate.view, &candidate.target.name);

@@ -99,11 +99,8 @@ pub(crate) trait MemberOperation: ClusterOperation {
 
     /// Why a rollback must leave the member stopped, if it must.
     fn restart_hazard(&self) -> Option<String> {
-        restart_hazard(
-            self.context(),
-            &self.context().run().member,
-            self.definition()?,
-        )
+        let context = self.context();
+        restart_hazard(context, &context.run().member, self.definition()?)
     }
 }
 

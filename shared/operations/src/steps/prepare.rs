@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps before a member is stopped, except for the snapshot.
+//! The steps with which operations begin: check, lock, move the leader and save the member's configuration.
 
 use std::rc::Rc;
 

@@ -25,6 +25,7 @@ const PART_DEADLINE: Duration = Duration::from_secs(120);
 /// etcd sends parts of 32 KiB, so at most 8 MiB wait for the disk.
 const QUEUED_PARTS: usize = 256;
 const MB: u64 = 1_000_000;
+/// The space that must remain free after the snapshot is written.
 const SPARE_BYTES: u64 = 16 * MB;
 
 /// Takes a snapshot of the most advanced healthy member.

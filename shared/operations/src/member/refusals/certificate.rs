@@ -37,10 +37,9 @@ fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Opt
     let has_separate_peer_ca = certificate.setting == "peer-cert-file"
         && settings.get("peer-trusted-ca-file") != settings.get("trusted-ca-file");
     let survivor = state.most_advanced()?.observed;
-    let tls = if has_separate_peer_ca {
-        &survivor.peer_tls
-    } else {
-        &survivor.client_tls
+    let tls = match has_separate_peer_ca {
+        true => &survivor.peer_tls,
+        false => &survivor.client_tls,
     };
     // The CA in use may be the wrong one. Trust it only if it verified a healthy member's port.
     tls.value()?.verified.as_ref().ok()?;

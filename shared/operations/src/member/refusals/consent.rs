@@ -92,6 +92,7 @@ pub(super) fn with_choices(
     };
     let name = quote(&state.target.name);
     let consent_command = options.command_with_flags(&format!("{verb} {name} {flag}"));
+    // The new member would be the second voter, which halts the cluster until it has started.
     if refusal.id == RefusalId::VoterBesideOne {
         let remedy = format!(
             "{} Or add a learner now, although etcd may not store its promotion:",
@@ -99,11 +100,12 @@ pub(super) fn with_choices(
         );
         return Refusal { remedy, ..refusal }.with_commands([consent_command]);
     }
+    // A systemd service may manage the container. The only choice is to continue anyway.
     if refusal.id == RefusalId::HeldByAService {
         return refusal.with_commands([consent_command]);
     }
-    // Only `MoreDataThanHere` remains. If `NotTheMember` applies too, `consent_command` would still
-    // be refused, so offer only a recovery.
+    // The remaining case is that the member has data which the cluster lacks. If that data also seems to be
+    // another member's, `consent_command` would still be refused, so offer only a recovery.
     let mismatch = super::target::check(state, &state.candidate(options));
     if mismatch.is_some_and(|other| other.id == RefusalId::NotTheMember) {
         let remedy = "Clients may have been told that those writes succeeded. Before you rename that data, check whether a recovery can keep it:".to_owned();
@@ -111,9 +113,8 @@ pub(super) fn with_choices(
         let command = state.view().recover_command_with(&flags);
         return Refusal { remedy, ..refusal }.with_commands([command]);
     }
-    let recover = state
-        .view()
-        .recover_command_with(&format!(" --source {name}"));
+    let flags = format!(" --source {name}");
+    let recover = state.view().recover_command_with(&flags);
     refusal.with_choices([
         Choice::new(
             format!("Keep the data of the running cluster, and set that of {name} aside."),

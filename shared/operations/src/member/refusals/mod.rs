@@ -48,6 +48,7 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
         }
     }
     for refusal in &mut all_refusals {
+        // The command that unpauses etcd depends on its runtime, which only the node's view knows.
         if refusal.id == RefusalId::ProcessPaused && refusal.commands.is_empty() {
             refusal.commands = vec![state.node.terms.unpause_command.clone()];
         }

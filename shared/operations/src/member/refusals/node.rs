@@ -108,6 +108,7 @@ pub(super) fn check_disk_space(state: &ReplacementState) -> Option<Refusal> {
         };
         Some(Refusal::new(RefusalId::NoRoom, sentence, remedy))
     };
+    // With `--aside-dir` (`data.aside`), the old data moves to another disk and frees its space.
     let old_wal_is_moved_away = data.wal_present && data.aside.is_some();
     if let Some(free) = data.wal_free_bytes
         && free < WAL_BYTES
