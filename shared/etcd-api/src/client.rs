@@ -430,12 +430,12 @@ impl EtcdClient {
 }
 
 fn convert_header(header: Option<wire::Header>) -> ResponseHeader {
-    let h = header.unwrap_or_default();
+    let header = header.unwrap_or_default();
     ResponseHeader {
-        cluster_id: ClusterId(h.cluster_id),
-        member_id: MemberId(h.member_id),
-        revision: h.revision,
-        raft_term: h.raft_term,
+        cluster_id: ClusterId(header.cluster_id),
+        member_id: MemberId(header.member_id),
+        revision: header.revision,
+        raft_term: header.raft_term,
     }
 }
 

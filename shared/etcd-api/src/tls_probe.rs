@@ -53,7 +53,7 @@ impl TlsProbe {
             .with_tls(Arc::new(config))
             .open_stream(endpoint, /* h2 */ false)
             .await;
-        let recorded = recorder.recorded.lock().ok().and_then(|mut it| it.take());
+        let recorded = recorder.recorded.lock().ok().and_then(|mut slot| slot.take());
         let facts = match (recorded, &stream) {
             (Some(observation), _) => Ok(observation),
             (None, Err(error)) => Err(error.clone()),

@@ -11,7 +11,7 @@ use diagnosis::model::{
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
 use super::EndpointProbes;
-use super::owners::{MemberToMatch, client_endpoints, peer_endpoints, take_member_processes};
+use super::process_match::{MemberToMatch, client_endpoints, peer_endpoints, take_member_processes};
 use super::reference_list::ReferenceList;
 
 /// A peer endpoint and the result of its TLS handshake.
@@ -110,14 +110,14 @@ fn take_member_answers(
         .or_else(|| remove_first(probes, |result| has_id_of(member, result)));
         answers.push(answer);
     }
-    for ((member, slot), member_urls) in list.members.iter().zip(&mut answers).zip(endpoints) {
-        if slot.is_none() {
-            *slot = remove_first(probes, |result| has_address(member_urls, &result.endpoint))
+    for ((member, answer_slot), member_urls) in list.members.iter().zip(&mut answers).zip(endpoints) {
+        if answer_slot.is_none() {
+            *answer_slot = remove_first(probes, |result| has_address(member_urls, &result.endpoint))
                 .or_else(|| {
                     // A server that responds on another port of the host is not this member.
                     remove_first(probes, |result| {
                         result.header().is_none()
-                            && same_host(member, member_urls, &result.endpoint)
+                            && is_on_host_of(member, member_urls, &result.endpoint)
                     })
                 });
         }
@@ -275,7 +275,7 @@ fn has_address(client_urls: &[Endpoint], endpoint: &Endpoint) -> bool {
         .any(|e| e.host == endpoint.host && e.port == endpoint.port)
 }
 
-fn same_host(member: &ListedMember, client_urls: &[Endpoint], endpoint: &Endpoint) -> bool {
+fn is_on_host_of(member: &ListedMember, client_urls: &[Endpoint], endpoint: &Endpoint) -> bool {
     !is_loopback_or_wildcard(&endpoint.host)
         && peer_endpoints(member)
             .iter()

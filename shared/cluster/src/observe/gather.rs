@@ -21,13 +21,13 @@ use tokio::time::Instant;
 
 use super::assign::{PeerTls, assign, endpoints_by_member};
 use super::http_listener::HttpListeners;
-use super::owners::peer_endpoints;
+use super::process_match::peer_endpoints;
 use super::recheck::{self, RecheckReason};
 use super::{
     EndpointProbes, FirstResponse, Prober, SampleCache, named, neighbours, peer_traffic,
     reference_list,
 };
-use crate::access::nodes::message_with_place;
+use crate::access::nodes::message_with_source;
 use crate::access::{Access, SourceResult};
 
 /// How long to wait for more answers after the first before choosing the revision for HashKV. A
@@ -100,7 +100,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         &list,
         collector.probes,
         collector.processes,
-        &collector.peers,
+        &collector.peer_handshakes,
         collector.kubernetes.as_ref(),
         &expected.named.endpoints,
     );
@@ -174,7 +174,7 @@ struct Collector {
     wants_hashes: bool,
     tasks: JoinSet<TaskResult>,
     /// The client and peer endpoints whose probes have started.
-    started: HashSet<String>,
+    probed_addresses: HashSet<String>,
     /// The number of endpoints whose gRPC calls have not finished.
     pending: usize,
     /// The endpoints whose gRPC calls have succeeded or failed.
@@ -189,7 +189,7 @@ struct Collector {
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
     /// Whether the endpoints come from processes, so that a late process can add more.
     probes_process_endpoints: bool,
-    peers: Vec<PeerTls>,
+    peer_handshakes: Vec<PeerTls>,
     processes: Vec<ProcessObservation>,
     kubernetes: Option<KubernetesObservation>,
     notes: Vec<String>,
@@ -204,7 +204,7 @@ impl Collector {
             prober: Prober::new(access)?,
             wants_hashes: !options.without_hash,
             tasks: JoinSet::new(),
-            started: HashSet::new(),
+            probed_addresses: HashSet::new(),
             pending: 0,
             responses: Vec::new(),
             response_sender,
@@ -215,7 +215,7 @@ impl Collector {
             hash_revisions: None,
             probes_process_endpoints: matches!(access.report.via, Via::Docker | Via::Ssh)
                 && !options.only_known,
-            peers: Vec::new(),
+            peer_handshakes: Vec::new(),
             processes: Vec::new(),
             kubernetes: None,
             notes: access.report.notes.clone(),
@@ -267,10 +267,10 @@ impl Collector {
                 }
             };
             tokio::select! {
-                Some(done) = self.tasks.join_next() => {
+                Some(finished) = self.tasks.join_next() => {
                     // Tasks are never aborted, and a panic ends the program (`error::report_panics`).
-                    if let Ok(done) = done {
-                        self.record_result(done);
+                    if let Ok(finished) = finished {
+                        self.record_result(finished);
                     }
                 }
                 Some(response) = self.response_receiver.recv() => self.record_response(response),
@@ -288,7 +288,7 @@ impl Collector {
     }
 
     fn probe(&mut self, endpoint: Endpoint) {
-        if self.started.insert(endpoint.authority()) {
+        if self.probed_addresses.insert(endpoint.authority()) {
             let prober = self.prober.clone();
             self.pending += 1;
             let response_sender = self.response_sender.clone();
@@ -313,7 +313,7 @@ impl Collector {
     fn probe_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
         let is_started = endpoints
             .iter()
-            .any(|e| self.started.contains(&e.authority()));
+            .any(|e| self.probed_addresses.contains(&e.authority()));
         if !is_started && let Some(first) = endpoints.into_iter().next() {
             self.probe(first);
         }
@@ -321,7 +321,7 @@ impl Collector {
             if !self.prober.reaches_peers {
                 break;
             }
-            if peer.tls && self.started.insert(format!("peer {}", peer.authority())) {
+            if peer.tls && self.probed_addresses.insert(format!("peer {}", peer.authority())) {
                 let prober = self.prober.clone();
                 self.tasks.spawn(async move {
                     let probe = prober.probe_tls(&peer).await;
@@ -348,10 +348,10 @@ impl Collector {
         self.responses.push(response);
     }
 
-    fn record_result(&mut self, done: TaskResult) {
-        match done {
+    fn record_result(&mut self, finished: TaskResult) {
+        match finished {
             TaskResult::EndpointProbes(probes) => self.probes.push(*probes),
-            TaskResult::Peer(peer) => self.peers.push(peer),
+            TaskResult::Peer(peer) => self.peer_handshakes.push(peer),
             TaskResult::Hash(endpoint, hash) => self.hashes.push((endpoint, hash)),
         }
     }
@@ -389,13 +389,13 @@ impl Collector {
 
     fn record_kubernetes(&mut self, result: Option<SourceResult<KubernetesObservation>>) {
         match result {
-            Some(SourceResult::Found(found)) => {
-                self.notes.extend(found.notes.iter().cloned());
-                self.kubernetes = Some(found);
+            Some(SourceResult::Found(observed)) => {
+                self.notes.extend(observed.notes.iter().cloned());
+                self.kubernetes = Some(observed);
             }
-            Some(SourceResult::Missing { place, error }) => {
+            Some(SourceResult::Missing { source_url, error }) => {
                 self.kubernetes = Some(KubernetesObservation {
-                    server: place,
+                    server: source_url,
                     reachable: Some(Err(error.message().to_owned())),
                     ..KubernetesObservation::default()
                 });
@@ -416,10 +416,10 @@ impl Collector {
                 }
                 self.processes.push(process);
             }
-            SourceResult::Missing { place, error } => {
-                let note = message_with_place(&place, &error);
+            SourceResult::Missing { source_url, error } => {
+                let note = message_with_source(&source_url, &error);
                 self.notes.push(note.clone());
-                self.without_process.push((place, note));
+                self.without_process.push((source_url, note));
             }
         }
     }

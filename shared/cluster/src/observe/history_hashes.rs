@@ -17,17 +17,17 @@ pub(super) async fn add(
     responses: &[Arc<FirstResponse>],
 ) {
     for (endpoint, revision) in ClusterView::new(observation).hashes_to_request() {
-        let connection = responses
+        let response = responses
             .iter()
             .find(|response| response.endpoint.to_string() == endpoint);
         let mut members = observation.members.iter_mut();
         let member = members.find(|member| member.endpoint.as_ref() == Some(&endpoint));
-        let Some((connection, member)) = connection.zip(member) else {
+        let Some((response, member)) = response.zip(member) else {
             continue;
         };
         let hash = match member.hash_kv.value() {
             Some(known) if known.revision == revision => Some(*known),
-            _ => prober.hash(connection, revision).await.value().copied(),
+            _ => prober.hash(response, revision).await.value().copied(),
         };
         member.history_hashes.extend(hash);
     }

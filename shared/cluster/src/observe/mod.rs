@@ -14,7 +14,7 @@ mod named;
 mod neighbours;
 mod no_quorum;
 mod node_load;
-mod owners;
+mod process_match;
 mod peer_links;
 mod peer_traffic;
 mod pod_probe;

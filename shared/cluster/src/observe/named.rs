@@ -8,7 +8,7 @@
 use diagnosis::model::{Distribution, MemberObservation, Probe};
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
-use super::owners::peer_endpoints;
+use super::process_match::peer_endpoints;
 use crate::access::NamedNode;
 
 /// Returns an entry for each named node that shows no etcd process and matches no listed member.
@@ -25,7 +25,7 @@ pub(super) fn unmatched_nodes(
             .any(|member| runs_on(member, node, distribution))
     });
     let entry = |node: &NamedNode| {
-        let failure = failures.iter().find(|(place, _)| *place == node.address);
+        let failure = failures.iter().find(|(source_url, _)| *source_url == node.address);
         let reason = failure.map_or("no etcd process of this cluster was found", |(_, why)| why);
         MemberObservation {
             label: node.address.clone(),

@@ -185,7 +185,7 @@ impl Prober {
             notify(answers.first_response());
             answers
         };
-        let (grpc, http) = tokio::join!(grpc, self.http_until(&endpoint, no_quorum));
+        let (grpc, http) = tokio::join!(grpc, self.read_http_pages(&endpoint, no_quorum));
         let mut probes = EndpointProbes {
             http_health: http.health,
             http_readyz: http.readyz,
@@ -201,12 +201,12 @@ impl Prober {
     /// Reads `/metrics`, `/health` and `/readyz`.
     pub(super) async fn probe_http(&self, endpoint: &Endpoint) -> HttpAnswers {
         let (_sender, never_sent) = oneshot::channel();
-        self.http_until(endpoint, never_sent).await
+        self.read_http_pages(endpoint, never_sent).await
     }
 
     /// Reads the HTTP pages. If the gRPC probes find no quorum, they send the reason on
     /// `no_quorum`. `/readyz` needs a quorum, so it then fails at once instead of timing out.
-    async fn http_until(
+    async fn read_http_pages(
         &self,
         endpoint: &Endpoint,
         no_quorum: oneshot::Receiver<String>,

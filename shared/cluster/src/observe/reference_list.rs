@@ -9,7 +9,7 @@ use diagnosis::recovery::supersedes;
 use diagnosis::rules::{bootstrap_ids, parse_initial_cluster};
 
 use super::EndpointProbes;
-use super::owners::logged_identity;
+use super::process_match::logged_identity;
 use crate::access::ExpectedCluster;
 
 /// The member list with which all other observations are compared.
@@ -137,12 +137,12 @@ fn most_advanced_list(
     let is_confirmed = answers.iter().any(|answer| has_quorum(answer));
     answers.retain(|answer| !is_confirmed || has_quorum(answer));
     // The endpoint only breaks ties, so that the choice is repeatable.
-    let newest = answers.into_iter().max_by_key(|a| {
+    let most_advanced = answers.into_iter().max_by_key(|a| {
         let status = a.status.value();
         let applied = status.map(|s| (s.raft_term, s.raft_applied_index, s.raft_index));
         (applied, std::cmp::Reverse(a.endpoint.clone()))
     });
-    let (header, list) = newest?.member_list.value()?;
+    let (header, list) = most_advanced?.member_list.value()?;
     let member = list.iter().find(|m| m.id == header.member_id);
     let member = member.map_or_else(|| header.member_id.to_string(), ListedMember::label);
     Some(ReferenceList {
@@ -164,9 +164,9 @@ fn most_advanced_list(
 pub(crate) fn replaced_cluster_note(
     list: &ReferenceList,
     probes: &[EndpointProbes],
-    earlier: &ExpectedCluster,
+    expected: &ExpectedCluster,
 ) -> Option<String> {
-    let cached = &earlier.members;
+    let cached = &expected.members;
     let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
     let is_still_listed =
         |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);
@@ -176,10 +176,10 @@ pub(crate) fn replaced_cluster_note(
     let cluster_headers = headers.filter(|header| Some(header.cluster_id) == list.cluster_id);
     let revision = cluster_headers.map(|header| header.revision).max();
     // The revision shows that this cluster was recovered from the cached one, so the change was intended.
-    if revision.is_some_and(|revision| supersedes(revision, earlier.revision)) {
+    if revision.is_some_and(|revision| supersedes(revision, expected.revision)) {
         return None;
     }
-    let revision_decreased = revision < Some(earlier.revision);
+    let revision_decreased = revision < Some(expected.revision);
     let is_same_cluster = cached.iter().any(is_still_listed) && !revision_decreased;
     if !was_larger || !shares_address || is_same_cluster {
         return None;

@@ -70,7 +70,7 @@ pub(super) async fn find(
             .clone()
             .unwrap_or_else(|| format!("{data_dir}/member/wal"));
         if let (Some(wal_member_id), Some(expected_id)) =
-            (wal_owner(machine.as_ref(), &wal).await, candidate.member_id)
+            (wal_writer_id(machine.as_ref(), &wal).await, candidate.member_id)
             && wal_member_id != expected_id.0
         {
             return None;
@@ -130,7 +130,7 @@ async fn read_container_definition(machine: &Arc<dyn Machine>, id: &str) -> Opti
 }
 
 /// Reads the id of the member that wrote the WAL in this directory.
-async fn wal_owner(machine: &dyn Machine, directory: &str) -> Option<u64> {
+async fn wal_writer_id(machine: &dyn Machine, directory: &str) -> Option<u64> {
     let names = machine.list(directory).await.ok()?;
     let segment = names.iter().find(|name| name.ends_with(".wal"))?;
     let head = machine

@@ -59,7 +59,7 @@ pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptio
 async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidence> {
     let context = options.docker_context.as_deref();
     let search = find(candidate, &options.nodes, context, COPY_DEADLINE);
-    let (source, texts) = match timeout(READ_DEADLINE, search).await {
+    let (source, sentences) = match timeout(READ_DEADLINE, search).await {
         Ok(Some(DataLocation::Local { data_dir, wal_dir })) => {
             let mut source = format!("kubectl etcd-health db {}", data_dir.display());
             if let Some(wal_dir) = &wal_dir {
@@ -78,12 +78,12 @@ async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) 
             let path = format!("{}/member/snap/db", data_dir.trim_end_matches('/'));
             let source = format!("{path} in {} of {}", candidate.process.name, engine.host());
             let copied = timeout(COPY_DEADLINE, copy_file(&engine, &id, &path, limit)).await;
-            let texts = match copied {
+            let sentences = match copied {
                 Ok(Ok(file)) => read_copy(file).await,
                 Ok(Err(error)) => vec![format!("the database was not read: {error}")],
                 Err(_) => vec![timeout_message(COPY_DEADLINE)],
             };
-            (source, texts)
+            (source, sentences)
         }
         Ok(Some(DataLocation::Remote {
             machine,
@@ -91,13 +91,13 @@ async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) 
             data_dir,
         })) => {
             let read = read_remote(machine.as_ref(), &data_dir, &wal, options.copy_bytes).await;
-            let texts =
+            let sentences =
                 read.unwrap_or_else(|error| vec![format!("the database was not read: {error}")]);
-            (format!("{data_dir} on {}", machine.name()), texts)
+            (format!("{data_dir} on {}", machine.name()), sentences)
         }
         Ok(None) | Err(_) => return Vec::new(),
     };
-    let evidence = texts.into_iter().map(|text| Evidence {
+    let evidence = sentences.into_iter().map(|text| Evidence {
         source: source.clone(),
         text,
     });

@@ -25,7 +25,7 @@ pub(super) async fn count_keys(
     // The space in use caps the estimates below. If it is unknown, there is no cap.
     let used_bytes = report.file_bytes.unwrap_or(u64::MAX) - report.free_bytes.unwrap_or(0);
     let mut pager = Pager::new(member.page_limits(), used_bytes);
-    let (mut keys, mut is_retry) = (0, false);
+    let (mut key_count, mut is_retry) = (0, false);
     while let Some(page) = pager.next_page().cloned() {
         let response = match member.range(&page, /* revision */ None).await {
             // The page may have been too large, so retry once with fewer keys.
@@ -73,8 +73,8 @@ pub(super) async fn count_keys(
         let min_keys_in_range = sizes.len() as u64 + u64::from(response.more);
         let keys_in_range = response.count.unsigned_abs().max(min_keys_in_range);
         pager.advance(&sizes, keys_in_range, resource);
-        keys += sizes.len() as u64;
-        on_progress(keys);
+        key_count += sizes.len() as u64;
+        on_progress(key_count);
     }
     report.compact_revision = Some(compact_revision);
     Ok(())
@@ -154,10 +154,10 @@ pub(super) async fn count_writes(
         ));
     }
     // On a slow connection the watch falls behind, so its events cover only a part of the time.
-    let share = if end_revision > last_seen_revision {
+    let covered_share = if end_revision > last_seen_revision {
         (last_seen_revision - start_revision) as f64 / (end_revision - start_revision) as f64
     } else {
         1.0
     };
-    Ok(Some(began.elapsed().as_secs_f64() * share))
+    Ok(Some(began.elapsed().as_secs_f64() * covered_share))
 }

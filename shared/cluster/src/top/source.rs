@@ -33,9 +33,9 @@ pub fn read_cluster(
             settings.docker_origin,
             settings.ssh_origin,
         ];
-        let mut may_use_metrics = settings.via.is_none() && origins == [Origin::Unset; 3];
-        let error = match from_member(&settings, sample, progress, &mut may_use_metrics).await {
-            Err(error) if may_use_metrics && error.kind() != Kind::Usage => error,
+        let mut may_fall_back = settings.via.is_none() && origins == [Origin::Unset; 3];
+        let error = match from_member(&settings, sample, progress, &mut may_fall_back).await {
+            Err(error) if may_fall_back && error.kind() != Kind::Usage => error,
             result => return result,
         };
         match from_api_server(&settings, sample).await {
@@ -54,16 +54,16 @@ pub fn read_cluster(
     })
 }
 
-/// Scans one member. Clears `may_use_metrics` once a failure must not fall back to the API server.
+/// Scans one member. Clears `may_fall_back` once a failure must not fall back to the API server.
 async fn from_member(
     settings: &Settings,
     sample: Duration,
     progress: &dyn Fn(u64),
-    may_use_metrics: &mut bool,
+    may_fall_back: &mut bool,
 ) -> Result<Report, ShownError> {
     let access = open(settings.clone()).await?;
     // The etcd on this machine need not belong to the kubeconfig's cluster.
-    *may_use_metrics &= access.report.via != Via::Local;
+    *may_fall_back &= access.report.via != Via::Local;
     let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
     let options = ObserveOptions {
         without_hash: true,
@@ -77,7 +77,7 @@ async fn from_member(
     }
     let (endpoint, mut report) = choose_member(&observation)?;
     // etcd can be reached, so a later failure is an error, which the metrics would hide.
-    *may_use_metrics = false;
+    *may_fall_back = false;
     let member = match etcdctl {
         Some(etcdctl) => MemberReader::Etcdctl(etcdctl, endpoint),
         None => {

@@ -244,7 +244,7 @@ async fn read_certificate<'a>(
     while !client_certificate::is_confirmed(&candidates)
         && let Some((answer, pod)) = reads.next().await
     {
-        let place = format!("pod {}/{}", pod.namespace, pod.name);
+        let pod_label = format!("pod {}/{}", pod.namespace, pod.name);
         let why = match answer {
             Ok(tls) => {
                 candidates.push(tls);
@@ -253,7 +253,7 @@ async fn read_certificate<'a>(
             }
             Err(ReadError::NoShell) => {
                 let why = format!(
-                    "certificates were not checked, because the image of {place} has no shell; --ssh can check them"
+                    "certificates were not checked, because the image of {pod_label} has no shell; --ssh can check them"
                 );
                 let is_first_pod = pods
                     .iter()
@@ -265,9 +265,9 @@ async fn read_certificate<'a>(
                 }
                 why
             }
-            Err(ReadError::ExecFailed(why)) => format!("cannot run a command in {place}: {why}"),
+            Err(ReadError::ExecFailed(why)) => format!("cannot run a command in {pod_label}: {why}"),
             Err(ReadError::NoFiles) => {
-                format!("{place} has no client certificate in the usual locations")
+                format!("{pod_label} has no client certificate in the usual locations")
             }
             Err(ReadError::Refused(error)) => error.to_string(),
         };

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use super::Access;
 use super::kube_task::receiver_with;
 use super::opener::{Opener, ProcessReceiver};
-use crate::access::nodes::{SourceResult, message_with_place};
+use crate::access::nodes::{SourceResult, message_with_source};
 use crate::access::settings::{Origin, endpoints, override_tls};
 use crate::access::source::docker;
 
@@ -88,8 +88,8 @@ impl Opener {
         mut processes: ProcessReceiver,
     ) -> ShownError {
         while let Some(result) = processes.recv().await {
-            if let SourceResult::Missing { place, error: why } = result {
-                error = error.caused_by(message_with_place(&place, &why));
+            if let SourceResult::Missing { source_url, error: why } = result {
+                error = error.caused_by(message_with_source(&source_url, &why));
             }
         }
         let explicit_host = self.settings.docker_hosts.iter().find(|h| !h.is_pattern());

@@ -46,14 +46,14 @@ impl KubeTask {
         let result = tokio::spawn(async move {
             let target = Arc::new(login.log_in().await?);
             start_sender.send_replace(Some(Instant::now()));
-            let found = match observe_with_retries(&target, namespace.as_deref()).await {
+            let discovered = match observe_with_retries(&target, namespace.as_deref()).await {
                 Err(error) if error.is_transient() && is_up_without_etcd(&target).await => {
                     let server = target.server.clone();
                     return Err(KubeError::NoEtcd { server });
                 }
-                found => found?,
+                discovered => discovered?,
             };
-            Ok((target, found))
+            Ok((target, discovered))
         });
         Self {
             server,
@@ -118,12 +118,12 @@ impl KubeTask {
                 })
             });
             let _ = sender.send(match result {
-                Ok((_, found)) => SourceResult::Found(found.observation),
+                Ok((_, discovered)) => SourceResult::Found(discovered.observation),
                 Err(error) => {
                     let why = error.to_string();
                     let mut result = result_from_error(self.server, error);
-                    if let SourceResult::Found(found) = &mut result {
-                        found.notes.push(why);
+                    if let SourceResult::Found(discovered) = &mut result {
+                        discovered.notes.push(why);
                     }
                     result
                 }
@@ -146,7 +146,7 @@ pub(super) fn result_from_error(
         });
     }
     SourceResult::Missing {
-        place: server,
+        source_url: server,
         error: error.into(),
     }
 }

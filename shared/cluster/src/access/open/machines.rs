@@ -72,12 +72,12 @@ impl Opener {
         // are already known.
         let (config_sender, _) = mpsc::unbounded_channel();
         let seeds = node_survey.endpoints;
-        let named_engines = self.query_engines(&config_sender, /* nodes */ &[], &seeds)?;
-        let found = node_survey.processes.into_iter().map(SourceResult::Found);
-        let local_processes = found.chain(node_survey.engine_failure);
+        let engine_processes = self.query_engines(&config_sender, /* nodes */ &[], &seeds)?;
+        let surveyed = node_survey.processes.into_iter().map(SourceResult::Found);
+        let local_processes = surveyed.chain(node_survey.engine_failure);
         let distribution = installation.distribution;
-        let what = distribution.map_or("the etcd process", Distribution::name);
-        let source = format!("{what} on this machine ({})", installation.file);
+        let etcd_kind = distribution.map_or("the etcd process", Distribution::name);
+        let source = format!("{etcd_kind} on this machine ({})", installation.file);
         self.settings.nodes.set(vec![DiscoveredNode {
             machine: Ok(machine),
             names: advertised_names(&installation.config),
@@ -85,7 +85,7 @@ impl Opener {
             is_from_member_list: false,
         }]);
         let mut access = self.build_access(source, seeds, tls, /* cached */ None);
-        access.processes = named_engines.unwrap_or_else(|| receiver_with(local_processes));
+        access.processes = engine_processes.unwrap_or_else(|| receiver_with(local_processes));
         access.kubernetes = kubernetes;
         access.manifest_folders.extend(node_survey.manifest_folder);
         access.report.distribution = distribution;
@@ -133,18 +133,18 @@ impl Opener {
             (Vec::new(), Vec::new(), Vec::new());
         let (mut hosts, mut distribution) = (Vec::new(), None);
         for visit in visits {
-            let place = visit.destination.to_string();
+            let source_url = visit.destination.to_string();
             if visit.is_named {
-                let (address, names) = (place.clone(), visit.node.names.clone());
+                let (address, names) = (source_url.clone(), visit.node.names.clone());
                 self.named.nodes.push(NamedNode { address, names });
             }
             if let Err(error) = visit.node.machine {
-                process_results.push(SourceResult::Missing { place, error });
+                process_results.push(SourceResult::Missing { source_url, error });
             } else if let Some(node_survey) = visit.survey {
                 if node_survey.endpoints.is_empty() && node_survey.engine_failure.is_none() {
-                    let error = ShownError::unknown(format!("no etcd was found on {place}"))
+                    let error = ShownError::unknown(format!("no etcd was found on {source_url}"))
                         .with_hint("name a node that runs etcd, usually a control-plane node");
-                    process_results.push(SourceResult::Missing { place, error });
+                    process_results.push(SourceResult::Missing { source_url, error });
                 }
                 hosts.push(visit.destination.host);
                 distribution = distribution.or_else(|| visit.node.installation?.distribution);
@@ -165,8 +165,8 @@ impl Opener {
         if seeds.is_empty() {
             return Err(no_node_error(process_results));
         }
-        let what = distribution.map_or("etcd", Distribution::name);
-        let source = format!("{what} on {}", hosts.join(", "));
+        let etcd_kind = distribution.map_or("etcd", Distribution::name);
+        let source = format!("{etcd_kind} on {}", hosts.join(", "));
         let mut access = self.build_access(source, seeds, tls, known.cached);
         access.processes = receiver_with(process_results);
         access.kubernetes = known.kubernetes;

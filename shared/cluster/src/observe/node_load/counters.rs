@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use diagnosis::model::{CpuLimit, DeviceLoad, DiskWriter, NodeLoad};
 
-use super::places::{Cgroup, CounterPaths};
+use super::paths::{Cgroup, CounterPaths};
 
 const SECTOR_BYTES: f64 = 512.0;
 

@@ -3,7 +3,7 @@
 //! The kernel's figures for etcd and its node. Nothing is written to the node.
 
 mod counters;
-mod places;
+mod paths;
 mod read;
 
 pub(super) use read::measure;

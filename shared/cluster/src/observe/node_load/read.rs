@@ -8,7 +8,7 @@ use diagnosis::model::{MemberObservation, NodeLoad};
 use machine::Machine;
 
 use super::counters::{CounterInterval, Counters};
-use super::places::{CounterPaths, block_device_directory, cpu_groups, describe_process_owner};
+use super::paths::{CounterPaths, block_device_directory, cpu_groups, describe_process_owner};
 use crate::access::running_servers;
 
 /// Reads the counters twice, about `window` apart.

@@ -53,9 +53,9 @@ struct BatchCache {
     /// The revision, and `endpoint hashkv` at that revision.
     hashes: OnceCell<(i64, String)>,
     /// The endpoints that have used `status_and_health`. Their next probe must query them again.
-    served_endpoints: Mutex<HashSet<String>>,
+    already_probed: Mutex<HashSet<String>>,
     /// The probes that `start_probes` began, and whose answers have not been used.
-    started: Mutex<HashMap<Endpoint, JoinHandle<EtcdctlAnswers>>>,
+    early_probes: Mutex<HashMap<Endpoint, JoinHandle<EtcdctlAnswers>>>,
 }
 
 /// What etcdctl reports about one endpoint.
@@ -124,32 +124,32 @@ impl PodEtcdctl {
 
     /// Starts the first probe of every running member in the background.
     pub(crate) fn start_probes(&self) {
-        let Ok(mut started) = self.batch.started.lock() else {
+        let Ok(mut early_probes) = self.batch.early_probes.lock() else {
             return;
         };
         for endpoint in self.pods.iter().filter_map(first_endpoint) {
             let (etcdctl, key) = (self.clone(), endpoint.clone());
             let probe = tokio::spawn(async move { etcdctl.query_all(&endpoint).await });
-            started.insert(key, probe);
+            early_probes.insert(key, probe);
         }
     }
 
     pub(crate) fn cancel_probes(&self) {
-        if let Ok(mut started) = self.batch.started.lock() {
-            started.drain().for_each(|(_, probe)| probe.abort());
+        if let Ok(mut early_probes) = self.batch.early_probes.lock() {
+            early_probes.drain().for_each(|(_, probe)| probe.abort());
         }
     }
 
     /// Returns the answers of the probe that `start_probes` began, or else queries the endpoint.
     pub async fn probe(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
-        let started = self
+        let early_probes = self
             .batch
-            .started
+            .early_probes
             .lock()
             .ok()
             .and_then(|mut probes| probes.remove(endpoint));
-        if let Some(started) = started
-            && let Ok(answers) = started.await
+        if let Some(early_probes) = early_probes
+            && let Ok(answers) = early_probes.await
         {
             return answers;
         }
@@ -192,7 +192,7 @@ impl PodEtcdctl {
         let name = endpoint.to_string();
         let began = Instant::now();
         // For a healthy member, the batch answers all three, because a status lists the alarms.
-        if let Some(status) = self.healthy_status(&name).await
+        if let Some(status) = self.batched_status(&name).await
             && let Some(alarms) = alarms_from_status(&status)
         {
             let header = status.header;
@@ -213,11 +213,11 @@ impl PodEtcdctl {
 
     /// Returns the batched status if the member also passed `endpoint health`, a linearizable read.
     /// Later calls for the same endpoint return `None`, because the batch is stale by then.
-    async fn healthy_status(&self, name: &str) -> Option<Status> {
+    async fn batched_status(&self, name: &str) -> Option<Status> {
         let endpoints = self.batch_endpoints();
         let is_first_probe = self
             .batch
-            .served_endpoints
+            .already_probed
             .lock()
             .ok()?
             .insert(name.to_owned());

@@ -214,7 +214,7 @@ pub fn spawn(
         let configs = configs.clone();
         let processes = processes.clone();
         tokio::spawn(async move {
-            let place = target.engine.host().to_owned();
+            let source_url = target.engine.host().to_owned();
             // A busy node gets the engine's full timeouts, because its log may show the cause of the
             // failure. A silent node, whose etcd port cannot be reached, must not delay the report.
             let began = Instant::now();
@@ -223,12 +223,12 @@ pub fn spawn(
             // although ssh may work. So the engine always gets at least the dial timeout.
             let minimum_wait = tokio::time::sleep(options.dial_timeout);
             let host_is_silent = async {
-                tokio::join!(options.silent_hosts.wait_until_silent(&place), minimum_wait)
+                tokio::join!(options.silent_hosts.wait_until_silent(&source_url), minimum_wait)
             };
             let containers = tokio::select! {
                 result = listing => result,
                 _ = host_is_silent => Err(EngineError::TimedOut {
-                    host: place.clone(),
+                    host: source_url.clone(),
                     what: "the list of containers".to_owned(),
                     seconds: began.elapsed().as_secs(),
                 }),
@@ -239,7 +239,7 @@ pub fn spawn(
             });
             let error = match containers {
                 Ok((containers, others)) if containers.is_empty() => {
-                    let mut why = format!("{place} has no etcd container");
+                    let mut why = format!("{source_url} has no etcd container");
                     if !others.is_empty() {
                         why += &format!(" except for another etcd cluster ({})", others.join(", "));
                     }
@@ -255,7 +255,7 @@ pub fn spawn(
                 }
                 Err(error) => ShownError::from(error),
             };
-            let _ = processes.send(SourceResult::Missing { place, error });
+            let _ = processes.send(SourceResult::Missing { source_url, error });
         });
     }
 }

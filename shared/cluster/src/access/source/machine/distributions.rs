@@ -31,31 +31,31 @@ pub async fn find_installation(
 ) -> Option<Installation> {
     use Distribution::{Etcdadm, K3s, Kubespray, Rke2};
     // Over ssh every read is a round trip, so all are tried at once. The first match wins.
-    let known = join_all([
+    let detected = join_all([
         detect_kubeadm(machine).boxed(),
         detect_rancher(machine, Rke2, &["rke2-server.service"]).boxed(),
         detect_rancher(machine, K3s, &["k3s.service", "k3s-*.service"]).boxed(),
-        environment_file(machine, Some(Kubespray), "/etc/etcd.env").boxed(),
+        detect_env_file(machine, Some(Kubespray), "/etc/etcd.env").boxed(),
         detect_rke1(machine).boxed(),
-        environment_file(machine, Some(Etcdadm), "/etc/etcd/etcd.env").boxed(),
+        detect_env_file(machine, Some(Etcdadm), "/etc/etcd/etcd.env").boxed(),
         detect_canonical(machine).boxed(),
         detect_k0s(machine).boxed(),
     ]);
-    let known = known.await.into_iter().flatten().next();
+    let detected = detected.await.into_iter().flatten().next();
     // kubespray and etcdadm run etcd as a plain systemd service, whose unit is still to be found.
-    let may_be_service = match &known {
-        Some(known) => matches!(known.distribution, Some(Kubespray | Etcdadm)),
+    let may_be_service = match &detected {
+        Some(detected) => matches!(detected.distribution, Some(Kubespray | Etcdadm)),
         None => search != InstallationSearch::Distributions,
     };
     if !may_be_service {
-        return known;
+        return detected;
     }
     let (running, debian, rpm) = tokio::join!(
         from_running_process(machine, search),
-        environment_file(machine, /* distribution */ None, "/etc/default/etcd"),
-        environment_file(machine, /* distribution */ None, "/etc/etcd/etcd.conf"),
+        detect_env_file(machine, /* distribution */ None, "/etc/default/etcd"),
+        detect_env_file(machine, /* distribution */ None, "/etc/etcd/etcd.conf"),
     );
-    with_systemd_unit(machine, known.or(running).or(debian).or(rpm)).await
+    with_systemd_unit(machine, detected.or(running).or(debian).or(rpm)).await
 }
 
 /// Adds the systemd unit to an installation that was found, or finds an installation from its unit.
@@ -78,7 +78,7 @@ async fn with_systemd_unit(
         let is_only_evidence = installation.is_none() && unit.get("ActiveState") != "inactive";
         let is_configured = service.config.get("initial-advertise-peer-urls").is_some();
         let is_same_cluster =
-            |found: &Installation| may_share_cluster(&found.config, &service.config);
+            |etcd: &Installation| may_share_cluster(&etcd.config, &service.config);
         (is_only_evidence || is_configured) && installation.as_ref().is_none_or(is_same_cluster)
     });
     // Running units come first, and then enabled ones.
@@ -184,7 +184,7 @@ async fn detect_rancher(
 }
 
 /// Detects an etcd whose `ETCD_*` variables are in `file`.
-async fn environment_file(
+async fn detect_env_file(
     machine: &dyn Machine,
     distribution: Option<Distribution>,
     file: &str,
@@ -210,14 +210,14 @@ async fn environment_file(
 async fn detect_rke1(machine: &dyn Machine) -> Option<Installation> {
     let directory = "/etc/kubernetes/ssl";
     let names = machine.list(directory).await.ok()?;
-    let dashed = names
+    let dashed_ip = names
         .iter()
         .filter_map(|name| name.strip_prefix("kube-etcd-")?.strip_suffix("-key.pem"))
-        .find(|dashed| names.contains(&format!("kube-etcd-{dashed}.pem")))?;
-    let address = dashed.replace('-', ".");
+        .find(|dashed_ip| names.contains(&format!("kube-etcd-{dashed_ip}.pem")))?;
+    let address = dashed_ip.replace('-', ".");
     let url = format!("--advertise-client-urls=https://{address}:2379");
-    let file = format!("{directory}/kube-etcd-{dashed}.pem");
-    let key = format!("{directory}/kube-etcd-{dashed}-key.pem");
+    let file = format!("{directory}/kube-etcd-{dashed_ip}.pem");
+    let key = format!("{directory}/kube-etcd-{dashed_ip}-key.pem");
     Some(Installation {
         unit_files: Vec::new(),
         distribution: Some(Distribution::Rke1),

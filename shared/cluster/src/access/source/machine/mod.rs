@@ -4,7 +4,7 @@
 
 mod disk_usage;
 mod distributions;
-mod evidence;
+mod process_state;
 mod host;
 mod kubelet;
 pub mod logs;

@@ -15,7 +15,7 @@ use super::process::read_server;
 /// The kernel appends this to the path of a file that was deleted.
 const DELETED: &str = " (deleted)";
 /// The time allowed for etcd to rename a snapshot from the leader over its database and map it.
-const SWAP_TIME: Duration = Duration::from_millis(500);
+const SNAPSHOT_INSTALL_TIME: Duration = Duration::from_millis(500);
 
 pub(super) struct Displaced {
     config: EtcdConfig,
@@ -35,26 +35,26 @@ impl Displaced {
 /// Checks every etcd process. Whatever cannot be read counts as being in place.
 pub(super) async fn find_displaced(machine: &dyn Machine) -> Vec<Displaced> {
     let ids = machine.process_ids(&["etcd"]).await.unwrap_or_default();
-    let found = join_all(ids.into_iter().map(|pid| check_process(machine, pid))).await;
-    found.into_iter().flatten().collect()
+    let checks = join_all(ids.into_iter().map(|pid| check_process(machine, pid))).await;
+    checks.into_iter().flatten().collect()
 }
 
 /// Returns the process's database if it is displaced. `None` if it is in place or unreadable.
 async fn check_process(machine: &dyn Machine, pid: u32) -> Option<Displaced> {
-    let file = format!("/proc/{pid}/maps");
-    let (server, maps) = tokio::join!(read_server(machine, pid), machine.read_text(&file));
+    let maps_file = format!("/proc/{pid}/maps");
+    let (server, maps) = tokio::join!(read_server(machine, pid), machine.read_text(&maps_file));
     let (config, maps) = (server?.config, maps.ok()?);
     let path = mapped_database(&maps)?.to_owned();
     if !path.ends_with(DELETED) && !was_renamed(machine, pid, &config, &path).await? {
         return None;
     }
     // Check twice, because a database looks displaced for a moment while etcd installs a snapshot.
-    tokio::time::sleep(SWAP_TIME).await;
-    let maps = machine.read_text(&file).await.ok()?;
-    let is_lasting = mapped_database(&maps) == Some(path.as_str())
+    tokio::time::sleep(SNAPSHOT_INSTALL_TIME).await;
+    let maps = machine.read_text(&maps_file).await.ok()?;
+    let is_still_displaced = mapped_database(&maps) == Some(path.as_str())
         && (path.ends_with(DELETED) || was_renamed(machine, pid, &config, &path).await?);
     let is_directory_missing = is_directory_missing(machine, pid, &config).await;
-    is_lasting.then_some(Displaced {
+    is_still_displaced.then_some(Displaced {
         config,
         path,
         is_directory_missing,
@@ -62,11 +62,11 @@ async fn check_process(machine: &dyn Machine, pid: u32) -> Option<Displaced> {
 }
 
 async fn is_directory_missing(machine: &dyn Machine, pid: u32, config: &EtcdConfig) -> bool {
-    let Some(directory) = config.get("data-dir").filter(|it| it.starts_with('/')) else {
+    let Some(directory) = config.get("data-dir").filter(|dir| dir.starts_with('/')) else {
         return false;
     };
     let snap = format!("/proc/{pid}/root{directory}/member/snap");
-    matches!(identify(machine, snap).await, Some((Kind::Absent, _)))
+    matches!(kind_and_inode(machine, snap).await, Some((Kind::Absent, _)))
 }
 
 /// Returns the database in `/proc/PID/maps`. After a snapshot from the leader, the deleted one stays
@@ -86,15 +86,15 @@ async fn was_renamed(
     config: &EtcdConfig,
     mapped: &str,
 ) -> Option<bool> {
-    let directory = config.get("data-dir").filter(|it| it.starts_with('/'))?;
+    let directory = config.get("data-dir").filter(|dir| dir.starts_with('/'))?;
     let configured = format!("{}/member/snap/db", directory.trim_end_matches('/'));
     if configured == mapped {
         return Some(false);
     }
     let (mapped_on_node, mapped_file, configured_file) = tokio::join!(
-        identify(machine, mapped.to_owned()),
-        identify(machine, format!("/proc/{pid}/root{mapped}")),
-        identify(machine, format!("/proc/{pid}/root{configured}")),
+        kind_and_inode(machine, mapped.to_owned()),
+        kind_and_inode(machine, format!("/proc/{pid}/root{mapped}")),
+        kind_and_inode(machine, format!("/proc/{pid}/root{configured}")),
     );
     let (mapped_on_node, mapped_file, configured_file) =
         (mapped_on_node?, mapped_file?, configured_file?);
@@ -105,7 +105,7 @@ async fn was_renamed(
 }
 
 /// Returns the kind and the inode of a file.
-async fn identify(machine: &dyn Machine, path: String) -> Option<(Kind, u64)> {
+async fn kind_and_inode(machine: &dyn Machine, path: String) -> Option<(Kind, u64)> {
     let output = machine.run_helper(&["stat", &path], &[]).await.ok()?;
     let lines = node_helper::parse(&String::from_utf8_lossy(&output.stdout)).ok()?;
     lines.into_iter().find_map(|line| match line {

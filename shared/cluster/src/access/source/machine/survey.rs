@@ -14,7 +14,7 @@ use machine::Machine;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use super::{evidence, host, kubelet, manifest_folder, open_database, storage};
+use super::{process_state, host, kubelet, manifest_folder, open_database, storage};
 use crate::access::nodes::{Installation, SourceResult};
 use crate::access::source::docker;
 use crate::access::source::docker::{DiscoveryOptions, EngineTarget};
@@ -52,7 +52,7 @@ pub async fn survey(
     }
     let displaced = displaced.unwrap_or_default();
     for process in &mut survey.processes {
-        if let Some(database) = displaced.iter().find(|it| it.belongs_to(process)) {
+        if let Some(database) = displaced.iter().find(|db| db.belongs_to(process)) {
             let host = process.host.get_or_insert_default();
             host.displaced_database = Some(database.path.clone());
             host.data_directory_missing = database.is_directory_missing;
@@ -105,10 +105,10 @@ async fn find_processes(
     mut options: DiscoveryOptions,
     call_timeout: Duration,
 ) -> Survey {
-    let configured = installation
+    let configured_endpoints = installation
         .map(Installation::endpoints)
         .unwrap_or_default();
-    options.ports = configured.iter().map(|endpoint| endpoint.port).collect();
+    options.ports = configured_endpoints.iter().map(|endpoint| endpoint.port).collect();
     // An installation has its own certificates, so the containers' are only read without one.
     options.read_certificates &= installation.is_none();
     let (engine, tls, manifest_folder) = tokio::join!(
@@ -145,7 +145,7 @@ async fn find_processes(
     if processes.is_empty()
         && let Some(installation) = installation
     {
-        processes = evidence::processes(machine.as_ref(), installation).await;
+        processes = process_state::processes(machine.as_ref(), installation).await;
         // Docker can be installed on a node whose etcd does not use it.
         if processes
             .iter()
@@ -164,7 +164,7 @@ async fn find_processes(
         }
     }
     if endpoints.is_empty() {
-        endpoints = configured;
+        endpoints = configured_endpoints;
     }
     Survey {
         tls: tls.unwrap_or_else(|| Ok(container_tls.unwrap_or_default())),

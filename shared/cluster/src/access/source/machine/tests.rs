@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::process::unit_from_cgroups;
 use super::{
-    InstallationSearch, evidence, find_installation, logs, manifest_folder, running_servers,
+    InstallationSearch, process_state, find_installation, logs, manifest_folder, running_servers,
 };
 
 const MANIFEST: (&str, &str) = (
@@ -43,7 +43,7 @@ fn node(files: Files<'_>) -> (LocalMachine, TempDir) {
 async fn only_process(files: Files<'_>) -> ProcessObservation {
     let (machine, _root) = node(files);
     let installation = find_installation(&machine, InstallationSearch::Processes).await;
-    let mut found = evidence::processes(&machine, &installation.unwrap()).await;
+    let mut found = process_state::processes(&machine, &installation.unwrap()).await;
     assert_eq!(found.len(), 1, "{found:?}");
     found.remove(0)
 }

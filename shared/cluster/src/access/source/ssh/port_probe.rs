@@ -118,10 +118,10 @@ impl PortProbe {
     /// failures and returns a message.
     async fn dial(&self, settings: &Settings, host: &str) -> Option<String> {
         let mut first = self.first.subscribe();
-        let origin = first.wait_for(Option::is_some).await.ok()?.clone()?;
-        let (machine, address) = (origin.node.machine.clone().ok()?, origin.address_of(host)?);
+        let reached = first.wait_for(Option::is_some).await.ok()?.clone()?;
+        let (machine, address) = (reached.node.machine.clone().ok()?, reached.address_of(host)?);
         let limit = settings.dial_timeout;
-        let templates = [origin.client_endpoint.clone(), origin.peer_endpoint.clone()];
+        let templates = [reached.client_endpoint.clone(), reached.peer_endpoint.clone()];
         let dials = templates
             .iter()
             .map(|template| timeout(limit, machine.connect(Socket::Tcp(&address, template.port))));
@@ -130,10 +130,10 @@ impl PortProbe {
             sleep(USUAL_DIAL_TIME).await;
             let hosts = self.hosts.borrow().clone();
             let mut others =
-                BTreeSet::from_iter(hosts.iter().filter_map(|host| origin.address_of(host)));
-            others.insert(origin.client_endpoint.host.clone());
+                BTreeSet::from_iter(hosts.iter().filter_map(|host| reached.address_of(host)));
+            others.insert(reached.client_endpoint.host.clone());
             others.remove(&address);
-            join_all(others.into_iter().map(|host| origin.sample(settings, host))).await;
+            join_all(others.into_iter().map(|host| reached.sample(settings, host))).await;
             pending::<bool>().await
         };
         // `Ok` means that a dial ended before the timeout, so a refused connection is an answer too.

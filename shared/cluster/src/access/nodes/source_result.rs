@@ -10,15 +10,15 @@ pub enum SourceResult<T> {
     Found(T),
     Missing {
         /// The address of the source that was queried.
-        place: String,
+        source_url: String,
         error: ShownError,
     },
 }
 
-/// Returns the error's message, preceded by `place` unless it already names it.
-pub fn message_with_place(place: &str, error: &ShownError) -> String {
+/// Returns the error's message, preceded by `source_url` unless it already names it.
+pub fn message_with_source(source_url: &str, error: &ShownError) -> String {
     match error.message() {
-        message if message.contains(place) => message.to_owned(),
-        message => format!("{place}: {message}"),
+        message if message.contains(source_url) => message.to_owned(),
+        message => format!("{source_url}: {message}"),
     }
 }

@@ -119,8 +119,8 @@ async fn observe_running(
 ) -> Vec<ProcessObservation> {
     let mut observations = Vec::new();
     for server in running {
-        let own_service = service.take_if(|service| server.unit.as_ref() == Some(&service.name));
-        let mut process = if let Some(mut process) = own_service {
+        let server_unit = service.take_if(|service| server.unit.as_ref() == Some(&service.name));
+        let mut process = if let Some(mut process) = server_unit {
             if server.is_suspended {
                 set_live_state(&mut process, server);
             }
