@@ -239,7 +239,7 @@ fn render_fault(out: &mut Output, fault: &Fault) {
     };
     out.spans(1, &[severity_span(fault.severity), (None, &position)]);
     out.detail(&fault.words);
-    if let Some(place) = describe_place(fault) {
+    if let Some(place) = describe_tree_position(fault) {
         out.detail(&place);
     }
     for message in &fault.etcd_says {
@@ -254,7 +254,7 @@ fn render_fault(out: &mut Output, fault: &Fault) {
 }
 
 /// Describes where in the database's tree a fault is: its bucket, the pages that lead to it, and its keys.
-fn describe_place(fault: &Fault) -> Option<String> {
+fn describe_tree_position(fault: &Fault) -> Option<String> {
     let place = &fault.place;
     let mut parts = Vec::new();
     if let Some(bucket) = &place.bucket {

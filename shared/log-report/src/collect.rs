@@ -43,12 +43,12 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
             system_logs: SavedLogs::new(catalogue),
             outputs: &mut outputs,
             unread: &mut unread,
-            files: 0,
+            etcd_file_count: 0,
             error: None,
         };
         let walked = archive::walk(input, &mut collector);
         collector.check_outcome(walked, warn)?;
-        if collector.error.is_none() && collector.files == 0 {
+        if collector.error.is_none() && collector.etcd_file_count == 0 {
             empty_bundles.push(format!("{:?}", collector.name));
         }
         has_bundle |= collector.is_bundle;
@@ -101,7 +101,7 @@ struct Collector<'a> {
     /// The files that could not be read, each with the reason.
     unread: &'a mut Vec<String>,
     /// The number of files that had something about etcd.
-    files: usize,
+    etcd_file_count: usize,
     /// An error that ends the command.
     error: Option<LogError>,
 }
@@ -123,7 +123,7 @@ impl Collector<'_> {
                 let hint = error.hint().unwrap_or_default();
                 return Err(failed.caused_by(cause(error)).with_hint(hint));
             }
-            None if self.files > MAX_FILES => {
+            None if self.etcd_file_count > MAX_FILES => {
                 let why = format!("the contents exceed the limit of {MAX_FILES} files about etcd");
                 let hint = "pass only the latest logs of one cluster";
                 return Err(failed.caused_by(why).with_hint(hint));
@@ -216,7 +216,7 @@ fn kind_of<'p>(path: &'p str, full_path: &'p str) -> BundleFileKind<'p> {
 
 impl Visitor for Collector<'_> {
     fn wants(&self, path: &str) -> bool {
-        self.files <= MAX_FILES
+        self.etcd_file_count <= MAX_FILES
             && self.error.is_none()
             && match kind_of(path, &self.full_path(path)) {
                 BundleFileKind::SystemLog => !self.logs.has_member_log(),
@@ -229,7 +229,7 @@ impl Visitor for Collector<'_> {
     fn file(&mut self, path: &str, contents: &mut Stream<'_>) {
         // An empty path means that the argument is a single file.
         if path.is_empty() {
-            (self.is_bundle, self.files) = (false, 1);
+            (self.is_bundle, self.etcd_file_count) = (false, 1);
             self.error = self.read(path, BundleFileKind::Unknown, contents).err();
             return;
         }
@@ -244,7 +244,7 @@ impl Visitor for Collector<'_> {
             return;
         }
         match self.read(path, kind, contents) {
-            Ok(()) => self.files += 1,
+            Ok(()) => self.etcd_file_count += 1,
             Err(LogError::Empty | LogError::NotALog { .. }) => {}
             Err(LogError::NotText { .. }) if is_unknown => {}
             Err(_) if kind == BundleFileKind::SystemLog => {}

@@ -93,7 +93,7 @@ impl Catalogue {
     #[cfg(test)]
     pub(crate) fn without(&self, id: &str) -> Result<Self, CatalogueError> {
         let mut groups = self.groups.clone();
-        for signature in groups.iter_mut().flat_map(|(_, it)| &mut it.signatures) {
+        for signature in groups.iter_mut().flat_map(|(_, group)| &mut group.signatures) {
             if signature.id == id {
                 signature.texts.clear();
             }

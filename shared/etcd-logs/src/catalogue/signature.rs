@@ -104,7 +104,7 @@ pub struct MessagePattern {
     #[serde(
         rename = "text",
         deserialize_with = "pattern",
-        serialize_with = "pattern_text"
+        serialize_with = "serialize_pattern"
     )]
     pub pattern: Pattern,
     /// Decides where the pattern is searched for.
@@ -220,6 +220,6 @@ pub(super) fn pattern<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Patt
         .map_err(serde::de::Error::custom)
 }
 
-fn pattern_text<S: Serializer>(pattern: &Pattern, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_pattern<S: Serializer>(pattern: &Pattern, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&pattern.readable())
 }

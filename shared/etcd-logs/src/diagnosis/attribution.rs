@@ -27,11 +27,11 @@ impl LogDiagnosis {
     /// Returns the finding that shows that the member has no leader.
     pub fn no_leader_finding(&self) -> Option<&Finding> {
         self.current_findings()
-            .find(|found| [NO_QUORUM, NO_LEADER].contains(&found.id.as_str()))
+            .find(|finding| [NO_QUORUM, NO_LEADER].contains(&finding.id.as_str()))
     }
 
     pub fn is_catching_up(&self) -> bool {
-        self.current_findings().any(|found| found.id == CATCHING_UP)
+        self.current_findings().any(|finding| finding.id == CATCHING_UP)
             && self.no_leader_finding().is_none()
     }
 
@@ -47,7 +47,7 @@ impl Catalogue {
     /// Diagnoses a log that is the only evidence about its member. Lowers the faults of peers and
     /// clients to warnings, and reports recurring unrecognized errors as findings.
     pub(crate) fn diagnose_saved(&self, scan: &Scan) -> LogDiagnosis {
-        let mut diagnosis = self.diagnose_selection(scan);
+        let mut diagnosis = self.diagnose_possible_excerpt(scan);
         let (is_working, is_catching_up) = (diagnosis.is_working(scan), diagnosis.is_catching_up());
         let mut blames_peer = false;
         let mut is_damaged = state::verdict(scan) == Verdict::Damaged;

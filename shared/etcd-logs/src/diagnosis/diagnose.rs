@@ -48,24 +48,24 @@ struct Triage<'d> {
 impl Catalogue {
     /// Chooses the cause and the verdict. The result depends only on the scan.
     pub fn diagnose(&self, scan: &Scan) -> LogDiagnosis {
-        self.diagnose_hits(scan, &self.triage(scan, |hit| is_rejected_probe(hit, scan)))
+        self.diagnose_hits(scan, &self.triage(scan, |hit| is_rejected_health_check(hit, scan)))
     }
 
     /// Like [`Self::diagnose`], but for a log that the user saved. In a short excerpt, a few
     /// rejected connections may stand for many, so they are not dismissed as health checks.
-    pub(super) fn diagnose_selection(&self, scan: &Scan) -> LogDiagnosis {
-        let is_discounted = |hit: &Hit| !is_excerpt(scan) && is_rejected_probe(hit, scan);
-        self.diagnose_hits(scan, &self.triage(scan, is_discounted))
+    pub(super) fn diagnose_possible_excerpt(&self, scan: &Scan) -> LogDiagnosis {
+        let is_health_check = |hit: &Hit| !is_excerpt(scan) && is_rejected_health_check(hit, scan);
+        self.diagnose_hits(scan, &self.triage(scan, is_health_check))
     }
 
     /// Sorts the hits of the diagnosed run by relevance. A discounted hit is at most a minor finding.
-    fn triage<'d>(&'d self, scan: &'d Scan, is_discounted: impl Fn(&Hit) -> bool) -> Triage<'d> {
+    fn triage<'d>(&'d self, scan: &'d Scan, is_health_check: impl Fn(&Hit) -> bool) -> Triage<'d> {
         let (mut current, mut noted, mut earlier) = (Vec::new(), Vec::new(), Vec::new());
         for (signature, hit) in self.with_signatures(&scan.hits) {
             let is_resolved = hit.over && !is_leader_flapping(signature, hit, scan);
             if is_resolved || has_stopped_repeating(signature, hit, scan) {
                 earlier.push((signature, hit));
-            } else if is_discounted(hit)
+            } else if is_health_check(hit)
                 || (is_minor(signature, hit, scan) && !is_stall_before_exit(hit, scan))
             {
                 noted.push((signature, hit));
@@ -79,7 +79,7 @@ impl Catalogue {
             let has_no_other_evidence = current.is_empty() && !state::shows_a_working_member(scan);
             current.extend(noted.extract_if(.., |(signature, hit)| {
                 signature.severity > Severity::Info
-                    && !is_discounted(hit)
+                    && !is_health_check(hit)
                     && !is_stale(signature, hit, scan)
                     && (has_no_other_evidence || took_at_least_a_second(hit))
             }));
@@ -165,7 +165,7 @@ fn is_excerpt(scan: &Scan) -> bool {
 
 /// Whether the rejected connections look like those of a health check, which connects to the peer port to
 /// read its certificate. They are few, or they come at intervals from the member's own node.
-fn is_rejected_probe(hit: &Hit, scan: &Scan) -> bool {
+fn is_rejected_health_check(hit: &Hit, scan: &Scan) -> bool {
     // The "does not match any of DNSNames" error normally matches `tls-san`. It matches these two
     // signatures instead if etcd 3.4 escapes its quotes or appends a failed reverse lookup.
     let is_misclassified_san_error = matches!(&*hit.id, "tls-bad-cert" | "net-dns")
@@ -286,7 +286,7 @@ fn is_older_than(age: SignedDuration, time: Option<Timestamp>, scan: &Scan) -> b
 
 /// Whether the last slow operation took a second or more. Go then writes `1.2s`, as opposed to `900ms`.
 fn took_at_least_a_second(hit: &Hit) -> bool {
-    let number = hit.captured.get("took").and_then(|it| it.strip_suffix('s'));
+    let number = hit.captured.get("took").and_then(|took| took.strip_suffix('s'));
     number.is_some_and(|number| number.ends_with(|c: char| c.is_ascii_digit()))
 }
 

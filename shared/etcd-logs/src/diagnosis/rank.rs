@@ -28,21 +28,21 @@ pub(super) fn is_symptom_of(other: &Signature, cause: &Signature) -> bool {
 }
 
 /// Returns the id of the root cause. It starts at the candidate with the lowest rank, and follows
-/// `explained_by` through the signatures in `found`, preferring those that it lists first.
-pub(super) fn root_cause(candidates: &[&Signature], found: &[&Signature]) -> Option<String> {
-    let mut current = *candidates
+/// `explained_by` through the signatures in `logged`, preferring those that it lists first.
+pub(super) fn root_cause(candidates: &[&Signature], logged: &[&Signature]) -> Option<String> {
+    let mut cause = *candidates
         .iter()
         .min_by_key(|s| (s.rank, std::cmp::Reverse(s.severity)))?;
     // The loop is bounded because two signatures could explain each other.
-    for _ in 0..found.len() {
-        let deeper = found
+    for _ in 0..logged.len() {
+        let deeper = logged
             .iter()
-            .filter(|s| current.explained_by.contains(&s.id))
-            .min_by_key(|s| current.explained_by.iter().position(|id| *id == s.id));
+            .filter(|s| cause.explained_by.contains(&s.id))
+            .min_by_key(|s| cause.explained_by.iter().position(|id| *id == s.id));
         match deeper {
-            Some(deeper) => current = deeper,
+            Some(deeper) => cause = deeper,
             None => break,
         }
     }
-    Some(current.id.clone())
+    Some(cause.id.clone())
 }

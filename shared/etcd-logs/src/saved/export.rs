@@ -121,18 +121,18 @@ pub(super) struct CsvHeader {
 
 impl CsvHeader {
     /// Parses `line` as column names. Returns `None` unless one of the columns holds log lines.
-    pub(super) fn from_header(line: &str) -> Option<Self> {
+    pub(super) fn parse(line: &str) -> Option<Self> {
         // A very long line, or one with JSON or a time, is not a list of column names.
         if line.len() > 16 * 1024 || line.contains(['{', ':']) {
             return None;
         }
         let separator = line.chars().find(|c| [',', ';', '\t'].contains(c))?;
-        let table = Self {
+        let header = Self {
             separator,
             columns: split_cells(line, separator).collect(),
         };
         // Read as a row, the header yields an entry only if it names a message column.
-        table.parse_row(line).is_some().then_some(table)
+        header.parse_row(line).is_some().then_some(header)
     }
 
     pub(super) fn parse_row(&self, row: &str) -> Option<Entry> {

@@ -46,10 +46,10 @@ pub(super) fn read_file<'c>(
         },
         lines: 0,
         layout: None,
-        wrapped: String::new(),
+        joined_rows: String::new(),
         json: JsonExport::default(),
-        journal: None,
-        table: None,
+        journal_entry: None,
+        csv_header: None,
     };
     let bytes = read_blocks(input, filter, &mut |block| reader.read_block(block))?;
     reader.flush()?;
@@ -81,10 +81,10 @@ struct FileReader<'c> {
     lines: u64,
     layout: Option<Layout>,
     /// The start of a line that a terminal wrapped.
-    wrapped: String,
+    joined_rows: String,
     json: JsonExport,
-    journal: Option<Entry>,
-    table: Option<CsvHeader>,
+    journal_entry: Option<Entry>,
+    csv_header: Option<CsvHeader>,
 }
 
 impl FileReader<'_> {
@@ -104,7 +104,7 @@ impl FileReader<'_> {
             start = end + 1;
             self.lines += 1;
             if let Layout::Wrapped(columns) = layout {
-                self.read_wrapped_line(line, columns)?;
+                self.read_terminal_row(line, columns)?;
                 continue;
             }
             candidates.clear();
@@ -119,24 +119,24 @@ impl FileReader<'_> {
     }
 
     /// Adds a terminal row to the pending line. A row that is not full ends the line.
-    fn read_wrapped_line(&mut self, line: &str, columns: usize) -> Result<(), LogError> {
-        if self.wrapped.is_empty() || !is_continuation(line) {
-            self.end_wrapped_line()?;
+    fn read_terminal_row(&mut self, line: &str, columns: usize) -> Result<(), LogError> {
+        if self.joined_rows.is_empty() || !is_continuation(line) {
+            self.read_joined_rows()?;
             self.router.line_number = self.lines;
         }
-        self.wrapped.push_str(line);
+        self.joined_rows.push_str(line);
         match columns.checked_sub(width(line)) {
-            _ if self.wrapped.len() > MAX_LINE_BYTES => return Err(LogError::LineTooLong),
+            _ if self.joined_rows.len() > MAX_LINE_BYTES => return Err(LogError::LineTooLong),
             Some(0) => {}
             // Terminals drop a space in the last column when text is copied.
-            Some(1) => self.wrapped.push(' '),
-            _ => self.end_wrapped_line()?,
+            Some(1) => self.joined_rows.push(' '),
+            _ => self.read_joined_rows()?,
         }
         Ok(())
     }
 
-    fn end_wrapped_line(&mut self) -> Result<(), LogError> {
-        let line = std::mem::take(&mut self.wrapped);
+    fn read_joined_rows(&mut self) -> Result<(), LogError> {
+        let line = std::mem::take(&mut self.joined_rows);
         self.read_line(
             &line,
             &self.router.catalogue.candidates(&line),
@@ -152,7 +152,7 @@ impl FileReader<'_> {
         candidates: &[Candidate],
         truncated: bool,
     ) -> Result<(), LogError> {
-        let in_export = self.json.is_open() || self.journal.is_some() || self.table.is_some();
+        let in_export = self.json.is_open() || self.journal_entry.is_some() || self.csv_header.is_some();
         if line.is_empty() || in_export && self.continue_export(line)? {
             return Ok(());
         }
@@ -183,11 +183,11 @@ impl FileReader<'_> {
             self.json
                 .read(json, &mut |entry| self.router.route_entry(&entry))?;
         } else if starts_journal_entry(line) {
-            self.journal = Some(Entry::default());
+            self.journal_entry = Some(Entry::default());
         } else if self.lines <= LAST_CSV_HEADER_LINE
-            && let Some(table) = CsvHeader::from_header(line)
+            && let Some(csv_header) = CsvHeader::parse(line)
         {
-            self.table = Some(table);
+            self.csv_header = Some(csv_header);
         } else {
             return Ok(false);
         }
@@ -199,12 +199,12 @@ impl FileReader<'_> {
         if self.json.is_open() && self.json.continues_with(line) {
             self.json
                 .read(line, &mut |entry| self.router.route_entry(&entry))?;
-        } else if let Some(entry) = &mut self.journal
+        } else if let Some(entry) = &mut self.journal_entry
             && !starts_journal_entry(line)
             && let Some((name, value)) = journal_field(line)
         {
             entry.add_field(name, value);
-        } else if let Some(entry) = self.table.as_ref().and_then(|table| table.parse_row(line)) {
+        } else if let Some(entry) = self.csv_header.as_ref().and_then(|csv_header| csv_header.parse_row(line)) {
             self.router.route_entry(&entry)?;
         } else {
             self.end_export()?;
@@ -216,13 +216,13 @@ impl FileReader<'_> {
     fn end_export(&mut self) -> Result<(), LogError> {
         self.json
             .close(&mut |entry| self.router.route_entry(&entry))?;
-        self.journal
+        self.journal_entry
             .take()
             .map_or(Ok(()), |entry| self.router.route_entry(&entry))
     }
 
     fn flush(&mut self) -> Result<(), LogError> {
-        self.end_wrapped_line()?;
+        self.read_joined_rows()?;
         self.end_export()?;
         let unfinished_line = self.router.joiner.flush();
         unfinished_line.map_or(Ok(()), |line| self.router.route_decoded("", line))

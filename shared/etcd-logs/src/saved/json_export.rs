@@ -85,8 +85,8 @@ impl JsonExport {
             };
             let mut rest = chars.as_str();
             match first {
-                '{' | '[' => self.push(first == '[')?,
-                '}' | ']' => self.pop(sink)?,
+                '{' | '[' => self.open_container(first == '[')?,
+                '}' | ']' => self.close_container(sink)?,
                 '"' => {
                     let Some((string, after)) = split_string(rest) else {
                         // The string was cut off. Keep its start, and end the document.
@@ -109,12 +109,12 @@ impl JsonExport {
     /// Ends an incomplete document.
     pub(super) fn close(&mut self, sink: Sink<'_>) -> Result<(), LogError> {
         while self.is_open() {
-            self.pop(sink)?;
+            self.close_container(sink)?;
         }
         Ok(())
     }
 
-    fn push(&mut self, is_array: bool) -> Result<(), LogError> {
+    fn open_container(&mut self, is_array: bool) -> Result<(), LogError> {
         if self.stack.len() == MAX_NESTING {
             return Err(LogError::NestedTooDeeply);
         }
@@ -176,7 +176,7 @@ impl JsonExport {
     }
 
     /// Closes the innermost container. Its entry is merged into a parent object, or else emitted.
-    fn pop(&mut self, sink: Sink<'_>) -> Result<(), LogError> {
+    fn close_container(&mut self, sink: Sink<'_>) -> Result<(), LogError> {
         let Some(closed) = self.stack.pop() else {
             return Ok(());
         };

@@ -31,7 +31,7 @@ impl Layout {
         let is_export = lines
             .iter()
             .take(5)
-            .any(|line| starts_journal_entry(line) || CsvHeader::from_header(line).is_some());
+            .any(|line| starts_journal_entry(line) || CsvHeader::parse(line).is_some());
         if is_export || !WIDTHS.contains(&widest) {
             return Self::Intact;
         }

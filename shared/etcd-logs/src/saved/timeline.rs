@@ -27,7 +27,7 @@ struct BufferedLine {
 
 pub(super) struct Timeline<'c> {
     pub(super) label: String,
-    oldest_first: bool,
+    is_oldest_first: bool,
     batch: Vec<BufferedLine>,
     batch_bytes: usize,
     /// Steps forward in time minus steps back, among the lines that were buffered.
@@ -47,7 +47,7 @@ impl<'c> Timeline<'c> {
     pub(super) fn new(label: String, current: Scanner<'c>) -> Self {
         Self {
             label,
-            oldest_first: false,
+            is_oldest_first: false,
             batch: Vec::new(),
             batch_bytes: 0,
             trend: 0,
@@ -61,7 +61,7 @@ impl<'c> Timeline<'c> {
 
     #[inline]
     pub(super) fn push(&mut self, line: &Line<'_>) -> Result<(), LogError> {
-        if self.oldest_first {
+        if self.is_oldest_first {
             self.scan(line);
         } else {
             self.buffer_line(line);
@@ -116,7 +116,7 @@ impl<'c> Timeline<'c> {
     fn scan_batch(&mut self) {
         let mut batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
-        self.oldest_first = self.trend > 0;
+        self.is_oldest_first = self.trend > 0;
         let reversed = self.trend < 0 || self.trend == 0 && self.is_backwards(&batch);
         if reversed {
             batch.reverse();

@@ -246,7 +246,7 @@ impl Scanner<'_> {
         self.has_rancher_starts |= step == Event::RANCHER_START_STEP;
         if !self.run.is_same_start(step) {
             if self.stats.starts == 0 {
-                self.first_step = step;
+                self.first_start_step = step;
             }
             self.stats.starts += 1;
             let mut previous_run =

@@ -52,9 +52,9 @@ impl Scanner<'_> {
         if let Some(lines_before_start) = later.lines_before_start {
             self.run
                 .append(self.catalogue, lines_before_start, overlaps);
-            let same_start = self.run.is_same_start(later.first_step);
+            let same_start = self.run.is_same_start(later.first_start_step);
             if self.stats.starts == 0 {
-                self.first_step = later.first_step;
+                self.first_start_step = later.first_start_step;
             }
             // A start whose lines span both segments was counted in each.
             self.stats.starts -= u64::from(same_start);

@@ -130,15 +130,15 @@ impl Catalogue {
     pub fn matching_texts(&self, line: &LogLine) -> Vec<(&Signature, usize)> {
         let unwrapped = unwrap_line(&line.raw);
         let record = Record::parse(&unwrapped.text, unwrapped.meta.header);
-        let mut found = Vec::new();
+        let mut matching = Vec::new();
         for signature in self.signatures() {
             for (index, text) in signature.texts.iter().enumerate() {
                 if matches_record(text, &record, &mut |_, _| ()) {
-                    found.push((signature, index));
+                    matching.push((signature, index));
                 }
             }
         }
-        found
+        matching
     }
 }
 

@@ -92,7 +92,7 @@ pub(crate) struct Scanner<'c> {
     /// The lines before the first start. They may continue a run from an earlier segment.
     pub(super) lines_before_start: Option<Run>,
     /// A start prints a fixed sequence of lines. This is the position of the first one seen.
-    pub(super) first_step: u8,
+    pub(super) first_start_step: u8,
     /// The matches in the runs before the previous one.
     pub(super) history: Tallies,
     pub(super) previous_run: Option<Run>,
@@ -104,7 +104,7 @@ pub(crate) struct Scanner<'c> {
     /// The time of the current line.
     pub(super) time: Option<Timestamp>,
     /// The wrapper's time disagrees with etcd's, so lines without their own time have none.
-    collected_later: bool,
+    has_late_wrapper_times: bool,
     /// Whether messages lack a time and level, as when systemd starts etcd 3.4.
     pub(super) has_bare_messages: bool,
     /// The last bare message that matched nothing, preceded by `stats.lines` at that point.
@@ -123,7 +123,7 @@ impl<'c> Scanner<'c> {
             stats: LogStats::default(),
             identity: Identity::default(),
             lines_before_start: None,
-            first_step: 0,
+            first_start_step: 0,
             history: Tallies::default(),
             previous_run: None,
             run: Run::new(0, 1),
@@ -131,7 +131,7 @@ impl<'c> Scanner<'c> {
             voters: Vec::new(),
             has_rancher_starts: false,
             time: None,
-            collected_later: false,
+            has_late_wrapper_times: false,
             has_bare_messages: false,
             last_bare_message: (0, String::new()),
             is_in_stack_trace: false,
@@ -181,11 +181,11 @@ impl<'c> Scanner<'c> {
         // A compaction goes through raft, but a starting member replays old ones, and one that is in
         // progress can finish after the leader was lost.
         let is_starting = self.run.summary.number > 0 && self.run.summary.ready_line.is_none();
-        let since_election = self.time.zip(self.run.leadership.leaderless_at);
+        let since_leaderless = self.time.zip(self.run.leadership.leaderless_at);
         let is_new_compaction = text.contains("compact tree index")
             || text.contains("store.index: compact")
             || text.contains("finished scheduled compaction")
-                && since_election
+                && since_leaderless
                     .is_none_or(|(now, then)| now.duration_since(then) > ELECTION_INTERVAL);
         if is_new_compaction && !is_starting {
             self.run.mark_leader_seen(self.catalogue, self.time);
@@ -225,7 +225,7 @@ impl<'c> Scanner<'c> {
         self.stats.recognized_lines += u64::from(recognized);
         self.stats.unrecognized_lines += u64::from(!recognized);
         let is_other_program = if record.header.format == Format::Plain {
-            self.examine_plain(line, matched)
+            self.is_from_other_program(line, matched)
         } else {
             // etcd's client library writes this in the format of the server.
             record.message.starts_with("retrying of ")
@@ -295,7 +295,7 @@ impl<'c> Scanner<'c> {
 
     /// Returns whether a program other than etcd wrote this plain line. If etcd wrote it, also checks it for
     /// signs of work.
-    fn examine_plain(&mut self, line: &Line<'_>, matched: bool) -> bool {
+    fn is_from_other_program(&mut self, line: &Line<'_>, matched: bool) -> bool {
         let is_other_program = line.meta.producer.is_other_program_about_etcd()
             || matched && !self.has_bare_messages && !line.text.contains(".go:");
         if !is_other_program {
@@ -314,9 +314,9 @@ impl<'c> Scanner<'c> {
         if meta.wrapper.is_some() {
             stats.wrapper = stats.wrapper.or(meta.wrapper);
             if meta.header.time.is_some() {
-                self.collected_later =
+                self.has_late_wrapper_times =
                     meta.wrapper_time.is_some() && self.time != meta.wrapper_time;
-            } else if self.collected_later {
+            } else if self.has_late_wrapper_times {
                 self.time = None;
             }
         }
@@ -324,7 +324,7 @@ impl<'c> Scanner<'c> {
             self.is_in_stack_trace = false;
             if stats.format.is_none() {
                 stats.format = Some(meta.header.format);
-                stats.first_time = stats.first_time.filter(|_| !self.collected_later);
+                stats.first_time = stats.first_time.filter(|_| !self.has_late_wrapper_times);
             }
         }
         if let Some(time) = self.time {
@@ -377,9 +377,9 @@ impl<'c> Scanner<'c> {
             let signature = &catalogue.signatures()[index];
             signature.persists || signature.is_alarm() || signature.severity < Severity::Warning
         };
-        let undecided =
+        let is_undecided =
             !self.run.has_outcome() && self.run.active.signature_indexes().all(is_inconclusive);
-        let crashed_run = self.previous_run.take_if(|run| undecided && run.crashed());
+        let crashed_run = self.previous_run.take_if(|run| is_undecided && run.crashed());
         let restarting = crashed_run.is_some();
         self.restarts.add(&self.run);
         let mut run = match crashed_run {

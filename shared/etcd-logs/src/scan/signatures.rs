@@ -29,8 +29,8 @@ const DISARM_DELAY: SignedDuration = SignedDuration::from_mins(5);
 impl Scanner<'_> {
     /// Counts the signatures in a line, and returns whether there are any.
     pub(super) fn match_signatures(&mut self, line: &Line<'_>, record: &Record<'_>) -> bool {
-        let mut found = std::mem::take(&mut self.line_matches);
-        found.clear();
+        let mut matches = std::mem::take(&mut self.line_matches);
+        matches.clear();
         let mut peer = None;
         let producer = line.meta.producer;
         // An old API server panics like this when etcd does not answer.
@@ -59,9 +59,9 @@ impl Scanner<'_> {
                     peer = Some(Cow::Owned(value.to_owned()));
                 }
             };
-            let is_found = matches_record(&entry.texts[text_index], record, &mut capture)
+            let is_match = matches_record(&entry.texts[text_index], record, &mut capture)
                 || matches_fragment(&entry.texts[text_index], record);
-            if is_not_about_etcd || !is_found {
+            if is_not_about_etcd || !is_match {
                 continue;
             }
             if self.is_pending_disarm(entry, record) {
@@ -70,9 +70,9 @@ impl Scanner<'_> {
             }
             ends_process |= entry.severity == Severity::Fatal && entry.rank <= LAST_FATAL_RANK;
             let wrapper = entry.texts[text_index].wrapper;
-            match found.iter_mut().find(|known| known.signature == signature) {
+            match matches.iter_mut().find(|known| known.signature == signature) {
                 Some(known) => known.wrapper &= wrapper,
-                None => found.push(SignatureMatch {
+                None => matches.push(SignatureMatch {
                     signature,
                     text: text_index,
                     wrapper,
@@ -80,8 +80,8 @@ impl Scanner<'_> {
             }
         }
         // Drop the generic messages (wrappers) if the line also matched a specific reason.
-        if found.len() > 1 && found.iter().any(|matched| !matched.wrapper) {
-            found.retain(|matched| !matched.wrapper);
+        if matches.len() > 1 && matches.iter().any(|matched| !matched.wrapper) {
+            matches.retain(|matched| !matched.wrapper);
         }
 
         // Record the exit and count the matches, except for the errors that are expected during a shutdown.
@@ -92,16 +92,16 @@ impl Scanner<'_> {
                     _ if producer.is_other_program_about_etcd() => ExitReporter::Host,
                     _ => ExitReporter::Etcd,
                 };
-                self.record_failure(line.number, record, &found, writer);
+                self.record_failure(line.number, record, &matches, writer);
             } else {
                 self.run.continued_after_failure |= record.header.format.is_structured();
             }
             if peer.is_none() && record.header.format.is_zap() {
                 peer = PEER_FIELDS.iter().find_map(|name| record.field(name));
             }
-            self.count_matches(line, record, &found, peer.as_deref());
+            self.count_matches(line, record, &matches, peer.as_deref());
         }
-        self.line_matches = found;
+        self.line_matches = matches;
         is_expected || !self.line_matches.is_empty()
     }
 
@@ -126,13 +126,13 @@ impl Scanner<'_> {
         }
     }
 
-    /// Records a line after which the process exits. `found` holds the signatures in that line.
+    /// Records a line after which the process exits. `matches` holds the signatures in that line.
     /// Consecutive fatal lines form one failure, whose evidence is the first of them.
     pub(super) fn record_failure(
         &mut self,
         line_number: u64,
         record: &Record<'_>,
-        found: &[SignatureMatch],
+        matches: &[SignatureMatch],
         writer: ExitReporter,
     ) {
         let header = record.header;
@@ -156,7 +156,7 @@ impl Scanner<'_> {
             self.run.continued_after_failure = false;
             // etcd 3.5.30 logs "listener failed" after it learns that it was removed. Within a run, an
             // unexplained failure does not replace an explained one.
-            let explained = |existing: &Failure| !existing.ids.is_empty() && found.is_empty();
+            let explained = |existing: &Failure| !existing.ids.is_empty() && matches.is_empty();
             if !self.run.summary.failure.as_ref().is_some_and(explained) {
                 self.run.summary.failure = None;
             }
@@ -179,7 +179,7 @@ impl Scanner<'_> {
         });
         failure.panicked |= header.format == Format::GoPanic;
         failure.fatal |= header.level == Some(Level::Fatal);
-        for matched in found {
+        for matched in matches {
             let signature = self.catalogue.signatures().get(matched.signature);
             let id = signature.map(|signature| signature.id.clone());
             if let Some(id) = id.filter(|id| !failure.ids.contains(id)) {
@@ -195,11 +195,11 @@ impl Scanner<'_> {
         &mut self,
         line: &Line<'_>,
         record: &Record<'_>,
-        found: &[SignatureMatch],
+        matches: &[SignatureMatch],
         peer: Option<&str>,
     ) {
         let all_signatures = self.catalogue.signatures();
-        let signatures = || found.iter().map(|it| &all_signatures[it.signature]);
+        let signatures = || matches.iter().map(|it| &all_signatures[it.signature]);
         // etcd probes its peers periodically. A failed probe is stale, and counts as resolved, if
         // it may have run before the peer reconnected.
         let is_stale_for =
@@ -215,7 +215,7 @@ impl Scanner<'_> {
         {
             self.run.connected.remove(peer);
         }
-        for (matched, signature) in found.iter().zip(signatures()) {
+        for (matched, signature) in matches.iter().zip(signatures()) {
             if signature.id == NO_LEADER {
                 self.run.leadership.mark_leaderless(self.time);
             }
@@ -244,7 +244,7 @@ impl Scanner<'_> {
             {
                 tally.note_time(time);
             }
-            let indexes = found.iter().map(|other| other.signature);
+            let indexes = matches.iter().map(|other| other.signature);
             let others = indexes.filter(|other| *other != matched.signature);
             tally.co_occurring.extend(others);
         }

@@ -41,7 +41,7 @@ impl UnknownErrors {
                 .take(8)
                 .collect(),
             min_count: if is_error { 3 } else { 5 },
-            is_about_peer: record.source.is_some_and(|it| it.starts_with("rafthttp")),
+            is_about_peer: record.source.is_some_and(|name| name.starts_with("rafthttp")),
             hit: Hit::derived(UNLISTED_ERROR, 1, evidence, evidence),
         });
     }

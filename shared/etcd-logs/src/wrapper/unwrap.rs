@@ -78,13 +78,13 @@ impl LineMetadata {
     /// is used only to supply the zone that etcd's text formats lack.
     #[inline]
     pub(crate) fn time(&self) -> Option<Timestamp> {
-        const ZONE_STEP: u64 = 15 * 60;
+        const ZONE_STEP_SECONDS: u64 = 15 * 60;
         match (self.header.time, self.wrapper_time) {
             (Some(line_time), Some(outer)) => {
                 let seconds_apart = line_time.as_second().abs_diff(outer.as_second());
                 // A zone offset is a multiple of 15 minutes below 15 hours. The times may be 5 s off.
                 let is_zone_offset =
-                    seconds_apart < 15 * 3600 && (seconds_apart + 5) % ZONE_STEP <= 10;
+                    seconds_apart < 15 * 3600 && (seconds_apart + 5) % ZONE_STEP_SECONDS <= 10;
                 Some(if is_zone_offset { outer } else { line_time })
             }
             (line_time, outer) => line_time.or(outer),
@@ -215,8 +215,8 @@ impl SplitLineJoiner {
     pub(crate) fn join<'l>(&mut self, raw: &str, part: Unwrapped<'l>) -> Option<Unwrapped<'l>> {
         // The last part starts mid-record, where text can resemble a further wrapper. Start again from
         // `raw`, and remove only the runtime's wrapper.
-        let exact = runtime::strip_docker_json(raw).or_else(|| runtime::strip_cri(raw));
-        let part = exact.map_or(part, |exact| exact.into_owned());
+        let reparsed = runtime::strip_docker_json(raw).or_else(|| runtime::strip_cri(raw));
+        let part = reparsed.map_or(part, |reparsed| reparsed.into_owned());
         let room = MAX_SEARCHED_BYTES.saturating_sub(self.buffered.len());
         self.buffered.push_str(truncate(&part.text, room));
         if part.partial {

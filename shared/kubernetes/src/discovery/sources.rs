@@ -44,18 +44,18 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
     let mut sources = SOURCES
         .iter()
         .filter(|(name, ..)| !objects.of_one_namespace || !is_node_source(name));
-    let (source, found) = sources.find_map(|(name, default_distribution, find)| {
-        let mut found = find(objects)?;
-        found.distribution = found.distribution.or(*default_distribution);
-        if found.distribution.is_none() && *name == "none" {
-            found.distribution = node_distribution(objects);
+    let (source, deployment) = sources.find_map(|(name, default_distribution, find)| {
+        let mut deployment = find(objects)?;
+        deployment.distribution = deployment.distribution.or(*default_distribution);
+        if deployment.distribution.is_none() && *name == "none" {
+            deployment.distribution = node_distribution(objects);
         }
-        Some((*name, found))
+        Some((*name, deployment))
     })?;
-    let nodes = etcd_nodes(objects, &found);
+    let nodes = etcd_nodes(objects, &deployment);
     Some(Discovery {
         source,
-        deployment: found,
+        deployment,
         nodes,
     })
 }

@@ -105,12 +105,12 @@ impl HelperPod {
     pub async fn connect_agent(
         &self,
         arguments: &[&str],
-        deadline: Duration,
+        time_limit: Duration,
     ) -> Result<Arc<dyn Machine>, HelperPodError> {
         let command = [&[PROGRAM], arguments].concat();
         let began = Instant::now();
         loop {
-            match exec_agent(&self.target, &self.container(), &command, deadline).await {
+            match exec_agent(&self.target, &self.container(), &command, time_limit).await {
                 Ok(machine) => {
                     let is_reachable = true;
                     cleanup_list::set_kubelet_reachable(&self.namespace, &self.name, is_reachable);

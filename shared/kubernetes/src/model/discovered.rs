@@ -38,9 +38,9 @@ pub enum Placement {
 }
 
 impl EtcdDeployment {
-    pub(crate) fn without_pods(what: impl Into<String>, placement: Placement) -> Self {
+    pub(crate) fn without_pods(description: impl Into<String>, placement: Placement) -> Self {
         Self {
-            description: what.into(),
+            description: description.into(),
             distribution: None,
             placement,
             pods: Vec::new(),
@@ -51,7 +51,7 @@ impl EtcdDeployment {
 
     /// Takes the endpoints from each pod's flags, or else from its address and the default port.
     pub(crate) fn from_pods(
-        what: impl Into<String>,
+        description: impl Into<String>,
         placement: Placement,
         pods: Vec<EtcdPod>,
     ) -> Self {
@@ -64,7 +64,7 @@ impl EtcdDeployment {
         Self {
             pods,
             endpoints,
-            ..Self::without_pods(what, placement)
+            ..Self::without_pods(description, placement)
         }
     }
 

@@ -23,15 +23,15 @@ pub async fn pod_events(
         let what = format!("the events of pod {namespace}/{pod}");
         KubeError::from_request(&target.server, &what, &error)
     })?;
-    let mut found: Vec<PodEvent> = list.items.iter().map(to_pod_event).collect();
-    found.sort_by_key(|event| event.last_at);
-    Ok(found)
+    let mut sorted: Vec<PodEvent> = list.items.iter().map(to_pod_event).collect();
+    sorted.sort_by_key(|event| event.last_at);
+    Ok(sorted)
 }
 
 fn to_pod_event(event: &Event) -> PodEvent {
     let series = event.series.as_ref();
     // Which time is set depends on the API that recorded the event. Take the first that is present.
-    let last: Option<Timestamp> = event
+    let last_at: Option<Timestamp> = event
         .last_timestamp
         .as_ref()
         .map(|time| time.0)
@@ -42,6 +42,6 @@ fn to_pod_event(event: &Event) -> PodEvent {
         reason: event.reason.clone().unwrap_or_default(),
         message: event.message.clone().unwrap_or_default(),
         count: event.count.or_else(|| series?.count).map_or(1, i64::from),
-        last_at: last,
+        last_at,
     }
 }

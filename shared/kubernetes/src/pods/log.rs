@@ -18,7 +18,7 @@ pub async fn log_tail(
     container: &ContainerRef<'_>,
     lines: u32,
     previous: bool,
-    deadline: Duration,
+    time_limit: Duration,
 ) -> Result<Vec<String>, KubeError> {
     let what = format!("the log of pod {}/{}", container.namespace, container.pod);
     let pods: Api<Pod> = Api::namespaced(target.client.clone(), container.namespace);
@@ -28,11 +28,11 @@ pub async fn log_tail(
         previous,
         ..LogParams::default()
     };
-    let answer = timeout(deadline, pods.logs(container.pod, &params)).await;
+    let answer = timeout(time_limit, pods.logs(container.pod, &params)).await;
     match answer {
         Ok(Ok(text)) => Ok(text.lines().map(str::to_owned).collect()),
         Ok(Err(error)) => Err(target.request_error(&what, &error)),
-        Err(_) => Err(target.timeout_error(&what, deadline)),
+        Err(_) => Err(target.timeout_error(&what, time_limit)),
     }
 }
 
@@ -42,12 +42,12 @@ pub async fn log_with_previous(
     target: &KubeTarget,
     container: &ContainerRef<'_>,
     lines: u32,
-    deadline: Duration,
+    time_limit: Duration,
 ) -> Result<Vec<String>, KubeError> {
     let (previous, current) = tokio::join!(
-        log_tail(target, container, lines, /* previous */ true, deadline),
+        log_tail(target, container, lines, /* previous */ true, time_limit),
         log_tail(
-            target, container, lines, /* previous */ false, deadline
+            target, container, lines, /* previous */ false, time_limit
         )
     );
     match (previous, current) {
