@@ -17,7 +17,6 @@ struct JsonReport<'a> {
     schema: &'static str,
     #[serde(flatten)]
     report: &'a FilesReport,
-    /// What to do next, one sentence each.
     next_steps: Vec<String>,
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Chooses the advice that ends a report.
+//! Chooses the next steps that end the report of `kubectl etcd-health db`, which checks etcd's files.
 
 use std::path::Path;
 
@@ -41,6 +41,7 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
                 .to_owned(),
         );
     }
+    // Whether the WAL lets the member start matters only if its database does.
     if damaged.is_none() {
         steps.extend(log_step(&log, report));
     }
@@ -51,7 +52,7 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
 /// How the log and the raft snapshots affect the member's next start.
 enum LogState<'a> {
     Sound,
-    /// Only WAL files (segments) before the one with this name are damaged.
+    /// Only WAL files (segments) before the named one are damaged, and etcd needs none of their entries.
     DamagedBefore(&'a str),
     /// The newest raft snapshot is damaged.
     WithoutSnapshot,

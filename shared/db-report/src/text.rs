@@ -373,17 +373,14 @@ fn render_raft_snapshots(out: &mut Output, snapshots: &[RaftSnapshot]) {
     }
 }
 
+/// Writes a fault of the WAL or a raft snapshot, or a disagreement between files.
 fn render_file_fault(out: &mut Output, fault: &FileFault) {
-    let mut place = fault.file.clone().unwrap_or_default();
+    let mut position = fault.file.clone().unwrap_or_default();
     if let Some(offset) = fault.offset {
-        let _ = write!(place, ", offset {offset}");
+        let _ = write!(position, ", offset {offset}");
     }
-    let place = if place.is_empty() {
-        ":".to_owned()
-    } else {
-        format!(": {place}")
-    };
-    out.spans(1, &[severity_span(fault.severity), (None, &place)]);
+    position.insert_str(0, if position.is_empty() { ":" } else { ": " });
+    out.spans(1, &[severity_span(fault.severity), (None, &position)]);
     out.detail(&fault.words);
     if !fault.etcd_says.is_empty() {
         out.detail(&format!("etcd reports: {}", fault.etcd_says.join(" / ")));

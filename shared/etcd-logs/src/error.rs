@@ -11,6 +11,7 @@ use thiserror::Error;
 /// etcd's longest lines contain one request, which is at most 1.5 MiB by default.
 pub(crate) const MAX_LINE_BYTES: usize = 8 << 20;
 pub(crate) const MAX_NESTING: usize = 64;
+/// The most members whose logs are diagnosed together. The limit bounds memory.
 pub const MAX_MEMBERS: usize = 64;
 
 /// Why a saved log could not be diagnosed.
@@ -20,7 +21,6 @@ pub enum LogError {
     Read(#[source] io::Error),
     #[error("the log is empty")]
     Empty,
-    /// The bytes are not text.
     #[error("this is {what}, not a text log")]
     NotText {
         /// What the first bytes look like.

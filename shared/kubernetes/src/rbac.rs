@@ -16,7 +16,7 @@ struct Role {
     via: Via,
     name: &'static str,
     description: &'static str,
-    namespace: &'static [Rule],
+    namespaced_rules: &'static [Rule],
 }
 
 const fn rule(resources: &'static [&'static str], verbs: &'static [&'static str]) -> Rule {
@@ -57,27 +57,27 @@ const ROLES: &[Role] = &[
         via: Via::Api,
         name: "kubectl-etcd-api",
         description: "--via api: finds etcd through the API and connects directly with your certificates.",
-        namespace: VIEW,
+        namespaced_rules: VIEW,
     },
     Role {
         via: Via::ApiPortforward,
         name: "kubectl-etcd-api-portforward",
         description: "--via api-portforward: connects through the API server with your certificates.",
-        namespace: FORWARD,
+        namespaced_rules: FORWARD,
     },
     Role {
         via: Via::ApiExec,
         name: "kubectl-etcd-api-exec",
         description: "--via api-exec: runs etcdctl in the etcd pods, and forwards their metrics port. Anyone who can exec \
                    into those pods can read every Secret in the cluster.",
-        namespace: EXEC,
+        namespaced_rules: EXEC,
     },
     Role {
         via: Via::ApiHelper,
         name: "kubectl-etcd-api-helper",
         description: "--via api-helper and kubectl etcd-replace: creates a privileged pod. Anyone who \
                    can create one has root access to every node.",
-        namespace: HELPER,
+        namespaced_rules: HELPER,
     },
 ];
 
@@ -103,7 +103,7 @@ pub fn cluster_roles(only: Option<Via>) -> String {
              OpenShift):\n#   kubectl \
              create rolebinding {name} -n kube-system --clusterrole={name} --user=NAME\n"
         );
-        write_cluster_role(&mut text, &name, role.namespace);
+        write_cluster_role(&mut text, &name, role.namespaced_rules);
     }
     text
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Passes each file of the input to the log scanner and to the parser of etcdctl's output.
+//! Reads the arguments of `kubectl etcd-health logs`, and passes each file to the log scanner and to the
+//! parser of etcdctl's output. A *bundle* is an argument that is a directory or an archive.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -91,7 +92,7 @@ fn cause(error: &LogError) -> String {
 struct Collector<'a> {
     name: String,
     has_several_inputs: bool,
-    /// Whether the argument is a directory or an archive.
+    /// This is true until `Visitor::file` learns that the argument is a single file.
     is_bundle: bool,
     logs: SavedLogs<'static>,
     /// The logs of whole nodes, which are used only if etcd has no log of its own.
@@ -100,7 +101,6 @@ struct Collector<'a> {
     outputs: &'a mut BTreeMap<String, EtcdctlOutput>,
     /// The files that could not be read, each with the reason.
     unread: &'a mut Vec<String>,
-    /// The number of files that had something about etcd.
     etcd_file_count: usize,
     /// An error that ends the command.
     error: Option<LogError>,
@@ -170,19 +170,19 @@ impl Collector<'_> {
             },
             platform: platform(&name),
         };
-        // etcdctl output in a service's log is ignored, because it can be old output of a startup script.
-        let may_have_output = matches!(kind, BundleFileKind::Etcdctl | BundleFileKind::Unknown);
         let mut output = None;
         // Moves etcdctl's results to `output`. Returns the text that is left to scan as a log.
         // `None` means that the whole text is scanned.
         let mut filter = |text: &str| {
-            let rest = may_have_output
-                .then(|| etcdctl::extract(text, &mut output))
-                .flatten();
-            if kind == BundleFileKind::Etcdctl {
-                Some(String::new())
-            } else {
-                rest
+            match kind {
+                BundleFileKind::Unknown => etcdctl::extract(text, &mut output),
+                BundleFileKind::Etcdctl => {
+                    etcdctl::extract(text, &mut output);
+                    Some(String::new())
+                }
+                // etcdctl output in a service's log is ignored, because it can be old output of a startup
+                // script.
+                _ => None,
             }
         };
         let logs = if kind == BundleFileKind::SystemLog {

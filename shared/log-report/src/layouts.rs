@@ -92,6 +92,7 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
         [.., "journald"] if name_starts_with(&["k3s", "rke2-server", "etcd"]) => {
             BundleFileKind::Log(None)
         }
+        // must-gather repeats the container's name in the path.
         [.., "openshift-etcd", "pods", pod, "etcd", "etcd", "logs"]
         | [
             ..,
@@ -103,6 +104,7 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
             "logs",
             "rotated",
         ] => BundleFileKind::Log(Some(pod)),
+        // A Talos bundle has a directory for each node.
         [node @ .., "service-logs"] if name_starts_with(&["etcd.log"]) => {
             BundleFileKind::Log(node.last().copied())
         }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The conclusion for the cluster, followed by a section for each member.
+//! Builds the report of `kubectl etcd-health logs`: a conclusion for the cluster, then each member's section.
 
 use std::fmt::Write as _;
 
@@ -84,10 +84,8 @@ impl Report {
                 None => report_text(&log.diagnosis, &files),
             }
         };
-        let cluster = self
-            .cluster
-            .iter()
-            .map(|cluster| conclusion_text(cluster, &self.unread));
+        let conclusion = self.cluster.iter();
+        let cluster = conclusion.map(|cluster| conclusion_text(cluster, &self.unread));
         Vec::from_iter(cluster.chain(self.members.iter().map(section))).join("\n---\n\n")
     }
 }
@@ -97,6 +95,7 @@ fn reconcile_with_cluster(log: &mut MemberLog, cluster: &Conclusion) {
     if cluster.shows_leader {
         log.diagnosis.assume_leader();
     }
+    // The log ends with a working member, but the input as a whole does not show that it still works.
     if let Some(member) = cluster.members.iter().find(|it| it.is_writer_of(log))
         && log.is_working
         && member.state != SavedState::Working

@@ -10,7 +10,7 @@ use super::MessagePattern;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum EventKind {
-    /// The process started.
+    /// The process logged one of the first lines of a start.
     Start,
     /// The member logged its name or IDs.
     Identity,
@@ -34,7 +34,7 @@ pub(crate) enum EventKind {
     PeerActive,
     /// A peer left the member list.
     PeerRemoved,
-    /// An alarm was disarmed.
+    /// An alarm, such as NOSPACE, was disarmed.
     Disarmed,
     /// The database was defragmented.
     Defragmented,
@@ -71,7 +71,7 @@ pub enum Platform {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Event {
     pub(crate) event: EventKind,
-    /// For a start, the position of this line among those that one start prints.
+    /// A start logs several lines in a fixed order. For a `Start` event, this is its line's position, from 1.
     #[serde(default)]
     pub(crate) step: u8,
     /// The platform that a `Platform` event identifies.
@@ -85,7 +85,8 @@ impl Event {
     /// The step of the line with the member's name.
     pub(crate) const NAME_STEP: u8 = 4;
 
-    /// Returns the event's position among the lines of a successful start.
+    /// Returns the event's position in a successful start. `NAME_STEP` is the last step, and the member's
+    /// identity and readiness follow it. This order shows whether a log was saved backwards.
     pub(crate) fn startup_order(&self) -> Option<u8> {
         match self.event {
             EventKind::Start => Some(self.step),

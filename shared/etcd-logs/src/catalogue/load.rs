@@ -49,8 +49,9 @@ impl Explain for CatalogueError {
     }
 }
 
-/// Lines with these words are always parsed. The first identifies a member just before it becomes ready.
-/// The others reveal a crash in the middle of a line. ` C | ` is capnslog's critical level.
+/// The scanner does not parse a routine line unless the prefilter finds something in it, so these words
+/// force that. The first is in a line with the member's ID, just before it becomes ready. The others reveal a
+/// crash in the middle of a line. ` C | ` is the critical level of capnslog, etcd's logger up to 3.4.
 const PARSE_TRIGGERS: &[&str] = &["published local member", "fatal", "panic", " C | "];
 
 /// Returns the catalogue. It is loaded on first use, so that other commands start faster.
@@ -93,7 +94,10 @@ impl Catalogue {
     #[cfg(test)]
     pub(crate) fn without(&self, id: &str) -> Result<Self, CatalogueError> {
         let mut groups = self.groups.clone();
-        for signature in groups.iter_mut().flat_map(|(_, group)| &mut group.signatures) {
+        for signature in groups
+            .iter_mut()
+            .flat_map(|(_, group)| &mut group.signatures)
+        {
             if signature.id == id {
                 signature.texts.clear();
             }
@@ -103,10 +107,8 @@ impl Catalogue {
 
     /// Checks that the ids in `explained_by` exist, and builds the prefilter from all patterns.
     fn new(groups: Vec<(&'static str, Group)>, events: Vec<Event>) -> Result<Self, CatalogueError> {
-        let signatures: Vec<Signature> = groups
-            .iter()
-            .flat_map(|(_, group)| group.signatures.clone())
-            .collect();
+        let signature_lists = groups.iter().map(|(_, group)| &group.signatures);
+        let signatures: Vec<Signature> = signature_lists.flatten().cloned().collect();
         for signature in &signatures {
             let is_unknown = |id: &&String| !signatures.iter().any(|other| other.id == **id);
             if let Some(unknown) = signature.explained_by.iter().find(is_unknown) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The signatures, in one data file for each group, and the events that change a member's state.
+//! The built-in catalogue of log messages. A signature describes a known problem, and each YAML file here
+//! holds one lettered group of them. `events.yaml` instead lists changes of state, such as an election.
 
 mod events;
 mod load;

@@ -107,7 +107,6 @@ pub struct MessagePattern {
         serialize_with = "serialize_pattern"
     )]
     pub pattern: Pattern,
-    /// Decides where the pattern is searched for.
     pub kind: TextKind,
     /// The releases in whose source it was found. It is matched in the log of any release.
     #[serde(rename = "in")]
@@ -190,6 +189,7 @@ impl Signature {
 
     /// Whether the signature reports an alarm. Alarms are stored in the database, so they survive a restart.
     pub(crate) fn is_alarm(&self) -> bool {
+        // Disarming also resolves `hash-divergence`, which is a fault in the data and not itself an alarm.
         self.over_when.contains(&ResolvingEvent::Disarm) && self.origin != Origin::Data
     }
 }
@@ -201,7 +201,6 @@ pub struct Group {
     /// `A` to `L`.
     #[serde(rename = "group")]
     pub letter: char,
-    /// The topic of the signatures.
     pub title: String,
     pub signatures: Vec<Signature>,
 }

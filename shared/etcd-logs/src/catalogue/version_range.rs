@@ -8,7 +8,7 @@ use std::str::FromStr;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The project whose source code contains a text.
+/// The project whose source code contains a log message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Project {
@@ -19,7 +19,7 @@ pub enum Project {
     Raft,
 }
 
-/// A release of a project.
+/// A release, such as `etcd 3.4.13`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProjectVersion {
     pub project: Project,
@@ -27,7 +27,7 @@ pub struct ProjectVersion {
     pub version: [u16; 3],
 }
 
-/// The oldest and the newest of the checked releases that contain a text.
+/// The oldest and the newest of the checked releases that contain a log message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionRange {
     pub first: ProjectVersion,

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides whose fault a problem in a saved log is. A live check asks the members instead.
-//! A signature describes a known problem, a hit summarizes its lines, and an echo is usually a symptom.
+//! Decides whether a problem in a saved log is the fault of its member, or of a peer, a client or the clock.
+//! A live check needs none of this, because it can ask the other members.
+//!
+//! A signature describes a known problem, and a hit summarizes the lines that match it. An echo is a problem
+//! that is usually a symptom of another one.
 
 use super::finding::unrecognized_error_finding;
 use super::state;
@@ -18,10 +21,8 @@ impl LogDiagnosis {
     }
 
     pub(crate) fn current_findings_mut(&mut self) -> impl Iterator<Item = &mut Finding> {
-        self.cause
-            .iter_mut()
-            .chain(&mut self.others)
-            .chain(&mut self.echoes)
+        let after_cause = self.others.iter_mut().chain(&mut self.echoes);
+        self.cause.iter_mut().chain(after_cause)
     }
 
     /// Returns the finding that shows that the member has no leader.
@@ -30,8 +31,10 @@ impl LogDiagnosis {
             .find(|finding| [NO_QUORUM, NO_LEADER].contains(&finding.id.as_str()))
     }
 
+    /// Whether the member is receiving a snapshot from the leader at the end of the log.
     pub fn is_catching_up(&self) -> bool {
-        self.current_findings().any(|finding| finding.id == CATCHING_UP)
+        self.current_findings()
+            .any(|finding| finding.id == CATCHING_UP)
             && self.no_leader_finding().is_none()
     }
 
@@ -81,9 +84,8 @@ impl Catalogue {
         }
         // Each of these findings replaces any note that quotes the same error.
         for finding in scan.unknown_errors.iter().map(unrecognized_error_finding) {
-            diagnosis
-                .notes
-                .retain(|note| !note.text.contains(&finding.last.text));
+            let error = &finding.last.text;
+            diagnosis.notes.retain(|note| !note.text.contains(error));
             diagnosis.verdict = diagnosis.verdict.max(Verdict::Warning);
             match diagnosis.cause {
                 Some(_) => diagnosis.others.push(finding),
@@ -117,6 +119,7 @@ fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
         (true, true) => true,
         // The other end reports a different error, or this member saw an expired certificate.
         (true, false) | (false, true) => is_local || remote_count > 1,
+        // This member saw any other error.
         (false, false) => signature.origin == Origin::Connection && hit.peers.len() > 1,
     };
     (remote_count > 0 || dialed_peer(hit).is_some()) && !may_be_own_fault

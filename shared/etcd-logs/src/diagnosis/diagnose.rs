@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Sorts the problems that a scan found into a root cause, its symptoms, and independent, minor and
-//! resolved findings. A signature describes a known problem, and a hit summarizes its lines in the
-//! log. A signature marked `echo` is usually a symptom, and a lower rank is closer to the cause. A
-//! run lasts from one start of etcd to the next. Its exit lines report its abnormal end.
+//! Sorts the problems in one member's log into a root cause, its symptoms, and independent, minor and
+//! resolved findings.
+//!
+//! - A *signature* describes a known problem. The lower its `rank`, the more likely it is the cause. One that
+//!   is marked `echo` is usually a symptom.
+//! - A *hit* summarizes the lines that match one signature.
+//! - A *run* lasts from one start of etcd to the next. Its *exit lines* report its abnormal end.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -48,7 +51,10 @@ struct Triage<'d> {
 impl Catalogue {
     /// Chooses the cause and the verdict. The result depends only on the scan.
     pub fn diagnose(&self, scan: &Scan) -> LogDiagnosis {
-        self.diagnose_hits(scan, &self.triage(scan, |hit| is_rejected_health_check(hit, scan)))
+        self.diagnose_hits(
+            scan,
+            &self.triage(scan, |hit| is_rejected_health_check(hit, scan)),
+        )
     }
 
     /// Like [`Self::diagnose`], but for a log that the user saved. In a short excerpt, a few
@@ -58,7 +64,7 @@ impl Catalogue {
         self.diagnose_hits(scan, &self.triage(scan, is_health_check))
     }
 
-    /// Sorts the hits of the diagnosed run by relevance. A discounted hit is at most a minor finding.
+    /// Sorts the hits of the diagnosed run by relevance. One that a health check caused is at most minor.
     fn triage<'d>(&'d self, scan: &'d Scan, is_health_check: impl Fn(&Hit) -> bool) -> Triage<'d> {
         let (mut current, mut noted, mut earlier) = (Vec::new(), Vec::new(), Vec::new());
         for (signature, hit) in self.with_signatures(&scan.hits) {
@@ -95,21 +101,17 @@ impl Catalogue {
     /// Chooses the cause among the current hits, and separates its symptoms from independent problems.
     fn diagnose_hits(&self, scan: &Scan, hits: &Triage<'_>) -> LogDiagnosis {
         let current = &hits.current;
-        let to_findings = |found: &[SignatureHit<'_>]| -> Vec<Finding> {
-            let mut found = found.to_vec();
-            found.sort_by_key(|(s, _)| (s.rank, std::cmp::Reverse(s.severity)));
-            found
-                .iter()
-                .map(|(signature, hit)| signature_finding(signature, hit, scan))
-                .collect()
+        let to_finding =
+            |(signature, hit): &SignatureHit<'_>| signature_finding(signature, hit, scan);
+        let to_findings = |unsorted: &[SignatureHit<'_>]| -> Vec<Finding> {
+            let mut sorted = unsorted.to_vec();
+            sorted.sort_by_key(|(s, _)| (s.rank, std::cmp::Reverse(s.severity)));
+            sorted.iter().map(to_finding).collect()
         };
 
         let cause_id = root_cause_id(current, scan);
         let cause = match &cause_id {
-            Some(id) => current
-                .iter()
-                .find(|(s, _)| s.id == *id)
-                .map(|(s, hit)| signature_finding(s, hit, scan)),
+            Some(id) => current.iter().find(|(s, _)| s.id == *id).map(to_finding),
             None => scan.run.failure.as_ref().map(unrecognized_exit_finding),
         };
         let cause_signature = cause_id.as_deref().and_then(|id| self.get(id));
@@ -125,7 +127,7 @@ impl Catalogue {
             .iter()
             .copied()
             .filter(|(signature, _)| Some(&signature.id) != cause_id.as_ref())
-            .partition(|found| is_symptom(found));
+            .partition(|problem| is_symptom(problem));
 
         let verdict = state::verdict(scan).max(verdict(cause.as_ref(), current));
         let mut earlier = to_findings(&hits.earlier);
@@ -172,6 +174,7 @@ fn is_rejected_health_check(hit: &Hit, scan: &Scan) -> bool {
         && [&hit.first, &hit.last]
             .iter()
             .all(|line| line.text.contains("does not match any of DNSNames"));
+    // A certificate whose subject alternative names (SAN) lack the caller's address was rejected.
     let is_rejected_address = (is_misclassified_san_error
         || hit.id == "tls-san" && hit.captured.contains_key("names"))
         && hit.peers.is_empty()
@@ -199,8 +202,8 @@ fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
         let candidates = current.iter().filter(|(s, hit)| keep(s, hit));
         root_cause(&Vec::from_iter(candidates.map(|(s, _)| *s)), &all)
     };
-    // An exit gives no reason if systemd reported it, or if its lines match only symptoms. This is
-    // used only after the search of the exit lines fails, so any `failure.ids` are symptoms.
+    // An exit gives no reason if systemd reported it, or if its lines match only symptoms. `failure.ids` are
+    // the signatures in those lines. They are all symptoms whenever the first search below finds nothing.
     let gives_no_reason = failure.writer == ExitReporter::Supervisor || !failure.ids.is_empty();
     // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
     let blames_etcd =
@@ -286,7 +289,10 @@ fn is_older_than(age: SignedDuration, time: Option<Timestamp>, scan: &Scan) -> b
 
 /// Whether the last slow operation took a second or more. Go then writes `1.2s`, as opposed to `900ms`.
 fn took_at_least_a_second(hit: &Hit) -> bool {
-    let number = hit.captured.get("took").and_then(|took| took.strip_suffix('s'));
+    let number = hit
+        .captured
+        .get("took")
+        .and_then(|took| took.strip_suffix('s'));
     number.is_some_and(|number| number.ends_with(|c: char| c.is_ascii_digit()))
 }
 

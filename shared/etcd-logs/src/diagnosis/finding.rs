@@ -21,9 +21,7 @@ pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -
         ("version", &identity.version),
     ] {
         if let Some(value) = value {
-            values
-                .entry(name.to_owned())
-                .or_insert_with(|| value.clone());
+            values.entry(name.into()).or_insert_with(|| value.clone());
         }
     }
     if hit.peers.len() > 1 {
@@ -59,11 +57,8 @@ pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -
 }
 
 fn unresolved_count(scan: &Scan, id: &str) -> u64 {
-    scan.hits
-        .iter()
-        .filter(|hit| hit.id == id && !hit.over)
-        .map(|hit| hit.count)
-        .sum()
+    let unresolved = scan.hits.iter().filter(|hit| hit.id == id && !hit.over);
+    unresolved.map(|hit| hit.count).sum()
 }
 
 /// Whether slow requests that only waited for raft outnumber expensive reads by more than ten to one. The

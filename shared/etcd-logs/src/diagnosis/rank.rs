@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Separates the root cause from its symptoms. A lower rank is closer to the cause.
+//! Separates the root cause from its symptoms when a log matches several signatures (known problems).
+//!
+//! The catalogue gives each signature a rank, and the lowest is the most likely cause. The order is files,
+//! identity, alarms, disk and operating system, TLS, peers, and then slowness.
 
 use crate::catalogue::Signature;
 
@@ -14,7 +17,7 @@ pub(super) const FIRST_SLOWNESS_RANK: u8 = 55;
 /// The first rank of refused requests and housekeeping, which never make a process exit.
 pub(super) const FIRST_HARMLESS_RANK: u8 = 70;
 
-/// Whether `other` is a symptom of `cause` when both occur in the same run.
+/// Whether `other` is a symptom of `cause` when one etcd process logs both.
 pub(super) fn is_symptom_of(other: &Signature, cause: &Signature) -> bool {
     // Groups A to D cover the database, raft snapshots, the WAL and raft. Group E covers identity.
     let is_file_damage =
@@ -35,10 +38,8 @@ pub(super) fn root_cause(candidates: &[&Signature], logged: &[&Signature]) -> Op
         .min_by_key(|s| (s.rank, std::cmp::Reverse(s.severity)))?;
     // The loop is bounded because two signatures could explain each other.
     for _ in 0..logged.len() {
-        let deeper = logged
-            .iter()
-            .filter(|s| cause.explained_by.contains(&s.id))
-            .min_by_key(|s| cause.explained_by.iter().position(|id| *id == s.id));
+        let mut explanations = cause.explained_by.iter();
+        let deeper = explanations.find_map(|id| logged.iter().find(|s| s.id == *id));
         match deeper {
             Some(deeper) => cause = deeper,
             None => break,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Fits a signature's remedy to the platform that the log shows, and to the state of the cluster.
+//! Adapts the catalogue's remedy for a known problem (a signature) to the platform and the cluster's state.
+//! A remedy is prose, so advice that does not apply is removed sentence by sentence.
 
 use super::types::LogDiagnosis;
 use crate::catalogue::{NO_LEADER, NO_QUORUM, Platform, Signature};
@@ -17,13 +18,13 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
     let (text, command) = (&signature.remedy, signature.command.as_deref());
     match platform {
         None | Some(Platform::Talos) => (text.clone(), command),
-        Some(Platform::Rancher) => (
-            signature.rancher_remedy.as_ref().unwrap_or(text).clone(),
-            command,
-        ),
+        Some(Platform::Rancher) => {
+            let text = signature.rancher_remedy.as_ref().unwrap_or(text);
+            (text.clone(), command)
+        }
         Some(Platform::Workload) => {
-            // The plugin cannot repair these members, so drop the sentences that advise it. If they advised
-            // `etcd-replace node` or `etcd-replace recover`, describe the manual procedure instead.
+            // The plugin cannot repair the pods of a StatefulSet or an operator, so drop the sentences that
+            // advise it. If they advised a replacement or a recovery, describe the manual procedure instead.
             let mentions_plugin = |text: &&str| text.contains(REPAIR_COMMAND);
             let (plugin_sentences, other_sentences): (Vec<_>, Vec<_>) =
                 text.split_inclusive(". ").partition(mentions_plugin);
@@ -40,18 +41,14 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
 }
 
 impl LogDiagnosis {
-    /// Removes the advice for a lost quorum, because the input shows that the cluster has a leader.
+    /// Removes the advice for a lost quorum. Call it if the saved logs or etcdctl output show a leader.
     pub fn assume_leader(&mut self) {
         let is_recovery =
             |text: &str| text.contains("replace recover") || text.contains("Without a quorum");
         self.notes.retain(|note| !is_recovery(&note.command));
-        let lists = [
-            &mut self.others,
-            &mut self.echoes,
-            &mut self.noted,
-            &mut self.earlier,
-        ];
-        for finding in self.cause.iter_mut().chain(lists.into_iter().flatten()) {
+        let current = self.others.iter_mut().chain(&mut self.echoes);
+        let minor_or_resolved = self.noted.iter_mut().chain(&mut self.earlier);
+        for finding in current.chain(&mut self.cause).chain(minor_or_resolved) {
             finding.command.take_if(|command| is_recovery(command));
             if [NO_QUORUM, NO_LEADER].contains(&finding.id.as_str()) {
                 finding.cause = "the member lost contact with the leader".to_owned();

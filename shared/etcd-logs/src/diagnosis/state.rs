@@ -17,6 +17,7 @@ pub(super) fn state(run: &RunSummary) -> MemberState {
     } else if run.number > 0 {
         MemberState::Starting
     } else {
+        // The log shows neither a start nor an exit, so the process was running throughout.
         MemberState::Running
     }
 }
@@ -65,6 +66,7 @@ pub(super) fn exit_note(run: &RunSummary) -> Option<ExitNote> {
         });
     };
     let exit_matches = |id: &str| failure.ids.iter().any(|known| known == id);
+    // Exit code 137 is 128 plus SIGKILL, and Go exits with 2 after a panic.
     let was_killed = exit_matches("oom") || exit_matches("unit-killed");
     let (kind, code, text) = if was_killed && !failure.panicked && !failure.fatal {
         (ExitKind::Killed, Some(137), "etcd was killed")
@@ -90,10 +92,7 @@ pub(super) fn exit_note(run: &RunSummary) -> Option<ExitNote> {
     Some(ExitNote {
         kind,
         code,
-        text: code.map_or_else(
-            || text.to_owned(),
-            |code| format!("{text} (exit code {code})"),
-        ),
+        text: code.map_or(text.to_owned(), |code| format!("{text} (exit code {code})")),
         evidence: Some(failure.evidence.clone()),
     })
 }

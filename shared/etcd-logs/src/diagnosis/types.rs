@@ -83,7 +83,7 @@ pub struct ExitNote {
 /// A problem that the log shows, with its evidence and remedy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
-    /// The signature's id; `unlisted-fatal` if the catalogue does not know the text.
+    /// The problem's id in the catalogue, or `unlisted-fatal` or `unlisted-error` for an unknown message.
     pub id: String,
     pub severity: Severity,
     /// One clause that describes the problem, including the captured values.
@@ -108,7 +108,6 @@ pub struct Finding {
 /// A question that the log cannot answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Note {
-    /// Explains what is unknown.
     pub text: String,
     /// The command that helps to answer the question.
     pub command: String,
@@ -132,7 +131,6 @@ pub struct DiagnosedWindow {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LogDiagnosis {
     pub verdict: Verdict,
-    /// What the member was doing at the end.
     pub state: MemberState,
     /// The root cause.
     pub cause: Option<Finding>,
@@ -144,7 +142,6 @@ pub struct LogDiagnosis {
     pub noted: Vec<Finding>,
     /// Problems that have been resolved.
     pub earlier: Vec<Finding>,
-    /// What the log cannot show.
     #[serde(default)]
     pub notes: Vec<Note>,
     /// The panics of the run that was judged.

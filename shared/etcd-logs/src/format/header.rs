@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Detects a line's log format, level and time without parsing its message.
+//! etcd logs with capnslog (plain text) up to 3.4, and with zap (JSON or tab-separated columns) after that.
 
 use jiff::Timestamp;
 
@@ -77,6 +78,7 @@ fn parse_zap_json(line: &[u8]) -> Option<Header> {
             let (number, rest) = number.split_at(memchr::memchr(b',', number)?);
             (parse_epoch_seconds(number), rest)
         }
+        // Without a time, another of zap's fields must show that this is not just any JSON.
         None if rest.starts_with(br#""msg":"#) || rest.starts_with(br#""caller":"#) => (None, rest),
         None => return None,
     };

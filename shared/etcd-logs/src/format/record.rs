@@ -45,7 +45,7 @@ pub(crate) struct Record<'l> {
     pub(crate) truncated: bool,
     /// The package (capnslog, Go log) or caller (zap).
     pub(crate) source: Option<&'l str>,
-    /// Values are still escaped, because few of them are ever read.
+    /// The names and values of zap's fields. Values are still escaped, because few of them are ever read.
     pub(crate) fields: Vec<(&'l str, &'l str)>,
 }
 
@@ -53,10 +53,8 @@ impl<'l> Record<'l> {
     /// Parses the text after `header`. Only the zap formats have fields.
     #[inline]
     pub(crate) fn parse(line: &'l str, header: Header) -> Self {
-        let body = line
-            .get(header.body_offset..)
-            .unwrap_or_default()
-            .trim_ascii_start();
+        let after_header = line.get(header.body_offset..).unwrap_or_default();
+        let body = after_header.trim_ascii_start();
         let mut record = Self {
             header,
             message: body.into(),
@@ -74,12 +72,11 @@ impl<'l> Record<'l> {
             Format::ZapConsole => {
                 // A line without fields is read as if it ended with an empty object.
                 let (columns, fields) = body.split_once("\t{").unwrap_or((body, "}"));
-                record.source = columns
-                    .split('\t')
-                    .find(|column| is_source_location(column));
+                record.source = columns.split('\t').find(|text| is_source_location(text));
                 record.message = columns.rsplit('\t').next().unwrap_or_default().into();
                 record.read_fields(fields);
             }
+            // The body is `PACKAGE: MESSAGE`, or only a message.
             Format::Capnslog => {
                 if let Some(space) = memchr::memchr(b' ', body.as_bytes())
                     && let (word, message) = body.split_at(space)
@@ -111,10 +108,8 @@ impl<'l> Record<'l> {
     /// The value of a field, unless it is missing or empty.
     #[inline]
     pub(crate) fn field(&self, name: &str) -> Option<Cow<'l, str>> {
-        let (_, value) = self
-            .fields
-            .iter()
-            .find(|(key, value)| *key == name && !value.is_empty())?;
+        let mut fields = self.fields.iter();
+        let (_, value) = fields.find(|(key, value)| *key == name && !value.is_empty())?;
         Some(unescape(value))
     }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps of a trace, which etcd logs for a request that took over 100 ms.
+//! Reads the trace that etcd logs for a request that took over 100 ms. The duration of each step shows
+//! whether the request was expensive or only waited for raft.
 
 use jiff::SignedDuration;
 
@@ -13,12 +14,11 @@ impl Record<'_> {
         let steps = self.field("steps").unwrap_or_default();
         // Each step is written as `trace[ID] 'NAME' DETAIL (duration: TIME)`.
         let times = steps.split("] '").filter_map(|step| {
-            let (_, rest) = step
-                .split_once('\'')
-                .filter(|(name, _)| names.iter().any(|wanted| wanted == name))?;
+            let (name, rest) = step.split_once('\'')?;
             let (_, rest) = rest.rsplit_once("(duration: ")?;
             let (duration, _) = rest.split_once(')')?;
-            seconds(duration)
+            let is_wanted = names.iter().any(|wanted| wanted == name);
+            is_wanted.then_some(duration).and_then(seconds)
         });
         let spent: f64 = times.sum();
         let total = || seconds(&self.field("duration")?);

@@ -33,32 +33,19 @@ pub(crate) fn time_of_day(text: &[u8]) -> Option<u32> {
 pub(super) fn split_leading_time(text: &[u8]) -> Option<(Timestamp, &[u8])> {
     // `YYYY-MM-DDTHH:MM:SS` has 19 bytes. Each pair such as `d, dd` is a tens digit and a ones digit.
     let (start, mut rest) = text.split_first_chunk::<19>()?;
-    let &[
-        c,
-        cc,
-        y,
-        yy,
-        b'-' | b'/',
-        m,
-        mm,
-        b'-' | b'/',
-        d,
-        dd,
-        b'T' | b' ',
-        ref clock @ ..,
-    ] = start
-    else {
+    let &[c, cc, y, yy, b'-' | b'/', ref after_year @ ..] = start else {
         return None;
     };
-    let days = days_since_epoch(
-        two_digits(c, cc)? * 100 + two_digits(y, yy)?,
-        two_digits(m, mm)?,
-        two_digits(d, dd)?,
-    )?;
+    let &[m, mm, b'-' | b'/', d, dd, b'T' | b' ', ref clock @ ..] = after_year else {
+        return None;
+    };
+    let year = two_digits(c, cc)? * 100 + two_digits(y, yy)?;
+    let days = days_since_epoch(year, two_digits(m, mm)?, two_digits(d, dd)?)?;
     let mut seconds = days * 86_400 + i64::from(time_of_day(clock)?);
     let mut nanos = 0;
     if let [b'.', fraction @ ..] = rest {
         rest = fraction;
+        // These are the nanoseconds that each of the nine decimal places is worth.
         for unit in [
             100_000_000,
             10_000_000,

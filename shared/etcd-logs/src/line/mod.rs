@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One log line as plain data.
+//! The types that describe a log line, and the functions that make its text safe to print.
 
 mod log_line;
 mod redact;

@@ -96,10 +96,8 @@ fn hide_secret_values(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut processed_bytes = 0;
     while let Some((name_end, value_start)) = next_secret(&lower, processed_bytes) {
-        let (Some(before_value), Some(value)) = (
-            text.get(processed_bytes..value_start),
-            text.get(value_start..),
-        ) else {
+        let before_value = text.get(processed_bytes..value_start);
+        let Some((before_value, value)) = before_value.zip(text.get(value_start..)) else {
             break;
         };
         let length = value
@@ -135,7 +133,8 @@ fn next_secret(lower: &str, from: usize) -> Option<(usize, usize)> {
             let value = value
                 .trim_start_matches("bearer ")
                 .trim_start_matches("basic ");
-            Some((from + end, from + end + (after.len() - value.len())))
+            let (name_end, separator_length) = (from + end, after.len() - value.len());
+            Some((name_end, name_end + separator_length))
         })
         .min()
 }

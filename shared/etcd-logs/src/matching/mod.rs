@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the catalogue's texts in lines.
+//! Finds known messages in log lines. `prefilter` quickly selects the patterns to try, and `pattern` matches.
 
 mod pattern;
 mod prefilter;

@@ -196,13 +196,12 @@ impl Pattern {
 
     /// Whether the pattern matches all of `text`.
     pub(crate) fn matches_whole<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
-        Search {
+        let mut search = Search {
             must_reach_end: true,
             attempts_left: MAX_ATTEMPTS,
             capture,
-        }
-        .match_pieces(&self.pieces, text)
-        .is_some()
+        };
+        search.match_pieces(&self.pieces, text).is_some()
     }
 }
 
@@ -245,6 +244,7 @@ impl Gap {
     }
 }
 
+/// The state of a backtracking match of one pattern against one text.
 struct Search<'c, 'p> {
     must_reach_end: bool,
     attempts_left: usize,
@@ -275,6 +275,7 @@ impl<'p> Search<'_, 'p> {
                     gap.match_length(window)?
                 };
                 let length = match (gap, remaining_pieces.first()) {
+                    // End the gap at the first occurrence of the next literal from which the rest matches.
                     (Gap::Any | Gap::Word, Some(Piece::Literal(next))) => {
                         memmem::find_iter(truncate(text, longest + next.len()).as_bytes(), next)
                             .take(self.attempts_left)

@@ -2,8 +2,9 @@
 
 //! Finds the catalogue's literals (the keys), so that lines without any need not be parsed.
 //!
-//! An automaton for hundreds of keys takes a step for every byte. Most keys are long, so it is enough
-//! to look up a sample of the text at every fourth byte. The few short keys are searched with SIMD.
+//! An automaton for hundreds of keys takes a step for every byte. Most keys are long, so it is enough to take
+//! eight bytes (a *sample*) at every fourth position of the text, and look them up in a hash table of the
+//! keys' samples. Only then is the whole key compared. The few short keys are searched with SIMD.
 
 use aho_corasick::packed::Searcher;
 
@@ -20,6 +21,7 @@ pub(crate) struct Prefilter {
     bucket_ends: Vec<u16>,
     /// The samples of the long keys, each with its key and its offset in that key, sorted by hash.
     samples: Vec<(u64, usize, usize)>,
+    /// The indexes in `keys` of those that are too short to be sampled.
     short_keys: Vec<usize>,
     /// `None` on a processor without SIMD, where every position is checked instead.
     short_search: Option<Searcher>,

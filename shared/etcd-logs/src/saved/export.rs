@@ -46,7 +46,7 @@ pub(super) struct Entry {
     pub(super) time: Option<Timestamp>,
 }
 
-/// The best value seen so far, with its rank. A lower rank is better.
+/// A value that several fields can supply. The one with the lowest rank (index in the lists above) is kept.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RankedValue(Option<(usize, String)>);
 
@@ -103,13 +103,9 @@ pub(super) fn starts_journal_entry(line: &str) -> bool {
 
 /// The name and value in `    _HOSTNAME=cp1`.
 pub(super) fn journal_field(line: &str) -> Option<(&str, &str)> {
-    let is_name = |name: &str| {
-        name.bytes()
-            .all(|b| matches!(b, b'A'..=b'Z' | b'0'..=b'9' | b'_'))
-    };
-    line.trim_ascii_start()
-        .split_once('=')
-        .filter(|(name, _)| is_name(name))
+    let (name, value) = line.trim_ascii_start().split_once('=')?;
+    let is_name_byte = |byte: u8| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_');
+    name.bytes().all(is_name_byte).then_some((name, value))
 }
 
 /// The header of a CSV or TSV export.
@@ -151,10 +147,7 @@ fn split_cells(row: &str, separator: char) -> impl Iterator<Item = String> {
         c == separator && !quoted
     })
     .map(|cell| match cell.strip_prefix('"') {
-        Some(inner) => inner
-            .strip_suffix('"')
-            .unwrap_or(inner)
-            .replace("\"\"", "\""),
+        Some(rest) => rest.strip_suffix('"').unwrap_or(rest).replace("\"\"", "\""),
         None => cell.to_owned(),
     })
 }

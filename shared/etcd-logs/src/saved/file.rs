@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads one file and passes each record to the timeline of its member.
+//! Reads one saved log file. `FileReader` reassembles the log lines from terminal rows or from an *export*
+//! (JSON, CSV or journal fields). `Router` then passes each line to the timeline of its label.
 //!
-//! A wrapper is what a container runtime or supervisor put around a line, and a label is the pod,
-//! host or container that it names. A timeline sorts the lines of one label into segments: scanned
-//! lines of one member, in time order. An export is a log saved as JSON, CSV or journal fields. A
-//! candidate is a catalogue pattern that a quick text search suggests for a line.
+//! - A *wrapper* is what a runtime or supervisor put around a line. Its *label* is a pod, host or container.
+//! - A *timeline* scans the lines of one label in time order, and yields a *segment* for each member.
+//! - A *candidate* is a catalogue pattern that a quick text search suggests for a line.
 
 use std::io::Read;
 
@@ -78,9 +78,11 @@ pub(super) fn read_file<'c>(
 /// Assembles records from the lines of a file.
 struct FileReader<'c> {
     router: Router<'c>,
+    /// The number of the file's lines that have been read.
     lines: u64,
+    /// How a terminal changed long lines. It is detected from the first block.
     layout: Option<Layout>,
-    /// The start of a line that a terminal wrapped.
+    /// The rows read so far of a line that a terminal broke at its width.
     joined_rows: String,
     json: JsonExport,
     journal_entry: Option<Entry>,
@@ -137,11 +139,8 @@ impl FileReader<'_> {
 
     fn read_joined_rows(&mut self) -> Result<(), LogError> {
         let line = std::mem::take(&mut self.joined_rows);
-        self.read_line(
-            &line,
-            &self.router.catalogue.candidates(&line),
-            /* truncated */ false,
-        )
+        let candidates = self.router.catalogue.candidates(&line);
+        self.read_line(&line, &candidates, /* truncated */ false)
     }
 
     /// Passes a line to an export or to the router. `truncated` means that a terminal cut it off.
@@ -152,7 +151,8 @@ impl FileReader<'_> {
         candidates: &[Candidate],
         truncated: bool,
     ) -> Result<(), LogError> {
-        let in_export = self.json.is_open() || self.journal_entry.is_some() || self.csv_header.is_some();
+        let in_export =
+            self.json.is_open() || self.journal_entry.is_some() || self.csv_header.is_some();
         if line.is_empty() || in_export && self.continue_export(line)? {
             return Ok(());
         }
@@ -204,7 +204,9 @@ impl FileReader<'_> {
             && let Some((name, value)) = journal_field(line)
         {
             entry.add_field(name, value);
-        } else if let Some(entry) = self.csv_header.as_ref().and_then(|csv_header| csv_header.parse_row(line)) {
+        } else if let Some(header) = &self.csv_header
+            && let Some(entry) = header.parse_row(line)
+        {
             self.router.route_entry(&entry)?;
         } else {
             self.end_export()?;
@@ -216,9 +218,8 @@ impl FileReader<'_> {
     fn end_export(&mut self) -> Result<(), LogError> {
         self.json
             .close(&mut |entry| self.router.route_entry(&entry))?;
-        self.journal_entry
-            .take()
-            .map_or(Ok(()), |entry| self.router.route_entry(&entry))
+        let last_entry = self.journal_entry.take();
+        last_entry.map_or(Ok(()), |entry| self.router.route_entry(&entry))
     }
 
     fn flush(&mut self) -> Result<(), LogError> {
@@ -243,6 +244,7 @@ struct Router<'c> {
 }
 
 impl Router<'_> {
+    /// Routes each line of an export's entry. The entry's fields supply the label, time and program.
     fn route_entry(&mut self, entry: &Entry) -> Result<(), LogError> {
         for line in normalize_text(entry.message.get().unwrap_or_default()).lines() {
             let mut unwrapped = unwrap_line(line);
@@ -279,9 +281,8 @@ impl Router<'_> {
     fn without_learned_prefix<'l>(&self, line: Unwrapped<'l>) -> Unwrapped<'l> {
         let mut rest = &*line.text;
         for _ in 0..self.prefix_words {
-            rest = rest
-                .split_once([' ', '\t'])
-                .map_or("", |(_, rest)| rest.trim_ascii_start());
+            let word_and_rest = rest.split_once([' ', '\t']);
+            rest = word_and_rest.map_or("", |(_, rest)| rest.trim_ascii_start());
         }
         let before = truncate(&line.text, line.text.len() - rest.len());
         let label = member_label_in_prefix(truncate(before, MAX_LABEL_BYTES));
@@ -321,7 +322,8 @@ impl Router<'_> {
         if !is_same_timeline {
             self.select_timeline(truncate(&line.label, MAX_LABEL_BYTES))?;
         }
-        // "panic" is one of the words that yield a `ParseTrigger`.
+        // Lost line breaks leave several records, or a record and a panic, in one line. The quick search
+        // reports the word "panic" as a `ParseTrigger`.
         let may_have_panic = || candidates.contains(&Candidate::ParseTrigger);
         if is_record
             && !candidates.is_empty()
@@ -342,10 +344,10 @@ impl Router<'_> {
     fn route_each_record(&mut self, line: &Unwrapped<'_>) -> Result<(), LogError> {
         let (mut rest, mut meta) = (&*line.text, line.meta);
         while let Some(header) = Header::parse(rest) {
-            let text;
-            (text, rest) = rest.split_at(
-                find_next_record(rest, header.format.is_structured()).unwrap_or(rest.len()),
-            );
+            let may_have_panic = header.format.is_structured();
+            let end = find_next_record(rest, may_have_panic).unwrap_or(rest.len());
+            let (text, following) = rest.split_at(end);
+            rest = following;
             meta.header = header;
             self.timelines[self.current].push(&Line {
                 number: self.line_number,

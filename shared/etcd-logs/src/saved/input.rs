@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Turns bytes into blocks of whole lines of clean text.
+//! Reads a saved log in blocks of whole lines. It decodes UTF-16, refuses binary files and repairs the text.
 
 use std::borrow::Cow;
 use std::io::{self, Cursor, Read};
@@ -167,11 +167,12 @@ pub(super) fn normalize_text(text: &str) -> Cow<'_, str> {
         let mut parts = text.split('\x1b');
         let first = parts.next();
         let rest = parts.map(|part| {
-            let code = part
-                .strip_prefix('[')
-                .map(|code| code.trim_start_matches(|c| matches!(c, '0'..='?')));
-            code.and_then(|code| code.strip_prefix(|c: char| c.is_ascii_alphabetic()))
-                .unwrap_or(part)
+            let Some(escape) = part.strip_prefix('[') else {
+                return part;
+            };
+            let after_parameters = escape.trim_start_matches(|c| matches!(c, '0'..='?'));
+            let after_letter = after_parameters.strip_prefix(|c: char| c.is_ascii_alphabetic());
+            after_letter.unwrap_or(part)
         });
         text = first.into_iter().chain(rest).collect::<String>().into();
     }

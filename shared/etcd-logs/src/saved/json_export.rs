@@ -2,6 +2,9 @@
 
 //! Finds log lines in JSON of any layout. It reads line by line, because an export can be larger than
 //! memory, incomplete, or surrounded by other text.
+//!
+//! Each open object collects an [`Entry`]: a log line (`message`) and its pod or host (`label`). Several
+//! fields can offer either value, and the offer with the lowest rank wins.
 
 use std::fmt::Write as _;
 
@@ -14,7 +17,6 @@ use crate::matching::MAX_SEARCHED_BYTES;
 /// Arrays whose strings are log lines: a bare array, Ansible's results and Loki's API.
 const LINE_ARRAYS: &[&str] = &["", "msg", "values", "log", "logs"];
 
-/// An [`Entry`] is one log line. Of the messages or labels offered to it, the lowest rank wins.
 const BEST_RANK: usize = 0;
 const WORST_RANK: usize = usize::MAX;
 
@@ -67,6 +69,7 @@ impl JsonExport {
         match line.trim_ascii().as_bytes() {
             [b'{' | b'[', ..] => !expects_key,
             [] | [b'"' | b'}' | b']' | b',', ..] => true,
+            // A number or a literal is one word, unlike the text around the document.
             word => !word.contains(&b' '),
         }
     }
@@ -154,13 +157,13 @@ impl JsonExport {
         if value.len() > MAX_SEARCHED_BYTES {
             let mut entry = Entry::default();
             entry.add_field(name, &unescape(value));
-            return if entry.message.get().is_some() {
-                self.emit(entry, sink)
-            } else {
-                Ok(())
-            };
+            if entry.message.get().is_some() {
+                self.emit(entry, sink)?;
+            }
+            return Ok(());
         }
         container.entry.add_field(name, &unescape(value));
+        // The object may itself be one of etcd's records, so keep a bounded copy of its fields.
         match key.as_str() {
             "level" => container.level = truncate(value, 16).to_ascii_lowercase(),
             "ts" => container.time = format!(",\"ts\":{quote}{}{quote}", truncate(value, 64)),

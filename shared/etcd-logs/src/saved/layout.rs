@@ -28,13 +28,13 @@ impl Layout {
         let lines: Vec<&str> = block.lines().take(2000).map(strip_border).collect();
         let widest = lines.iter().map(|line| width(line)).max().unwrap_or(0);
         // Journal entries and CSV rows span or fill lines by their own rules, so leave them alone.
-        let is_export = lines
-            .iter()
-            .take(5)
-            .any(|line| starts_journal_entry(line) || CsvHeader::parse(line).is_some());
+        let starts_export =
+            |line: &str| starts_journal_entry(line) || CsvHeader::parse(line).is_some();
+        let is_export = lines.iter().copied().take(5).any(starts_export);
         if is_export || !WIDTHS.contains(&widest) {
             return Self::Intact;
         }
+        // Among the widest records, count those that continue on the next line and those that look cut off.
         let (mut full_width_lines, mut continued, mut incomplete) = (0, 0, 0);
         let mut message_prefixes = Vec::new();
         for (index, line) in lines.iter().enumerate() {
@@ -79,15 +79,11 @@ pub(super) fn width(line: &str) -> usize {
 /// A line without the border that k9s and similar tools draw around it.
 #[inline(always)]
 pub(super) fn strip_border(line: &str) -> &str {
-    match line.strip_prefix("│") {
-        Some(inner) => inner
-            .strip_prefix(' ')
-            .unwrap_or(inner)
-            .trim_end()
-            .trim_end_matches('│')
-            .trim_end(),
-        None => line,
-    }
+    let Some(inner) = line.strip_prefix("│") else {
+        return line;
+    };
+    let inner = inner.strip_prefix(' ').unwrap_or(inner);
+    inner.trim_end().trim_end_matches('│').trim_end()
 }
 
 /// Whether a line can be the rest of the previous line.

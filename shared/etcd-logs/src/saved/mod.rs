@@ -2,9 +2,9 @@
 
 //! Reads logs as people save them, in one pass and in bounded memory.
 //!
-//! ```text
-//! bytes → input → layout → export → wrapper → timeline (one per label) → members
-//! ```
+//! `file` runs the stages for one file: `input` decodes the bytes, `layout` detects a terminal's line breaks,
+//! `export` and `json_export` unpack structured exports, and `timeline` scans the lines in time order.
+//! `segment` then joins each member's parts across files, and `members` diagnoses them.
 
 mod export;
 mod file;

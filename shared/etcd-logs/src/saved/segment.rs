@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides which segments of which files belong to the same member.
+//! Joins the parts (segments) of each member's log, which may be rotated, copied or mixed with other logs.
 
 use jiff::Timestamp;
 
@@ -45,6 +45,7 @@ impl Segment<'_> {
         let outlives_exit = overlaps && self.scanner.has_exited();
         let ran_together = same_id == Some(false) && overlaps;
         if !self.label.is_empty() && !later.label.is_empty() {
+            // Many members can have these labels, so in different logs their names must agree too.
             let is_generic = matches!(self.label.as_str(), "etcd" | "localhost");
             let is_same_across_logs = !ran_together && same_name.unwrap_or(!is_generic);
             return self.label == later.label && (same_log || is_same_across_logs);
@@ -69,6 +70,7 @@ pub(super) fn join_by_member(mut segments: Vec<Segment<'_>>) -> Result<Vec<Segme
     let mut members: Vec<Segment<'_>> = Vec::new();
     for segment in segments {
         if let Some(member) = members.iter_mut().rfind(|it| it.is_same_member(&segment)) {
+            // If one is a copy of part of the other, keep the larger, so that no line counts twice.
             if segment.contains(member) {
                 member.scanner = segment.scanner;
             } else if !member.contains(&segment) {

@@ -6,8 +6,6 @@
 //! batch by batch. Where time jumps back or another member appears, a new segment begins.
 //! A *segment* is the result of scanning one member's lines over one stretch of time.
 
-use std::cmp::Ordering;
-
 use super::segment::{Segment, join_by_member};
 use crate::catalogue::Candidate;
 use crate::error::{LogError, MAX_MEMBERS};
@@ -18,6 +16,12 @@ use crate::wrapper::LineMetadata;
 /// The size of a batch. It may grow to four times this while the direction is unclear.
 const BATCH_BYTES: usize = 96 * 1024;
 
+/// Times are compared only within one *clock*, because formats differ in zone and precision. etcd's own
+/// formats have the first clocks (see `clock_index`). The other two are for times that a log collector added.
+const ETCD_CLOCKS: usize = 4;
+const UNDATED_COLLECTOR_CLOCK: usize = ETCD_CLOCKS;
+const DATED_COLLECTOR_CLOCK: usize = ETCD_CLOCKS + 1;
+
 struct BufferedLine {
     number: u64,
     text: String,
@@ -27,16 +31,14 @@ struct BufferedLine {
 
 pub(super) struct Timeline<'c> {
     pub(super) label: String,
+    /// Once the lines are known to be in time order, they are scanned without buffering.
     is_oldest_first: bool,
     batch: Vec<BufferedLine>,
     batch_bytes: usize,
     /// Steps forward in time minus steps back, among the lines that were buffered.
     trend: i64,
-    /// The last time from each kind of clock. Slots 0 to 3 are those of `clock_index`. Slots 4 (no
-    /// date) and 5 (full timestamp) are for a prefix that a wrapper, such as syslog, has added.
-    last_buffered_times: [Option<i128>; 6],
-    /// The time of the last scanned line, by `clock_index`. Formats differ in zone and precision.
-    seconds: [i64; 4],
+    last_buffered_times: [Option<i128>; DATED_COLLECTOR_CLOCK + 1],
+    last_scanned_seconds: [i64; ETCD_CLOCKS],
     current: Scanner<'c>,
     /// In a newest-first log, the segment that follows the batch in time.
     newer: Option<Segment<'c>>,
@@ -51,8 +53,8 @@ impl<'c> Timeline<'c> {
             batch: Vec::new(),
             batch_bytes: 0,
             trend: 0,
-            last_buffered_times: [None; 6],
-            seconds: [i64::MIN; 4],
+            last_buffered_times: Default::default(),
+            last_scanned_seconds: [i64::MIN; ETCD_CLOCKS],
             current,
             newer: None,
             finished: Vec::new(),
@@ -85,16 +87,16 @@ impl<'c> Timeline<'c> {
     /// Adds a line to the batch and its time to the trend, and scans the batch once it is full.
     fn buffer_line(&mut self, line: &Line<'_>) {
         let meta = *line.meta;
+        let collector_time = meta.wrapper_time.map(|time| time.as_nanosecond());
         let (clock, time) = match (meta.header.time, meta.clock_seconds) {
             (Some(time), _) => (clock_index(meta.header.format), Some(time.as_nanosecond())),
-            (None, Some(seconds)) => (4, Some(i128::from(seconds))),
-            (None, None) => (5, meta.wrapper_time.map(|time| time.as_nanosecond())),
+            (None, Some(seconds)) => (UNDATED_COLLECTOR_CLOCK, Some(i128::from(seconds))),
+            (None, None) => (DATED_COLLECTOR_CLOCK, collector_time),
         };
         if let Some(time) = time {
             // An `Ordering` converts to -1, 0 or 1.
-            self.trend += self.last_buffered_times[clock]
-                .replace(time)
-                .map_or(Ordering::Equal, |last| time.cmp(&last)) as i64;
+            let previous = self.last_buffered_times[clock].replace(time);
+            self.trend += previous.map_or(0, |previous| time.cmp(&previous) as i64);
         }
         self.batch_bytes += line.text.len() + size_of::<BufferedLine>();
         self.batch.push(BufferedLine {
@@ -136,13 +138,13 @@ impl<'c> Timeline<'c> {
         }
         self.switch_to(self.current.empty_clone());
         if let Some(newer) = self.newer.take() {
-            match self.finished.last_mut() {
-                Some(last)
-                    if last.is_same_member(&newer) && !last.scanner.overlaps(&newer.scanner) =>
-                {
-                    last.scanner.append(newer.scanner)
-                }
-                _ => self.finished.push(newer),
+            if let Some(last) = self.finished.last_mut()
+                && last.is_same_member(&newer)
+                && !last.scanner.overlaps(&newer.scanner)
+            {
+                last.scanner.append(newer.scanner);
+            } else {
+                self.finished.push(newer);
             }
         }
         // The next batch is older, so it may continue into this batch's oldest segment.
@@ -169,10 +171,10 @@ impl<'c> Timeline<'c> {
     fn scan(&mut self, line: &Line<'_>) {
         if let Some(time) = line.meta.header.time {
             let (clock, second) = (clock_index(line.meta.header.format), time.as_second());
-            if second + JITTER_SECONDS < self.seconds[clock] {
+            if second + JITTER_SECONDS < self.last_scanned_seconds[clock] {
                 self.switch_to(self.current.empty_clone());
             }
-            self.seconds[clock] = second;
+            self.last_scanned_seconds[clock] = second;
         }
         // Unlabelled lines may mix members, so ask the scanner to report another member's line.
         let reject_other_members = self.label.is_empty();
@@ -207,7 +209,7 @@ impl<'c> Timeline<'c> {
     #[cold]
     fn switch_to(&mut self, next: Scanner<'c>) {
         let scanner = std::mem::replace(&mut self.current, next);
-        self.seconds = [i64::MIN; 4];
+        self.last_scanned_seconds = [i64::MIN; ETCD_CLOCKS];
         if scanner.stats.lines > 0 {
             self.finished.push(Segment {
                 label: self.label.clone(),

@@ -21,17 +21,15 @@ const DECODER_FUNCTIONS: &[(&str, &str)] = &[
 /// The function that crashed, below those of the runtime and the loggers.
 pub(crate) fn crash_site(panics: &[PanicTrace]) -> Option<&String> {
     let is_runtime_or_logger = |name: &str| {
-        ["runtime.", "go.uber.org/zap", "panic"]
-            .iter()
-            .any(|skipped| name.starts_with(skipped))
+        let prefixes = ["runtime.", "go.uber.org/zap", "panic"];
+        prefixes.iter().any(|prefix| name.starts_with(prefix))
     };
-    panics
-        .iter()
-        .flat_map(|panic| &panic.functions)
-        .find(|name| !is_runtime_or_logger(name))
+    let mut functions = panics.iter().flat_map(|panic| &panic.functions);
+    functions.find(|name| !is_runtime_or_logger(name))
 }
 
-/// Attributes an unexplained panic to the file that was being decoded.
+/// Attributes a panic that matched no known problem (`failure.ids` is empty) to the file that was being
+/// decoded. Adds that problem's ID to `failure`, and returns one occurrence of it.
 pub(super) fn attribute_panic(failure: &mut Failure, panics: &[PanicTrace]) -> Option<Hit> {
     // The runtime reports a deadlock or a lack of memory as `fatal error`, wherever it happens.
     if !failure.ids.is_empty() || !failure.evidence.text.starts_with("panic: ") {

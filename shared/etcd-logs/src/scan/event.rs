@@ -22,15 +22,15 @@ use crate::format::Record;
 use crate::line::{Format, sanitize};
 
 impl Scanner<'_> {
-    /// Whether the candidate repeats a `Consistent` event while the run has no problem to resolve.
+    /// Whether the scanner can skip this candidate. A healthy member keeps logging successful hash checks and
+    /// compactions (`Consistent`). After the first, they matter only if there is a problem to resolve.
     #[inline]
     pub(super) fn changes_nothing(&self, candidate: Candidate) -> bool {
         let Candidate::Event(event, _) = candidate else {
             return false;
         };
-        self.catalogue
-            .event(event)
-            .is_some_and(|event| event.event == EventKind::Consistent)
+        let event = self.catalogue.event(event);
+        event.is_some_and(|event| event.event == EventKind::Consistent)
             && self.run.active.0.is_empty()
             && self.run.resolution(ResolvingEvent::Consistent).is_some()
     }
@@ -51,14 +51,14 @@ impl Scanner<'_> {
         line: &Line<'_>,
         record: &Record<'_>,
     ) -> Option<OtherMember> {
-        // etcd logs the ID 0 until it knows its own.
-        if let Some(id) = record
-            .field("local-member-id")
-            .or_else(|| leading_member_id(&record.message).map(Into::into))
-            .filter(|id| id != "0" && id.len() <= 16)
-            && *self.run.member_id.get_or_insert_with(|| id.to_string()) != id
-        {
-            return Some(OtherMember::Id(id.into_owned()));
+        let id_in_message = || leading_member_id(&record.message).map(Into::into);
+        let line_id = record.field("local-member-id").or_else(id_in_message);
+        // etcd logs the ID 0 until it knows its own, which has at most 16 hexadecimal digits.
+        if let Some(id) = line_id.filter(|id| id != "0" && id.len() <= 16) {
+            let first_id = self.run.member_id.get_or_insert_with(|| id.to_string());
+            if *first_id != id {
+                return Some(OtherMember::Id(id.into_owned()));
+            }
         }
         let current_name = self.identity.name.as_ref()?;
         line.candidates.iter().find_map(|candidate| {
@@ -124,6 +124,7 @@ impl Scanner<'_> {
         let (catalogue, line_number, time) = (self.catalogue, line.number, self.time);
         match event.event {
             EventKind::Start => self.apply_start(event.step, line_number, record),
+            // `Datastore` means that k3s or RKE2 accepted its member, which must therefore be ready.
             EventKind::Ready | EventKind::Datastore => {
                 if event.event == EventKind::Datastore {
                     self.resolve(ResolvingEvent::Datastore);
@@ -150,6 +151,7 @@ impl Scanner<'_> {
                 self.run.mark_working();
             }
             EventKind::Leaderless => self.count_leaderless(line, record),
+            // A member that is far behind its leader also fails to publish, so a known leader overrules this.
             EventKind::PublishTimeout if self.run.leadership.has_leader != Some(true) => {
                 self.count_leaderless(line, record)
             }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Joins and splits segments of a log, to put it in time order without keeping its lines in memory.
-//! A *segment* is the chronological part of one member's log that one `Scanner` has read. A *run*
-//! lasts from a start of etcd to its exit. A start logs several lines, numbered as *steps*.
+//! Joins and splits the results of scanners, to put a log in time order without keeping its lines in memory.
+//!
+//! Each `Scanner` has read one *segment*: a chronological part of one member's log. It holds the current
+//! `run` (from a start of etcd to its exit), the `previous_run`, and the problems of older runs in `history`.
+//! A start logs several lines, numbered as *steps*, so a segment can end in the middle of one.
 
 use super::run::Run;
 use super::scanner::Scanner;
@@ -49,15 +51,15 @@ impl Scanner<'_> {
             self.voters = later.voters;
         }
         // If `later` contains a start, only the lines before that start continue this segment's run.
-        if let Some(lines_before_start) = later.lines_before_start {
-            self.run
-                .append(self.catalogue, lines_before_start, overlaps);
+        if let Some(rest_of_run) = later.lines_before_start {
+            self.run.append(self.catalogue, rest_of_run, overlaps);
             let same_start = self.run.is_same_start(later.first_start_step);
             if self.stats.starts == 0 {
                 self.first_start_step = later.first_start_step;
             }
             // A start whose lines span both segments was counted in each.
             self.stats.starts -= u64::from(same_start);
+            // `later` numbered its runs from 1. Renumber them, and make its last run the current one.
             later.run.summary.number += self.stats.starts;
             let mut previous_run = std::mem::replace(&mut self.run, later.run);
             self.run.inherit_alarms(self.catalogue, &mut previous_run);

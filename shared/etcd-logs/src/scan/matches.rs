@@ -3,6 +3,7 @@
 //! Matches a parsed log record against the catalogue of signatures (known problems).
 //!
 //! A text is the pattern of one log message, and a gap is a placeholder in it, such as `{peer:hex}`.
+//! etcd's old logger, capnslog, writes values into the message. Its successor, zap, puts them in fields.
 
 use std::collections::BTreeMap;
 
@@ -58,17 +59,16 @@ const GAP_FIELDS: &[(&str, &[&str])] = &[
 #[inline]
 fn is_excluded(text: &MessagePattern, record: &Record<'_>) -> bool {
     let has_one_of = |words: &[String]| {
-        record
-            .texts()
-            .any(|haystack| words.iter().any(|word| haystack.contains(word.as_str())))
+        let mut haystacks = record.texts();
+        haystacks.any(|haystack| words.iter().any(|word| haystack.contains(word.as_str())))
+    };
+    let lacks_error = |needed: &String| match record.field("error") {
+        Some(error) => !error.contains(needed.as_str()),
+        // A missing `error` field excludes the record only if it may have been cut off.
+        None => record.truncated,
     };
     text.fatal_only && !record.header.is_fatal()
-        // A missing `error` field excludes the record only if it may have been cut off.
-        || text.when_error.as_ref().is_some_and(|needed| {
-            record
-                .field("error")
-                .map_or(record.truncated, |error| !error.contains(needed.as_str()))
-        })
+        || text.when_error.as_ref().is_some_and(lacks_error)
         || !text.except.is_empty() && has_one_of(&text.except)
         || !text.needs.is_empty() && !has_one_of(&text.needs)
         || !text.steps.is_empty() && !record.is_mostly_spent_in_steps(&text.steps)

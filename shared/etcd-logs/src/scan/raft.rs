@@ -4,7 +4,7 @@
 
 use jiff::Timestamp;
 
-/// The evidence for and against a leader in one run.
+/// The evidence for and against a leader between one start of etcd and its exit (a run).
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Leadership {
     /// What the latest evidence shows, or `None` if there is no evidence.
@@ -27,7 +27,7 @@ impl Leadership {
         (self.has_leader, self.leaderless_at) = (Some(false), time);
     }
 
-    /// Adds the evidence of another segment of the same run.
+    /// Adds the evidence of a later part of the log that belongs to the same run.
     pub(super) fn merge(&mut self, later: Self) {
         self.has_leader = later.has_leader.or(self.has_leader);
         self.leader_seen_at = self.leader_seen_at.max(later.leader_seen_at);
@@ -54,10 +54,8 @@ pub(super) fn leading_member_id(message: &str) -> Option<&str> {
 
 pub(super) fn parse_term(text: &str) -> Option<u64> {
     let (_, rest) = text.split_once(" at term ")?;
-    rest.split(|c: char| !c.is_ascii_digit())
-        .next()?
-        .parse()
-        .ok()
+    let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
+    digits.parse().ok()
 }
 
 /// Returns a key that sorts the messages of elections in the order in which raft writes them.

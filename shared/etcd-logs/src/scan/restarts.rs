@@ -20,6 +20,7 @@ const MAX_STARTS: usize = 32;
 pub(super) struct Restarts(VecDeque<(Evidence, bool)>);
 
 impl Restarts {
+    /// Records the start of `run`, which is the part of the log from one start of etcd to the next.
     pub(super) fn add(&mut self, run: &Run) {
         let ready = run.summary.ready_line.is_some();
         match (&run.start, self.0.back_mut()) {
@@ -38,13 +39,13 @@ impl Restarts {
     }
 
     pub(super) fn append(&mut self, later: Self) {
-        for start in later.0 {
+        for (start, became_ready) in later.0 {
             // Two copies of one log have the same starts.
             let is_copy = |(known, _): &(Evidence, bool)| {
-                known.file != start.0.file && known.time.is_some() && known.time == start.0.time
+                known.file != start.file && known.time.is_some() && known.time == start.time
             };
             if !self.0.iter().any(is_copy) {
-                self.push(start);
+                self.push((start, became_ready));
             }
         }
     }
@@ -58,6 +59,7 @@ impl Restarts {
 
     /// Returns the restart loop that the last start belongs to, if any. The log ends at `end`.
     pub(super) fn current_loop(&self, end: Option<Timestamp>, is_serving: bool) -> Option<Hit> {
+        // Walk back from the last start. `first` is the earliest start that belongs to the same series.
         let (last, is_ready) = self.0.back()?;
         let (mut first, mut count) = (last, 1);
         let (mut any_ready, mut longest_gap) = (*is_ready, SignedDuration::ZERO);
@@ -79,9 +81,8 @@ impl Restarts {
         } else {
             MAX_RESTART_GAP
         };
-        let has_stayed_up = end
-            .zip(last.time)
-            .is_some_and(|(end, start)| end.duration_since(start) > limit);
+        let times = end.zip(last.time);
+        let has_stayed_up = times.is_some_and(|(end, start)| end.duration_since(start) > limit);
         // Three starts are a loop, or four if any of them became ready.
         (count >= 3 + u64::from(any_ready) && !has_stayed_up)
             .then(|| Hit::derived(RESTART_LOOP, count, first, last))

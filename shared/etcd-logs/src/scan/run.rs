@@ -55,7 +55,7 @@ pub(super) struct Run {
     pub(super) active: Tallies,
     pub(super) resolved: Tallies,
     pub(super) panics: Vec<PanicTrace>,
-    /// A routine line followed the fatal line.
+    /// A routine line came after the last fatal line, so the next fatal line begins a separate failure.
     pub(super) continued_after_failure: bool,
     pub(super) version: Option<[u16; 3]>,
     /// The `local-member-id` in the run's lines.
@@ -91,8 +91,7 @@ impl Run {
         self.summary.ready_line.is_some() || self.crashed()
     }
 
-    /// Whether a start message at `step` continues this run's start, instead of beginning a new
-    /// run.
+    /// Whether a start message at `step` continues this run's start, instead of beginning a new run.
     pub(super) fn is_same_start(&self, step: u8) -> bool {
         self.start_step > 0 && step > self.start_step && !self.has_outcome()
     }
@@ -237,15 +236,12 @@ impl Run {
     pub(super) fn is_stale_probe(
         &self,
         signature: &Signature,
-        peer: Option<&str>,
+        peer: &str,
         time: Option<Timestamp>,
     ) -> bool {
         let is_probe = signature.group == PEER_GROUP && signature.repeats_seconds.is_some();
-        let connected = peer.and_then(|peer| self.connected.get(peer));
-        is_probe
-            && connected
-                .zip(time)
-                .is_some_and(|(connected, time)| time.duration_since(*connected) <= PROBE_LAG)
+        let times = self.connected.get(peer).zip(time);
+        is_probe && times.is_some_and(|(since, time)| time.duration_since(*since) <= PROBE_LAG)
     }
 
     /// Marks the problems that `event` ends as resolved. A peer's return resolves only those that name that

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Scans one member's log line by line for signatures (known problems) and events (changes of
-//! state). A run is the lines from one start of etcd to the next, and run 0 precedes the first
-//! start. A wrapper is the prefix or JSON that a log collector puts around a line.
+//! Scans one member's log line by line for signatures (known problems) and events (changes of state). The
+//! sibling modules `signatures` and `event` apply the matches, and `finish` returns the [`Scan`] to diagnose.
+//!
+//! - A *run* is the lines from one start of etcd to the next. Run 0 precedes the first start.
+//! - A *wrapper* is the prefix or JSON that a log collector puts around a line.
+//! - A line's *producer* is the program that wrote it. If that is not etcd, the line is *second-hand*.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -103,11 +106,12 @@ pub(crate) struct Scanner<'c> {
     pub(super) has_rancher_starts: bool,
     /// The time of the current line.
     pub(super) time: Option<Timestamp>,
-    /// The wrapper's time disagrees with etcd's, so lines without their own time have none.
+    /// The wrappers show when the lines were collected instead of written, so their times are not used.
     has_late_wrapper_times: bool,
     /// Whether messages lack a time and level, as when systemd starts etcd 3.4.
     pub(super) has_bare_messages: bool,
-    /// The last bare message that matched nothing, preceded by `stats.lines` at that point.
+    /// The last bare message that matched nothing, preceded by `stats.lines` at that point. It may explain
+    /// an exit that systemd reports in the next line.
     pub(super) last_bare_message: (u64, String),
     /// The functions of a crash are being collected.
     pub(super) is_in_stack_trace: bool,
@@ -160,11 +164,9 @@ impl<'c> Scanner<'c> {
             self.stats.recognized_lines += 1;
             self.run.continued_after_failure = true;
             let run = &self.run.summary;
-            if !run.works
-                || run.unmatched_error.is_some()
-                || run.unmatched_warnings > 0
-                || self.run.leadership.is_leaderless()
-            {
+            let has_unknown_problem = run.unmatched_error.is_some() || run.unmatched_warnings > 0;
+            // The search for signs of work is needed only while there is a doubt for it to remove.
+            if !run.works || has_unknown_problem || self.run.leadership.is_leaderless() {
                 self.check_signs_of_work(line.text);
             }
             return None;
@@ -225,7 +227,13 @@ impl<'c> Scanner<'c> {
         self.stats.recognized_lines += u64::from(recognized);
         self.stats.unrecognized_lines += u64::from(!recognized);
         let is_other_program = if record.header.format == Format::Plain {
-            self.is_from_other_program(line, matched)
+            // etcd's own plain lines have a source location, unless this log has bare messages.
+            let is_quoted_error = matched && !self.has_bare_messages && !line.text.contains(".go:");
+            let is_other_program = producer.is_other_program_about_etcd() || is_quoted_error;
+            if !is_other_program {
+                self.check_signs_of_work(line.text);
+            }
+            is_other_program
         } else {
             // etcd's client library writes this in the format of the server.
             record.message.starts_with("retrying of ")
@@ -273,7 +281,7 @@ impl<'c> Scanner<'c> {
         }
     }
 
-    /// Records an unmatched error, or a warning with an `error` field, or else etcd's bare message.
+    /// Remembers a line that matches nothing in the catalogue, if it may show a problem or explain an exit.
     fn record_unmatched_line(&mut self, number: u64, record: &Record<'_>, producer: Producer) {
         let is_warning = record.header.level == Some(Level::Warning)
             && record
@@ -293,17 +301,6 @@ impl<'c> Scanner<'c> {
         }
     }
 
-    /// Returns whether a program other than etcd wrote this plain line. If etcd wrote it, also checks it for
-    /// signs of work.
-    fn is_from_other_program(&mut self, line: &Line<'_>, matched: bool) -> bool {
-        let is_other_program = line.meta.producer.is_other_program_about_etcd()
-            || matched && !self.has_bare_messages && !line.text.contains(".go:");
-        if !is_other_program {
-            self.check_signs_of_work(line.text);
-        }
-        is_other_program
-    }
-
     /// Counts the line and sets `self.time`, ignoring wrapper times that only date the collection.
     #[inline]
     fn update_stats_and_time(&mut self, line: &Line<'_>) {
@@ -313,6 +310,7 @@ impl<'c> Scanner<'c> {
         self.time = meta.time();
         if meta.wrapper.is_some() {
             stats.wrapper = stats.wrapper.or(meta.wrapper);
+            // `meta.time()` returns the wrapper's time only if it agrees with etcd's, apart from the zone.
             if meta.header.time.is_some() {
                 self.has_late_wrapper_times =
                     meta.wrapper_time.is_some() && self.time != meta.wrapper_time;
@@ -379,7 +377,9 @@ impl<'c> Scanner<'c> {
         };
         let is_undecided =
             !self.run.has_outcome() && self.run.active.signature_indexes().all(is_inconclusive);
-        let crashed_run = self.previous_run.take_if(|run| is_undecided && run.crashed());
+        let crashed_run = self
+            .previous_run
+            .take_if(|run| is_undecided && run.crashed());
         let restarting = crashed_run.is_some();
         self.restarts.add(&self.run);
         let mut run = match crashed_run {
@@ -392,10 +392,9 @@ impl<'c> Scanner<'c> {
             None => self.run,
         };
         let is_serving = run.summary.ready_line.is_some() && run.summary.signal.is_none();
-        let restart_loop = self
-            .restarts
-            .current_loop(self.stats.last_time, is_serving)
-            .filter(|_| !run.crashed());
+        let restart_loop = self.restarts.current_loop(self.stats.last_time, is_serving);
+        // A crash is reported with its own cause instead.
+        let restart_loop = restart_loop.filter(|_| !run.crashed());
         let failure = run.summary.failure.as_mut();
         let crash = failure.and_then(|failure| crash_site::attribute_panic(failure, &run.panics));
         let mut earlier = Tallies::default();

@@ -2,6 +2,9 @@
 
 //! Counts the signatures (known problems) in each log line, and records the line with which a
 //! process exits. A *run* is the part of the log from one start of etcd to the next.
+//!
+//! A line's *producer* is the program that wrote it. `Client` is a Kubernetes component, `Supervisor` is
+//! systemd, and `Rancher` stands for k3s and RKE2. A signature's *texts* are the patterns of its messages.
 
 use std::borrow::Cow;
 
@@ -19,8 +22,12 @@ use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
 
-/// A fatal signature ends the process if its `rank` is at most this, at any log level.
+/// The catalogue gives the problems that always end etcd a `rank` up to this, whatever their log level.
 const LAST_FATAL_RANK: u8 = 20;
+/// The catalogue's group of signatures about member and cluster IDs.
+const IDENTITY_GROUP: char = 'E';
+/// The catalogue's group of signatures about TLS, the network and the operating system.
+const NETWORK_GROUP: char = 'I';
 /// The number of panics that are kept for each run.
 const MAX_PANICS: usize = 4;
 /// How long after one defragmentation the NOSPACE alarm may stay active without being a problem.
@@ -70,7 +77,10 @@ impl Scanner<'_> {
             }
             ends_process |= entry.severity == Severity::Fatal && entry.rank <= LAST_FATAL_RANK;
             let wrapper = entry.texts[text_index].wrapper;
-            match matches.iter_mut().find(|known| known.signature == signature) {
+            match matches
+                .iter_mut()
+                .find(|known| known.signature == signature)
+            {
                 Some(known) => known.wrapper &= wrapper,
                 None => matches.push(SignatureMatch {
                     signature,
@@ -152,6 +162,7 @@ impl Scanner<'_> {
                 });
             }
         }
+        // The process outlived any earlier fatal line, so this line begins a new failure.
         if self.run.continued_after_failure {
             self.run.continued_after_failure = false;
             // etcd 3.5.30 logs "listener failed" after it learns that it was removed. Within a run, an
@@ -166,12 +177,10 @@ impl Scanner<'_> {
         let follows_message =
             writer == ExitReporter::Supervisor && line_count + 1 == self.stats.lines;
         let last_message = Some(message.into()).filter(|_| follows_message && !message.is_empty());
+        let error = record.field("error").or(last_message);
         let failure = self.run.summary.failure.get_or_insert_with(|| Failure {
             evidence: evidence.clone(),
-            error: record
-                .field("error")
-                .or(last_message)
-                .map(|error| sanitize(&error)),
+            error: error.map(|error| sanitize(&error)),
             writer,
             panicked: false,
             fatal: false,
@@ -180,17 +189,14 @@ impl Scanner<'_> {
         failure.panicked |= header.format == Format::GoPanic;
         failure.fatal |= header.level == Some(Level::Fatal);
         for matched in matches {
-            let signature = self.catalogue.signatures().get(matched.signature);
-            let id = signature.map(|signature| signature.id.clone());
-            if let Some(id) = id.filter(|id| !failure.ids.contains(id)) {
-                failure.ids.push(id);
+            let id = &self.catalogue.signatures()[matched.signature].id;
+            if !failure.ids.contains(id) {
+                failure.ids.push(id.clone());
             }
         }
     }
 
-    /// Adds a line to the tally of each signature that it matched. Groups E (identity), H (performance
-    /// and peers) and I (TLS, network and OS) also update the known IDs, connected peers and rejected
-    /// clients.
+    /// Counts a line for each signature that it matched, and notes the IDs, peers and clients that it names.
     fn count_matches(
         &mut self,
         line: &Line<'_>,
@@ -203,7 +209,7 @@ impl Scanner<'_> {
         // etcd probes its peers periodically. A failed probe is stale, and counts as resolved, if
         // it may have run before the peer reconnected.
         let is_stale_for =
-            |peer: &str| signatures().any(|s| self.run.is_stale_probe(s, Some(peer), self.time));
+            |peer: &str| signatures().any(|s| self.run.is_stale_probe(s, peer, self.time));
         let is_stale_probe = match peer {
             Some(peer) => is_stale_for(peer),
             // The peer's ID may have been cut off, so any peer that just connected counts.
@@ -219,7 +225,7 @@ impl Scanner<'_> {
             if signature.id == NO_LEADER {
                 self.run.leadership.mark_leaderless(self.time);
             }
-            if signature.group == 'E' {
+            if signature.group == IDENTITY_GROUP {
                 self.record_member_and_cluster_ids(signature, record);
             }
             let tallies = if is_stale_probe {
@@ -232,12 +238,12 @@ impl Scanner<'_> {
                 .entry(matched.signature)
                 .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
             tally.add(line, self.time, matched.text, peer);
-            if signature.group == 'I'
+            if signature.group == NETWORK_GROUP
                 && let Some(host) = rejected_host(record)
             {
                 tally.note_client(&host);
             }
-            // klog writes no year, so this line has no time. Use the last known time instead.
+            // Kubernetes components log no year, so their lines have no time. Use the last known time.
             if line.meta.producer == Producer::Client
                 && self.time.is_none()
                 && let Some(time) = self.stats.last_time

@@ -164,13 +164,12 @@ impl Tally {
         later.recent.iter().for_each(|time| self.note_time(*time));
     }
 
+    /// Converts the tally to a `Hit`, its form in the scan's result. Returns `None` if it counted no line.
     fn into_hit(self, catalogue: &Catalogue, signature: usize, is_resolved: bool) -> Option<Hit> {
         let signatures = catalogue.signatures();
         let signature = signatures.get(signature)?;
-        let values = self
-            .latest
-            .iter()
-            .flat_map(|(_, sample)| captured_values(&signature.texts, &sample.record()));
+        let records = self.latest.iter().map(|(_, sample)| sample.record());
+        let values = records.flat_map(|record| captured_values(&signature.texts, &record));
         let co_occurring = self.co_occurring.iter();
         Some(Hit {
             id: signature.id.clone(),

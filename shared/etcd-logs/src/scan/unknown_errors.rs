@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Counts the errors that match no signature, to find those that keep recurring.
+//! Counts the errors and warnings that the catalogue does not know, so that recurring ones are reported.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -24,6 +24,7 @@ struct UnknownError {
     /// The number of occurrences from which the error counts as recurring.
     min_count: u64,
     is_about_peer: bool,
+    /// The number of occurrences, with the first and last line.
     hit: Hit,
 }
 
@@ -41,7 +42,9 @@ impl UnknownErrors {
                 .take(8)
                 .collect(),
             min_count: if is_error { 3 } else { 5 },
-            is_about_peer: record.source.is_some_and(|name| name.starts_with("rafthttp")),
+            is_about_peer: record
+                .source
+                .is_some_and(|name| name.starts_with("rafthttp")),
             hit: Hit::derived(UNLISTED_ERROR, 1, evidence, evidence),
         });
     }

@@ -12,10 +12,8 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
     let mut rest = line;
     let mut next_word = || {
         let text = rest.trim_ascii_start();
-        let end = text
-            .bytes()
-            .position(|b| matches!(b, b' ' | b'{' | b'"' | b'|'))
-            .unwrap_or(text.len());
+        let ends_word = |byte: u8| matches!(byte, b' ' | b'{' | b'"' | b'|');
+        let end = text.bytes().position(ends_word).unwrap_or(text.len());
         let (word, after) = text.split_at(end);
         rest = after;
         (!word.is_empty()).then_some((word, after))
@@ -40,6 +38,7 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
             unwrapped.meta.producer = producer_of(program, text);
             return Some(unwrapped);
         }
+        // A word before the tag must be a zone or a host, and the last such word is the host.
         if word.contains([':', '[', '/']) {
             return None;
         }
@@ -93,7 +92,8 @@ fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
 }
 
 /// Classifies a journal entry by the program that wrote it, and by whether it concerns etcd.
-/// An entry from `Producer::Unknown`, such as an OOM kill, is scanned as if it had no header.
+/// An `Unknown` entry, such as an OOM kill, is scanned as if it had no header. A `Foreign` one is dropped,
+/// and an `Unrelated` one is dropped unless it has one of etcd's log formats.
 pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
     let contains_any = |words: &[&str]| words.iter().any(|word| text.contains(word));
     match program {

@@ -7,7 +7,7 @@ use crate::format::Record;
 use crate::format::json::unescape;
 use crate::line::LogLine;
 
-/// Removes the wrappers from one line of any bytes and parses what is inside.
+/// Parses one line, after removing what a runtime or journal put around it. Invalid UTF-8 is replaced.
 pub fn parse_line(raw: &[u8]) -> LogLine {
     let raw = String::from_utf8_lossy(raw);
     let raw = raw.trim_end_matches(['\r', '\n']);

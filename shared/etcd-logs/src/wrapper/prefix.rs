@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Strips what log viewers, grep and editors put in front of a line.
+//! Strips what log viewers, grep and editors put in front of a line. Each `strip_` function returns the
+//! remaining text with a `label` (the pod or host that the prefix names), or `None` if its prefix is absent.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -43,6 +44,7 @@ pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
     if matches!(line.get(..2), Some("{\"" | "[{" | "[\"")) {
         return None;
     }
+    // Try each position at which a word or a punctuation mark starts.
     let mut in_word = false;
     for (offset, c) in truncate(line, MAX_PREFIX_BYTES).char_indices() {
         let was_in_word = std::mem::replace(&mut in_word, c.is_alphanumeric());
@@ -88,11 +90,10 @@ fn starts_record(text: &str) -> bool {
 pub(super) fn strip_decoration(line: &str) -> Option<Unwrapped<'_>> {
     let line = line.trim_ascii_start();
     let rest = line.trim_start_matches(|c: char| c.is_ascii_digit());
-    let text = match rest.len() == line.len() {
-        true => line.strip_prefix('>')?,
-        false => rest
-            .strip_prefix([':', '\t'])
-            .or_else(|| rest.strip_prefix("  "))?,
+    let has_line_number = rest.len() < line.len();
+    let text = match has_line_number {
+        true => rest.strip_prefix([':', '\t']).or(rest.strip_prefix("  "))?,
+        false => line.strip_prefix('>')?,
     };
     Some(Unwrapped::new(Wrapper::Prefix, text))
 }
@@ -111,11 +112,9 @@ pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
         let word = word.trim_end_matches(':');
         let is_address =
             word.starts_with(|c: char| c.is_ascii_hexdigit()) && word.parse::<IpAddr>().is_ok();
-        let word = if is_address {
-            word
-        } else {
-            word.split(':').next().unwrap_or(word)
-        };
+        // Reduce `FILE:LINE` to the file and `KEY=VALUE` to the value. An IPv6 address keeps its colons.
+        let before_colon = word.split(':').next().unwrap_or(word);
+        let word = if is_address { word } else { before_colon };
         let word = word.rsplit('=').next().unwrap_or(word);
         let is_name = word.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/' || c == '.');
         // Next to a time, a short word is taken for a month, a weekday or a zone.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Strips what container runtimes and Kubernetes distributions put around a line.
+//! Strips what container runtimes and Kubernetes distributions put around a line. Each `strip_` function
+//! returns `None` for another format. The `producer` is the line's author, and `Foreign` lines are dropped.
 
 use super::{Producer, Unwrapped};
 use crate::format::json::{split_string, unescape};
@@ -14,10 +15,8 @@ const DOCKER_PART_BYTES: usize = 16 * 1024;
 /// a split line ends with a line feed. `None` if a log shipper has added Kubernetes metadata.
 pub(super) fn strip_docker_json(line: &str) -> Option<Unwrapped<'_>> {
     let (log, rest) = split_string(line.strip_prefix(r#"{"log":""#)?)?;
-    let (_, time) = rest
-        .trim_ascii_end()
-        .strip_suffix("\"}")?
-        .rsplit_once('"')?;
+    let up_to_time = rest.trim_ascii_end().strip_suffix("\"}")?;
+    let (_, time) = up_to_time.rsplit_once('"')?;
     let time = parse_rfc3339(time).filter(|_| !rest.contains("kubernetes"))?;
     let complete = log.strip_suffix("\\n");
     let mut unwrapped = Unwrapped::new(Wrapper::DockerJson, unescape(complete.unwrap_or(log)));

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Removes the wrappers of a line: the prefixes and envelopes that runtimes, journals and log viewers
-//! add.
+//! Removes the wrappers of a line: the prefixes and envelopes that runtimes, journals and log viewers add.
 
 use std::borrow::Cow;
 
@@ -32,6 +31,7 @@ const WRAPPERS: &[fn(&str) -> Option<Unwrapped<'_>>] = &[
 /// Which program wrote a line, according to its wrapper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Producer {
+    /// No wrapper rules out etcd, so the line is judged by its text alone.
     Unknown,
     Etcd,
     /// k3s or RKE2, about etcd.
@@ -91,6 +91,7 @@ impl LineMetadata {
         }
     }
 
+    /// Whether the line has nothing to do with etcd, and is therefore dropped.
     pub(crate) fn is_foreign(&self) -> bool {
         match self.producer {
             Producer::Foreign => true,

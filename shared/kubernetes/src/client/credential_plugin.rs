@@ -39,11 +39,8 @@ pub async fn fetch(program: &str, exec: ExecConfig, user: &mut AuthInfo) -> Resu
         "kind": "ExecCredential",
         "spec": { "interactive": false, "cluster": exec.cluster },
     });
-    let variables = exec
-        .env
-        .iter()
-        .flatten()
-        .filter_map(|entry| entry.get("name").zip(entry.get("value")));
+    let entries = exec.env.iter().flatten();
+    let variables = entries.filter_map(|entry| entry.get("name").zip(entry.get("value")));
     let mut command = Command::new(program);
     command
         .args(exec.args.iter().flatten())
@@ -60,6 +57,7 @@ pub async fn fetch(program: &str, exec: ExecConfig, user: &mut AuthInfo) -> Resu
         .ok()
         .and_then(|value| serde_json::from_value(value).ok())
         .ok_or_else(no_credentials)?;
+    // The plugin must return a certificate with its key, or a token, or both.
     match status.client_certificate_data.zip(status.client_key_data) {
         Some((certificate, key)) if !key.is_empty() => {
             user.client_certificate_data = Some(STANDARD.encode(certificate));

@@ -16,7 +16,8 @@ use net::{Pem, TlsMaterial, ca_certificates, fingerprint};
 use super::proxy::proxy_to;
 use crate::{KubeError, KubeOptions};
 
-/// The kubeconfig of a check of many contexts. Parsing it again for each would take quadratic time.
+/// A parsed kubeconfig that is shared when one command checks many contexts (a fleet). Parsing it again for
+/// each context would take quadratic time.
 #[derive(Clone)]
 pub struct Fleet(Arc<Kubeconfig>);
 
@@ -164,7 +165,7 @@ impl ResolvedContext {
             .map_err(|error| KubeError::from_kubeconfig(&file, &error))?;
         let variable = |name: &str| std::env::var(name).ok();
         let proxy = proxy_to(&server, self.cluster.proxy_url.as_deref(), variable)
-            .map_err(|place| unusable(format!("{place} is not a valid proxy URL")))?;
+            .map_err(|setting| unusable(format!("{setting} is not a valid proxy URL")))?;
         let mut config = Config::new(server);
         config.proxy_url = proxy;
         config.accept_invalid_certs = self.cluster.insecure_skip_tls_verify.unwrap_or(false);
@@ -254,10 +255,8 @@ fn context_name(kubeconfig: &Kubeconfig, options: &KubeOptions) -> Result<String
     if kubeconfig.contexts.iter().any(|c| c.name == name) {
         Ok(name)
     } else {
-        Err(KubeError::UnknownContext {
-            name,
-            known: known(),
-        })
+        let known = known();
+        Err(KubeError::UnknownContext { name, known })
     }
 }
 

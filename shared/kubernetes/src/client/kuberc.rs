@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! kubectl's policy for credential plugins (`credentialPluginPolicy` in kuberc, from Kubernetes 1.35).
+//! Keeps the login from running a credential plugin that kubectl would refuse. From Kubernetes 1.35, users
+//! restrict these plugins with `credentialPluginPolicy` in kubectl's preferences file, kuberc.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -64,10 +65,7 @@ fn allows(kuberc: &str, program: &str) -> Result<bool, String> {
             || (resolved.is_some() && which::which(&entry.command).ok() == resolved)
     };
     documents.iter().try_fold(true, |allowed, document| {
-        let policy = document
-            .credential_plugin_policy
-            .as_deref()
-            .unwrap_or_default();
+        let policy = document.credential_plugin_policy.as_deref().unwrap_or("");
         match (policy, &document.credential_plugin_allowlist) {
             ("" | "AllowAll", None) => Ok(allowed),
             ("DenyAll", None) => Ok(false),

@@ -48,9 +48,9 @@ pub struct KubeTarget {
     pub client: Client,
     /// A client without timeouts, because an exec or a port-forward stays open while it is used.
     pub streaming_client: Client,
-    /// See [`KubeOptions::fleet`].
+    /// Whether this context is one of many that the command checks.
     pub(crate) in_fleet: bool,
-    /// Set once a command has run in a helper pod, which shows that the user has the roles for it.
+    /// Set once a command has run in a helper pod. The user then has the roles, so a later denial is retried.
     pub(crate) has_run_helper: Arc<AtomicBool>,
 }
 
@@ -61,7 +61,7 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The kubeconfig's settings for an API server, before any plugin has run or any request is sent.
 pub struct KubeLogin {
-    /// The server's address.
+    /// The server's URL.
     pub server: String,
     context: Option<String>,
     config: Config,

@@ -20,10 +20,8 @@ pub async fn etcd_node_names(options: &KubeOptions) -> Option<Vec<(String, Strin
         return None;
     }
     let target = KubeTarget::load(options).await.ok()?;
-    let list = Api::<Node>::all(target.client)
-        .list(&ListParams::default())
-        .await
-        .ok()?;
+    let nodes = Api::<Node>::all(target.client);
+    let list = nodes.list(&ListParams::default()).await.ok()?;
     let to_entry = |node: &Node| {
         let address = host_addresses(node).into_iter().next().unwrap_or_default();
         Some((node.metadata.name.clone()?, address))

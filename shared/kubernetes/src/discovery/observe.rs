@@ -35,6 +35,7 @@ const APPLICATION_SELECTORS: &[&str] = &[
     "etcd_cluster",
 ];
 
+/// What the API shows: `observation` is for the diagnosis, and `etcd` says where to reach the members.
 #[derive(Clone, Debug)]
 pub struct ApiDiscovery {
     pub observation: KubernetesObservation,
@@ -57,6 +58,7 @@ pub async fn observe(
     let has_own_etcd = discovery
         .as_ref()
         .is_some_and(|found| found.source != "none" || !found.deployment.endpoints.is_empty());
+    // If the control plane shows no etcd, the user may mean one that an application runs in any namespace.
     if !has_own_etcd && namespace.is_none() {
         // In a check of many clusters, a managed one must not be judged by an application's etcd.
         if let Some(provider) = managed_by(&objects).filter(|_| target.in_fleet) {

@@ -15,7 +15,7 @@ use crate::model::{ApiObjects, EtcdDeployment, node_observation};
 type Finder = fn(&ApiObjects) -> Option<EtcdDeployment>;
 
 /// Each source's name, default distribution and finder, in the order in which they are tried.
-/// The last one always matches.
+/// The last one, "none", is the fallback for a cluster without a visible etcd, and always matches.
 pub const SOURCES: &[(&str, Option<Distribution>, Finder)] = &[
     ("rke2", Some(Distribution::Rke2), rke2::find),
     ("kubeadm", Some(Distribution::Kubeadm), kubeadm::find),

@@ -16,6 +16,7 @@ pub(super) struct Entry {
     pub node: String,
     /// Whether the creation request has completed. If not, the pod may still appear.
     pub is_creation_finished: bool,
+    /// If this is set, the removal waits only briefly for the pod to disappear.
     pub is_kubelet_unreachable: bool,
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Builds the manifests of the helper pod and its ConfigMap.
+//! Builds the manifests of the pod that runs the node helper, and of the ConfigMap that delivers its binary.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -14,6 +14,7 @@ const MOUNT_PATH: &str = "/kubectl-etcd";
 pub(super) const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-etcd");
 pub(super) const RUN_LABEL: &str = "kubectl-etcd/run";
 
+/// Where a helper pod runs, the helper's arguments, and what it can access on its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HelperPodSpec {
     pub namespace: String,
@@ -28,7 +29,6 @@ pub struct HelperPodSpec {
     pub may_pull: bool,
     /// The id of the operation, such as a replacement, that creates the pod.
     pub run_id: String,
-    /// The helper's arguments.
     pub arguments: Vec<String>,
     /// The node's directories to mount, each at the same path.
     pub host_directories: Vec<String>,

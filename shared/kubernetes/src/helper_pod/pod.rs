@@ -38,8 +38,8 @@ pub struct HelperPod {
 }
 
 impl HelperPod {
-    /// Creates the pod, or reuses a running one with that name. It is removed if it fails to start, and
-    /// when the program exits unless [`Self::keep_after_exit`] is called.
+    /// Creates a pod that runs the binary `program`, or reuses a running one with that name. It is removed if
+    /// it fails to start, and when this process exits unless [`Self::keep_after_exit`] is called.
     pub async fn start(
         target: &Arc<KubeTarget>,
         spec: &HelperPodSpec,
@@ -72,7 +72,7 @@ impl HelperPod {
         started.map(|()| helper)
     }
 
-    /// Leaves the pod running when the program exits.
+    /// Leaves the pod running when this process exits.
     pub fn keep_after_exit(&self) {
         cleanup_list::unregister(&self.namespace, &self.name);
     }
@@ -140,21 +140,17 @@ impl HelperPod {
         let command = [PROGRAM, "agent"];
         let machine = exec_agent(&self.target, &self.container(), &command, START_TIMEOUT).await;
         let machine = machine.map_err(|error| no_route(error.to_string()))?;
-        let stream = machine
-            .connect(Socket::Tcp(&endpoint.host, endpoint.port))
-            .await;
-        stream.map_err(
-            |error| match EtcdError::from_io(&endpoint.to_string(), &error) {
-                // Most etcd images have no resolver, so the host name may still be valid.
-                EtcdError::Dns { .. } => {
-                    no_route("the helper pod cannot resolve host names".to_owned())
-                }
-                error => error,
-            },
-        )
+        let socket = Socket::Tcp(&endpoint.host, endpoint.port);
+        let stream = machine.connect(socket).await;
+        let stream = stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error));
+        stream.map_err(|error| match error {
+            // Most etcd images have no resolver, so the host name may still be valid.
+            EtcdError::Dns { .. } => no_route("the helper pod cannot resolve host names".into()),
+            error => error,
+        })
     }
 
-    /// Waits for the helper's first output in the pod's log, and parses it.
+    /// Waits for the first results in the pod's log, such as whether the helper has locked the database.
     pub async fn first_outcomes(&self) -> Result<Vec<Outcome>, HelperPodError> {
         let began = Instant::now();
         let container = self.container();
@@ -242,6 +238,7 @@ impl HelperPod {
         .await
     }
 
+    /// Classifies a failed request with the RBAC verb `create`, which also covers an exec.
     fn creation_error(&self, error: KubeError, resource: &'static str) -> HelperPodError {
         HelperPodError::from_request(error, "create", resource, &self.namespace, &self.node)
     }
@@ -263,10 +260,8 @@ impl HelperPod {
             Ok(_) => Ok(()),
             // An interrupted attempt left the ConfigMap, possibly with another version of the binary.
             Err(KubeError::Answered { code: 409, .. }) => {
-                let replaced = with_retries(&self.target, what, || {
-                    maps.replace(name, &params, &config_map)
-                })
-                .await;
+                let replace = || maps.replace(name, &params, &config_map);
+                let replaced = with_retries(&self.target, what, replace).await;
                 replaced.map(drop).map_err(HelperPodError::from)
             }
             Err(error) => Err(self.creation_error(error, "configmaps")),

@@ -64,10 +64,8 @@ async fn remove_within(
     // deleted even after a timeout, because nothing would find it later.
     let maps: Api<ConfigMap> = Api::namespaced(target.client.clone(), namespace);
     let params = DeleteParams::default();
-    let deleted = with_retries(target, "the helper's ConfigMap", || {
-        maps.delete(name, &params)
-    })
-    .await;
+    let delete_map = || maps.delete(name, &params);
+    let deleted = with_retries(target, "the helper's ConfigMap", delete_map).await;
     ignore_missing(deleted).map_err(deletion_error("configmaps"))?;
     if timed_out {
         return Err(HelperPodError::NotRemoved {

@@ -72,11 +72,9 @@ pub(super) fn etcd_arguments(
     }
     // `etcd` also occurs in paths and comments. Take the last one followed by a flag or by nothing.
     let start = (0..words.len()).rev().find(|&index| {
-        !words[index].contains('=')
-            && words[index].rsplit('/').next() == Some("etcd")
-            && words
-                .get(index + 1)
-                .is_none_or(|next| next.starts_with('-'))
+        let (word, next) = (words[index], words.get(index + 1));
+        let is_etcd = !word.contains('=') && word.rsplit('/').next() == Some("etcd");
+        is_etcd && next.is_none_or(|next| next.starts_with('-'))
     });
     // The command ends at the next shell operator. Without an `etcd` word, return the whole script.
     words[start.unwrap_or(0)..]

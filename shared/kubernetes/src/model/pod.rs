@@ -25,6 +25,7 @@ const DEFAULT_TLS: bool = true;
 /// A pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EtcdPod {
+    /// etcd's configuration and the container's state, in the form that the diagnosis uses.
     pub process: ProcessObservation,
     pub namespace: String,
     pub name: String,
@@ -136,14 +137,12 @@ pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Optio
     let container_state = etcd_status.and_then(|s| s.state.as_ref());
     let waiting = container_state.and_then(|s| s.waiting.as_ref());
     let running = container_state.and_then(|s| s.running.as_ref());
+    let node_description = spec.node_name.as_ref().map(|node| format!("node {node}"));
     let process = ProcessObservation {
         kind: ProcessKind::Pod,
         name: format!("{namespace}/{name}"),
         id: etcd_status.and_then(|s| s.container_id.clone()),
-        seen_on: spec
-            .node_name
-            .clone()
-            .map_or_else(String::new, |node| format!("node {node}")),
+        seen_on: node_description.unwrap_or_default(),
         node: spec.node_name.clone(),
         image: container.image.clone(),
         state,

@@ -31,10 +31,8 @@ pub async fn pod_events(
 fn to_pod_event(event: &Event) -> PodEvent {
     let series = event.series.as_ref();
     // Which time is set depends on the API that recorded the event. Take the first that is present.
-    let last_at: Option<Timestamp> = event
-        .last_timestamp
-        .as_ref()
-        .map(|time| time.0)
+    let legacy_time: Option<Timestamp> = event.last_timestamp.as_ref().map(|time| time.0);
+    let last_at = legacy_time
         .or_else(|| Some(series?.last_observed_time.as_ref()?.0))
         .or_else(|| Some(event.event_time.as_ref()?.0))
         .or_else(|| Some(event.metadata.creation_timestamp.as_ref()?.0));

@@ -35,6 +35,7 @@ impl ExecOutput {
     }
 }
 
+/// Names one container of a pod.
 pub struct ContainerRef<'a> {
     pub namespace: &'a str,
     pub pod: &'a str,
@@ -127,10 +128,8 @@ pub async fn exec_pipe(
     time_limit: Duration,
 ) -> Result<DuplexStream, KubeError> {
     let started = start(target, container, command, Stdin::Open);
-    container
-        .with_timeout(target, time_limit, started)
-        .await
-        .map(pipe)
+    let process = container.with_timeout(target, time_limit, started).await?;
+    Ok(pipe(process))
 }
 
 /// Starts the node helper with `command`, which must run it as an agent, and connects to it.
@@ -209,10 +208,8 @@ fn exit_code_and_message(status: Option<&Status>) -> (Option<i32>, String) {
     if status.status.as_deref() == Some("Success") {
         return (Some(0), String::new());
     }
-    let causes = status
-        .details
-        .iter()
-        .flat_map(|d| d.causes.iter().flatten());
+    let details = status.details.iter();
+    let causes = details.flat_map(|details| details.causes.iter().flatten());
     let code = causes
         .filter(|cause| cause.reason.as_deref() == Some("ExitCode"))
         .find_map(|cause| cause.message.as_ref()?.parse().ok());

@@ -44,12 +44,8 @@ pub async fn log_with_previous(
     lines: u32,
     time_limit: Duration,
 ) -> Result<Vec<String>, KubeError> {
-    let (previous, current) = tokio::join!(
-        log_tail(target, container, lines, /* previous */ true, time_limit),
-        log_tail(
-            target, container, lines, /* previous */ false, time_limit
-        )
-    );
+    let read = |previous: bool| log_tail(target, container, lines, previous, time_limit);
+    let (previous, current) = tokio::join!(read(/* previous */ true), read(/* previous */ false));
     match (previous, current) {
         // Between two runs, both requests return the same log.
         (Ok(previous), Ok(current)) if previous == current => Ok(current),

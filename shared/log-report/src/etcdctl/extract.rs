@@ -53,6 +53,7 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
             rows.extend(json_rows);
             (length, has_json) = (bytes, true);
         } else if line.starts_with('{') && line.contains("retrying of unary invoker failed") {
+            // etcdctl's own log line has the real reason for a failed request, which `add_row` looks up.
             retries.push(line);
         } else if text::parse_line(line, &mut rows).is_none() && !is_prompt_or_summary(line) {
             other_text.push_str(raw.trim_end_matches('\n'));
@@ -125,6 +126,7 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
             if let Ok(status) = &mut status {
                 let errors = status.errors.join(" ");
                 output.alarms.extend(parse_alarms(&errors));
+                // In a table, only this error shows that a follower has no leader. The ID 0 means none.
                 if errors.contains("no leader") {
                     status.leader = MemberId(0);
                 }

@@ -26,10 +26,8 @@ pub(super) fn parse_rows(document: &Value) -> Option<Vec<Row>> {
 
 /// Reads a number, which the gateway writes as a decimal string.
 fn number(value: &Value) -> u64 {
-    value
-        .as_u64()
-        .or_else(|| value.as_str()?.parse().ok())
-        .unwrap_or(0)
+    let from_string = || value.as_str()?.parse::<u64>().ok();
+    value.as_u64().or_else(from_string).unwrap_or(0)
 }
 
 /// Reads an ID. `--hex` writes at most 16 digits, and a decimal ID is almost always longer.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One result of etcdctl, whatever its format.
+//! The results that the JSON and text parsers extract from etcdctl's output, and their shared alarm parsing.
 
 use diagnosis::model::{Alarm, AlarmKind, ListedMember, MemberId, Status};
 

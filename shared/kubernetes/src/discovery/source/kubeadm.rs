@@ -27,6 +27,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         .and_then(|name| objects.node(name))
         .and_then(|node| node.spec.as_ref()?.provider_id.as_deref())
         .is_some_and(|id| id.starts_with("kind://"));
+    // The API shows a static pod as a mirror pod.
     let has_mirror_pod = pods
         .iter()
         .any(|pod| pod.process.pod.as_ref().is_some_and(|facts| facts.mirror));
@@ -42,11 +43,9 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
 /// with the same label.
 fn is_main(pod: &EtcdPod, etcd_pods: &[EtcdPod]) -> bool {
     let pods_on_node = Vec::from_iter(etcd_pods.iter().filter(|other| other.node == pod.node));
-    let configs: Vec<&EtcdConfig> = pods_on_node
-        .iter()
-        .map(|other| &other.process.config)
-        .collect();
-    // No client ports are known, so the target is the etcd with the lowest port that is not for events.
+    let processes = pods_on_node.iter().map(|other| &other.process);
+    let configs: Vec<&EtcdConfig> = processes.map(|process| &process.config).collect();
+    // Given no client ports, this marks the etcd with the lowest port that is not for events.
     let is_in_target = in_target_cluster(&configs, &[]);
     let mut candidates = pods_on_node.iter().zip(is_in_target);
     candidates.any(|(other, belongs)| belongs && other.name == pod.name)

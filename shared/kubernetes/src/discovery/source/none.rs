@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Handles clusters in which no other source finds etcd, such as those with a managed control plane.
+//! The last step of the discovery, for clusters in which no etcd was recognised, such as managed ones.
 
 use super::node_service::{control_plane_nodes, default_endpoints};
 use crate::model::{ApiObjects, EtcdDeployment, Placement};

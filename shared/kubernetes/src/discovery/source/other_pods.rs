@@ -77,11 +77,12 @@ fn owner(pod: &Pod) -> String {
 fn controller(pod: &Pod) -> Option<&'static str> {
     let labels = pod.metadata.labels.as_ref();
     let annotations = pod.metadata.annotations.as_ref();
-    CONTROLLERS
-        .iter()
-        .find(|(key, _)| {
-            labels.is_some_and(|l| l.contains_key(*key))
-                || annotations.is_some_and(|a| a.contains_key(*key))
-        })
-        .map(|(_, controller)| *controller)
+    let has_key = |key: &str| {
+        labels
+            .iter()
+            .chain(&annotations)
+            .any(|map| map.contains_key(key))
+    };
+    let (_, controller) = CONTROLLERS.iter().find(|(key, _)| has_key(key))?;
+    Some(*controller)
 }
