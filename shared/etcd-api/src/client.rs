@@ -197,8 +197,7 @@ impl EtcdClient {
         Ok(response.members.into_iter().map(convert_member).collect())
     }
 
-    /// Promotes a learner. Call the leader: with auth enabled, followers refuse before 3.5.28 and
-    /// 3.6.6.
+    /// Promotes a learner. Call the leader: with auth enabled, followers refuse before 3.5.28 and 3.6.6.
     pub async fn member_promote(&self, id: MemberId) -> Result<Vec<ListedMember>, EtcdError> {
         let request = wire::MemberIdRequest { id: id.0 };
         let path = "/etcdserverpb.Cluster/MemberPromote";

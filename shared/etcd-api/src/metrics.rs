@@ -26,15 +26,11 @@ const WANTED_PREFIXES: &[&str] = &[
     "os_fd_",
 ];
 
-/// Parses the Prometheus text format (version 0.0.4). Lines other than `name{labels} value` are
-/// skipped.
+/// Maps `name{labels}` to its value for each wanted series in Prometheus text (version 0.0.4).
 pub fn parse(text: &str) -> BTreeMap<String, f64> {
+    let is_wanted = |line: &&str| WANTED_PREFIXES.iter().any(|start| line.starts_with(start));
     text.lines()
-        .filter(|line| {
-            WANTED_PREFIXES
-                .iter()
-                .any(|prefix| line.starts_with(prefix))
-        })
+        .filter(is_wanted)
         .filter_map(|line| {
             // A label value may hold spaces, so the sample's number is looked for after the closing brace.
             let split = line

@@ -31,9 +31,8 @@ pub struct TlsProbe {
 }
 
 impl TlsProbe {
-    /// Performs a handshake and sends no data. The verdict of `verifier` is recorded, so it must
-    /// not be one that accepts everything. `trust` decides whether a rejection aborts the
-    /// handshake.
+    /// Performs a handshake and sends no data. The verdict of `verifier` is recorded, so it must not be one
+    /// that accepts everything. `trust` decides whether a rejection aborts the handshake.
     pub async fn handshake(
         dialer: &Dialer,
         verifier: Arc<dyn ServerCertVerifier>,
@@ -53,7 +52,8 @@ impl TlsProbe {
             .with_tls(Arc::new(config))
             .open_stream(endpoint, /* h2 */ false)
             .await;
-        let recorded = recorder.recorded.lock().ok().and_then(|mut slot| slot.take());
+        let slot = &recorder.recorded;
+        let recorded = slot.lock().ok().and_then(|mut guard| guard.take());
         let facts = match (recorded, &stream) {
             (Some(observation), _) => Ok(observation),
             (None, Err(error)) => Err(error.clone()),

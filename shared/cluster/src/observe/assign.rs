@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Builds one `MemberObservation` for each member from the probes, processes and nodes that were found.
+//! Builds one `MemberObservation` for each member, once all probes have finished. An `answer` is the result
+//! of probing one endpoint, even if that failed. The [`ReferenceList`] is the member list chosen as true.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,9 @@ use diagnosis::model::{
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
 use super::EndpointProbes;
-use super::process_match::{MemberToMatch, client_endpoints, peer_endpoints, take_member_processes};
+use super::process_match::{
+    MemberToMatch, client_endpoints, peer_endpoints, take_member_processes,
+};
 use super::reference_list::ReferenceList;
 
 /// A peer endpoint and the result of its TLS handshake.
@@ -110,9 +113,9 @@ fn take_member_answers(
         .or_else(|| remove_first(probes, |result| has_id_of(member, result)));
         answers.push(answer);
     }
-    for ((member, answer_slot), member_urls) in list.members.iter().zip(&mut answers).zip(endpoints) {
-        if answer_slot.is_none() {
-            *answer_slot = remove_first(probes, |result| has_address(member_urls, &result.endpoint))
+    for ((member, answer), member_urls) in list.members.iter().zip(&mut answers).zip(endpoints) {
+        if answer.is_none() {
+            *answer = remove_first(probes, |result| has_address(member_urls, &result.endpoint))
                 .or_else(|| {
                     // A server that responds on another port of the host is not this member.
                     remove_first(probes, |result| {
@@ -167,13 +170,10 @@ fn member_observation(
         probes.linearizable_read
     };
     let member_list = match probes.member_list {
-        Probe::Answered {
-            value: (_, list),
-            took_ms,
-        } => Probe::Answered {
-            value: list,
-            took_ms,
-        },
+        Probe::Answered { value, took_ms } => {
+            let (_header, value) = value;
+            Probe::Answered { value, took_ms }
+        }
         Probe::Failed { error } => Probe::Failed { error },
         Probe::Skipped { reason } => Probe::Skipped { reason },
         Probe::NotTried => Probe::NotTried,
@@ -207,10 +207,8 @@ const DEFAULT_CLIENT_PORT: u16 = 2379;
 /// `common_client_port`.
 fn member_endpoints(member: &ListedMember, common_client_port: u16) -> Vec<Endpoint> {
     let peers = peer_endpoints(member);
-    let peer_host = peers
-        .iter()
-        .map(|p| &p.host)
-        .find(|host| !is_loopback_or_wildcard(host));
+    let mut peer_hosts = peers.iter().map(|peer| &peer.host);
+    let peer_host = peer_hosts.find(|host| !is_loopback_or_wildcard(host));
     let mut endpoints = Vec::new();
     for url in &member.client_urls {
         let Ok(mut endpoint) = Endpoint::parse(url, /* default_tls */ true) else {

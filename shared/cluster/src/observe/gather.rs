@@ -124,12 +124,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         via: report.via,
         distribution: report.distribution.or_else(distribution_from_api),
     };
-    join_all(
-        members
-            .iter_mut()
-            .map(|member| listeners.retry_on_other_listeners(member)),
-    )
-    .await;
+    let each_member = members.iter_mut();
+    join_all(each_member.map(|member| listeners.retry_on_other_listeners(member))).await;
     peer_traffic::measure(&listeners, &mut members).await;
     for member in &mut members {
         let mut hashes = collector.hashes.iter();
@@ -177,10 +173,11 @@ struct Collector {
     probed_addresses: HashSet<String>,
     /// The number of endpoints whose gRPC calls have not finished.
     pending: usize,
-    /// The endpoints whose gRPC calls have succeeded or failed.
+    /// Each endpoint's gRPC results. They arrive before its HTTP results, so further probes start early.
     responses: Vec<Arc<FirstResponse>>,
     response_sender: mpsc::UnboundedSender<FirstResponse>,
     response_receiver: mpsc::UnboundedReceiver<FirstResponse>,
+    /// Each endpoint's complete results.
     probes: Vec<EndpointProbes>,
     hashes: Vec<(Endpoint, Probe<HashKv>)>,
     /// The latest time at which `hash_revisions` is chosen. The first answer sets it.
@@ -295,9 +292,8 @@ impl Collector {
             self.tasks.spawn(async move {
                 // The receiver is only dropped after the observation has ended.
                 let notify = |response| drop(response_sender.send(response));
-                TaskResult::EndpointProbes(Box::new(
-                    prober.probe_and_notify(endpoint, notify).await,
-                ))
+                let probes = prober.probe_and_notify(endpoint, notify).await;
+                TaskResult::EndpointProbes(Box::new(probes))
             });
         }
     }
@@ -321,7 +317,8 @@ impl Collector {
             if !self.prober.reaches_peers {
                 break;
             }
-            if peer.tls && self.probed_addresses.insert(format!("peer {}", peer.authority())) {
+            let key = format!("peer {}", peer.authority());
+            if peer.tls && self.probed_addresses.insert(key) {
                 let prober = self.prober.clone();
                 self.tasks.spawn(async move {
                     let probe = prober.probe_tls(&peer).await;
@@ -356,8 +353,7 @@ impl Collector {
         }
     }
 
-    /// Returns the unresponsive hosts, but only if another member's response shows that the network
-    /// works.
+    /// Returns the unresponsive hosts, but only if another member's response shows that the network works.
     fn silent_hosts(&self) -> BTreeSet<String> {
         if self.probes.iter().all(|probes| probes.header().is_none()) {
             return BTreeSet::new();
@@ -424,8 +420,7 @@ impl Collector {
         }
     }
 
-    /// Chooses a revision that all responding members of a cluster have reached, and requests their
-    /// hashes.
+    /// Chooses a revision that all responding members of a cluster have reached, and requests their hashes.
     fn choose_revisions_and_hash(&mut self) {
         let headers = |is_alone: bool| {
             let members = self
@@ -434,9 +429,8 @@ impl Collector {
                 .filter(move |response| (response.members.len() == 1) == is_alone);
             members.filter_map(|response| response.header)
         };
-        // A member that started over alone can have the cluster's id, and a revision that the
-        // others have compacted. So its revision is used only if no other member of that cluster
-        // answers.
+        // A member that started over alone can have the cluster's id, and a revision that the others have
+        // compacted. So its revision is used only if no other member of that cluster answers.
         let mut revisions = common_revisions(headers(/* is_alone */ true));
         revisions.extend(common_revisions(headers(/* is_alone */ false)));
         for response in self.responses.clone() {

@@ -39,7 +39,8 @@ impl Prober {
             let alarms = alarms(&client, &status).await;
             (status, alarms)
         };
-        // The results are shared, because `no_quorum_reason` needs them while the read is still pending.
+        // The member answers these calls from its local state, normally without a quorum. Their results are
+        // shared, because `no_quorum_reason` needs them while the linearizable read is still pending.
         let local_calls = async {
             tokio::join!(
                 status_and_alarms,

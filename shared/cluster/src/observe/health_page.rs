@@ -39,8 +39,7 @@ pub fn parse_readyz(url: String, page: &HttpPage) -> HttpHealth {
     }
 }
 
-/// A slower response cannot measure the clock, because its Date header may have been written at any
-/// point.
+/// A slower response cannot measure the clock, because it is unknown when its Date header was written.
 const MAX_CLOCK_LATENCY: Duration = Duration::from_millis(500);
 
 /// Returns the server's clock minus the local clock, in seconds. `Date` is truncated to seconds, so

@@ -10,7 +10,8 @@ use diagnosis::view::ClusterView;
 
 use super::{FirstResponse, Prober};
 
-/// Requests the hashes one at a time, because each call reads a whole database.
+/// Fills the members' `history_hashes`, one call at a time, because each reads a whole database. `responses`
+/// hold the connections that the probes opened.
 pub(super) async fn add(
     observation: &mut Observation,
     prober: &Prober,

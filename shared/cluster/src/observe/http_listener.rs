@@ -88,19 +88,17 @@ impl HttpListeners<'_> {
         }
     }
 
+    /// Returns the addresses other than the client port at which the member should serve HTTP.
     fn listeners(&self, member: &MemberObservation) -> Vec<Endpoint> {
         let mut urls = Vec::new();
         if let Some(process) = &member.process {
             urls.extend(process.config.urls("listen-metrics-urls"));
             urls.extend(process.config.urls("listen-client-http-urls"));
         }
-        // Assume the default of RKE2 and k3s (`joins_automatically`), because the Kubernetes API
-        // does not show their configuration file.
-        if urls.is_empty()
-            && self
-                .distribution
-                .is_some_and(Distribution::joins_automatically)
-        {
+        // The Kubernetes API does not show the configuration file of RKE2 and k3s, so assume their default.
+        let distribution = self.distribution;
+        let is_rke2_or_k3s = distribution.is_some_and(Distribution::joins_automatically);
+        if urls.is_empty() && is_rke2_or_k3s {
             urls.push(RANCHER_METRICS_URL.to_owned());
         }
         urls.iter()
@@ -121,6 +119,7 @@ impl HttpListeners<'_> {
             (endpoint.tls, endpoint.port) = (listener.tls, listener.port);
             return Some((prober, endpoint));
         }
+        // Otherwise a loopback listener can only be reached from the member's node.
         let machine = self.nodes.machine(&member.process.as_ref()?.seen_on)?;
         prober.dialer = prober.dialer.with_tunnel(Arc::new(NodeStreams(machine)));
         Some((prober, listener.clone()))
@@ -129,9 +128,8 @@ impl HttpListeners<'_> {
 
 /// Whether these are the metrics of this member.
 pub(super) fn is_sample_of_member(sample: &MetricSample, id: MemberId) -> bool {
-    sample
-        .values
-        .contains_key(&format!("etcd_server_id{{server_id=\"{id}\"}}"))
+    let id_series = format!("etcd_server_id{{server_id=\"{id}\"}}");
+    sample.values.contains_key(&id_series)
 }
 
 /// Opens every connection from one node.

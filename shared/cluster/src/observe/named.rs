@@ -25,7 +25,7 @@ pub(super) fn unmatched_nodes(
             .any(|member| runs_on(member, node, distribution))
     });
     let entry = |node: &NamedNode| {
-        let failure = failures.iter().find(|(source_url, _)| *source_url == node.address);
+        let failure = failures.iter().find(|(url, _)| *url == node.address);
         let reason = failure.map_or("no etcd process of this cluster was found", |(_, why)| why);
         MemberObservation {
             label: node.address.clone(),

@@ -39,10 +39,8 @@ pub(crate) fn exclude_other_clusters(
     for addresses in process_addresses.chain(probe_addresses) {
         merge_cluster(&mut clusters, addresses);
     }
-    merge_cluster(
-        &mut clusters,
-        ClusterAddresses::from_member_list(cached_members),
-    );
+    let cached_addresses = ClusterAddresses::from_member_list(cached_members);
+    merge_cluster(&mut clusters, cached_addresses);
     // Loopback addresses are not grouped, so also match a named endpoint by its member list.
     let answers = probes
         .iter()
@@ -61,6 +59,7 @@ pub(crate) fn exclude_other_clusters(
             is_named(cluster)
         }
     });
+    // A neighbour runs on the target's hosts with other ports. Any other cluster stays in the report.
     neighbours.retain(|other| target.iter().any(|own| other.shares_host_but_no_port(own)));
     if neighbours.is_empty() {
         return None;

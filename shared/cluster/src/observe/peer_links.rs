@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Tests the links from one member's node to the peer URLs in the member list, and to nothing else.
+//! Tests the network between members, if `window` sees signs of a bad link. The node helper connects from one
+//! member's node to the peer URLs in the member list, and to nothing else.
 
 use std::time::Duration;
 

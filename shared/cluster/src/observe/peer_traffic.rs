@@ -48,7 +48,7 @@ async fn is_heard(
     if !peers.iter().any(|peer| leader_of(peer) == peer.id()) {
         return None;
     }
-    // The first samples were taken before the wait for the silent member, so that time counts too.
+    // The baseline samples predate the timeouts of this member's probes, so their age shortens the wait.
     let earliest = peers.iter().map(|peer| earliest_sample(listeners, peer));
     let earliest = earliest.collect::<Option<Vec<_>>>()?;
     let bytes_before = Vec::from_iter(earliest.iter().map(|sample| received_bytes(sample, id)));

@@ -56,7 +56,6 @@ fn from_etcdctl(answers: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
         }
     }
     EndpointProbes {
-        endpoint,
         status: answers.status,
         linearizable_read: answers.linearizable_read,
         serializable_read: answers.serializable_read,
@@ -66,7 +65,6 @@ fn from_etcdctl(answers: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
         http_readyz: skipped(),
         metrics: skipped(),
         client_tls: skipped(),
-        clock_offset_seconds: None,
-        client: None,
+        ..EndpointProbes::not_probed(endpoint)
     }
 }

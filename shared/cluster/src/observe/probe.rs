@@ -44,7 +44,7 @@ pub struct EndpointProbes {
     pub client_tls: Probe<TlsObservation>,
     /// The server's clock minus the local clock.
     pub clock_offset_seconds: Option<f64>,
-    /// The open connection, for a recheck.
+    /// The open connection, which `recheck` uses to query the member again.
     pub client: Option<EtcdClient>,
 }
 
@@ -110,6 +110,7 @@ pub struct FirstResponse {
     pub client: Option<EtcdClient>,
 }
 
+/// The means of reaching the members, which all probes of one observation share.
 #[derive(Clone)]
 pub struct Prober {
     pub dialer: Dialer,
@@ -483,17 +484,16 @@ pub(super) fn metrics_probe(
     sample: Result<MetricSample, EtcdError>,
     listener: &Endpoint,
 ) -> Probe<Metrics> {
-    let url = format!("{listener}/metrics");
     match sample {
-        Ok(now) => Probe::answered(
-            Metrics {
-                url,
+        Ok(now) => {
+            let metrics = Metrics {
+                url: format!("{listener}/metrics"),
                 now,
                 before: None,
                 earlier: None,
-            },
-            Duration::ZERO,
-        ),
+            };
+            Probe::answered(metrics, Duration::ZERO)
+        }
         Err(error) => failed(&error),
     }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Matches processes to the members that they run.
+//! Decides which etcd process (a container, pod or service) runs each member in the member list.
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;
@@ -119,10 +119,8 @@ impl UnmatchedProcess {
     }
 
     fn is_alive(&self) -> bool {
-        matches!(
-            self.process.state,
-            ProcessState::Running | ProcessState::Paused | ProcessState::Restarting
-        )
+        use ProcessState::{Paused, Restarting, Running};
+        matches!(self.process.state, Running | Paused | Restarting)
     }
 }
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Probes the members a second time if the first results may show an election or another transient
-//! state.
+//! Probes the members again if the first results may show an election or another transient state.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +22,7 @@ pub enum RecheckReason {
     /// A majority of the voters responds, but no linearizable read succeeds. An election may be under
     /// way, or the cluster is slow.
     NoLeader,
-    /// The members report different leaders, terms or lists, possibly because of a change during the
-    /// check.
+    /// The members report different leaders, terms or lists, which may have changed during the check.
     Contradiction,
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Chooses which member list to trust when the members disagree or do not answer.
+//! Chooses which member list to trust when the members disagree or do not answer. A slice of `EndpointProbes`
+//! references stands for one cluster: the `answers` of all endpoints that report its id.
 
 use std::collections::BTreeMap;
 
@@ -87,9 +88,8 @@ fn is_superseded(old: &[&EndpointProbes], new: &[&EndpointProbes]) -> bool {
         revisions.max().filter(|revision| *revision > 0)
     };
     let is_old_url = |url| {
-        lists(old)
-            .flatten()
-            .any(|member| member.peer_urls.contains(url))
+        let mut old_members = lists(old).flatten();
+        old_members.any(|member| member.peer_urls.contains(url))
     };
     let mut new_urls = lists(new).flatten().flat_map(|member| &member.peer_urls);
     let revisions = revision(new).zip(revision(old));

@@ -23,9 +23,8 @@ impl SampleCache {
     /// Uses `$XDG_CACHE_HOME/kubectl-etcd/metrics`.
     pub fn in_home() -> Option<Self> {
         let base = etcetera::choose_base_strategy().ok()?;
-        Some(Self::in_directory(
-            &base.cache_dir().join("kubectl-etcd/metrics"),
-        ))
+        let directory = base.cache_dir().join("kubectl-etcd/metrics");
+        Some(Self::in_directory(&directory))
     }
 
     pub fn in_directory(directory: &Path) -> Self {
@@ -48,9 +47,8 @@ impl SampleCache {
         if fs::create_dir_all(&self.directory).is_ok()
             && let Ok(text) = serde_json::to_string(now)
         {
-            let temporary = self
-                .directory
-                .join(format!(".{member}.{}", std::process::id()));
+            let pid = std::process::id();
+            let temporary = self.directory.join(format!(".{member}.{pid}"));
             let _ = fs::write(&temporary, text).and_then(|()| fs::rename(&temporary, &file));
         }
         previous

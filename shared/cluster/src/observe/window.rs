@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Measures the members for a few seconds: their metrics, reads, nodes and peer links.
+//! Measures the members' metrics, read times, node load and peer links for a few seconds, the *window*.
+//! `observe` calls this after the probes, whose connections it reuses, to find out why a cluster is slow.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,7 +91,7 @@ pub(super) async fn add(
             value.earlier = value.before.replace(previous);
         }
     }
-    // Sample stalled members once a second, until their metrics show the sync that held them up.
+    // A stalled member may be in a long disk sync. Sample it once a second, until its metrics show that.
     for _ in 0..STALL_SECONDS {
         let stalled = signs::stalled_members(&ClusterView::new(observation));
         let members = observation.members.iter_mut();
@@ -113,17 +114,11 @@ pub(super) async fn add(
 
 fn machine_of(nodes: &DiscoveredNodes, member: &MemberObservation) -> Option<Arc<dyn Machine>> {
     let name = &member.listed.as_ref()?.name;
-    let seen_on = member
-        .process
-        .as_ref()
-        .and_then(|process| nodes.machine(&process.seen_on));
-    seen_on.or_else(|| {
-        nodes
-            .all()
-            .into_iter()
-            .find(|node| node.has_name(name))?
-            .machine
-            .ok()
+    let process = member.process.as_ref();
+    let by_process = process.and_then(|process| nodes.machine(&process.seen_on));
+    by_process.or_else(|| {
+        let node = nodes.all().into_iter().find(|node| node.has_name(name))?;
+        node.machine.ok()
     })
 }
 
@@ -133,11 +128,8 @@ async fn time_reads(client: &EtcdClient, window: Duration) -> Vec<ReadTimes> {
     while let Some(remaining) = window.checked_sub(start.elapsed()) {
         let (began, client) = (Instant::now(), client.with_timeout(remaining + READ_GRACE));
         let read = async |is_serializable| {
-            let error = client
-                .read(is_serializable)
-                .await
-                .err()
-                .map(|error| error.probe_error_kind());
+            let result = client.read(is_serializable).await;
+            let error = result.err().map(|error| error.probe_error_kind());
             // A read that timed out or found no leader still shows a delay. Other errors do not.
             let has_waited = matches!(
                 error,

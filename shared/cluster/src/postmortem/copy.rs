@@ -32,8 +32,7 @@ pub(super) enum CopyError {
     Io(#[from] io::Error),
 }
 
-/// Copies a file from a container to a private, unlinked file, which disappears however this program
-/// exits.
+/// Copies a container's file to a private, unlinked file, which disappears however this program exits.
 pub(super) async fn copy_file(
     engine: &Engine,
     container: &str,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Turns the reports of file checks into short sentences for a finding.
+//! Turns the results of checking a crashed member's files into sentences for a health finding's evidence.
 
 use base::terminal::printable;
 use db_report::{DbReport, Fault, FileFault, FilesReport, LostData, Severity, Verdict};
@@ -55,12 +55,12 @@ pub(super) fn describe_file_faults<'a>(faults: impl Iterator<Item = &'a FileFaul
             let file = fault.file.iter().cloned();
             let offset = fault.offset.map(|offset| format!("offset {offset}"));
             let parts: Vec<String> = file.chain(offset).collect();
-            let place = if parts.is_empty() {
+            let prefix = if parts.is_empty() {
                 String::new()
             } else {
                 format!("{}: ", parts.join(", "))
             };
-            printable(&format!("{place}{}", fault.words))
+            printable(&format!("{prefix}{}", fault.words))
         })
         .collect()
 }

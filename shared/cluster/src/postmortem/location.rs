@@ -69,8 +69,8 @@ pub(super) async fn find(
         let wal = wal_dir
             .clone()
             .unwrap_or_else(|| format!("{data_dir}/member/wal"));
-        if let (Some(wal_member_id), Some(expected_id)) =
-            (wal_writer_id(machine.as_ref(), &wal).await, candidate.member_id)
+        if let Some(wal_member_id) = wal_writer_id(machine.as_ref(), &wal).await
+            && let Some(expected_id) = candidate.member_id
             && wal_member_id != expected_id.0
         {
             return None;

@@ -33,8 +33,7 @@ const SSH_LIMIT_BYTES: u64 = 256 << 20;
 /// Options for reading a crashed member's files.
 #[derive(Clone, Debug, Default)]
 pub struct PostmortemOptions {
-    /// The size limit for copying a remote database. Without it, none is copied through a Docker
-    /// engine.
+    /// The size limit from `--read-db`. Without it, no database is copied through a Docker engine.
     pub copy_bytes: Option<u64>,
     /// The Docker context that the user chose.
     pub docker_context: Option<String>,
@@ -202,8 +201,7 @@ async fn read_copy(file: File) -> Vec<String> {
     on_thread(COPY_DEADLINE, work).await
 }
 
-/// Runs `work` on a separate thread. After the deadline, the thread is abandoned until the program
-/// exits.
+/// Runs `work` on a separate thread, which is abandoned after the deadline and ends with the program.
 async fn on_thread(
     deadline: Duration,
     work: impl FnOnce() -> Vec<String> + Send + 'static,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads what fills a running cluster, and samples its writes.
+//! Reads the data for the `top` command: which keys fill a running cluster, and how often they are written.
 
 mod member;
 mod scan;

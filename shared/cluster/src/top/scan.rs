@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Counts a member's keys with paged range requests, and its writes with a watch.
+//! Counts a member's keys with paged range requests, and its writes with a watch, for the `top` command. Both
+//! run concurrently and add to one `Tally`. etcd does not report the size of a key's old revisions, so it is
+//! estimated from the current size and the growth of the key's version since the last compaction.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -68,6 +70,7 @@ pub(super) async fn count_keys(
             tally.add(&pair.key, &pair.value, key_usage);
             sizes.push((&pair.key[..], current_bytes));
         }
+        // The pager plans the next request from this page's sizes and the prefix of its last key.
         let resource = tally.resource_prefix(sizes.last().map_or(&[][..], |last| last.0));
         // Some etcd releases cap `count` at the request's limit, so `more` must be counted too.
         let min_keys_in_range = sizes.len() as u64 + u64::from(response.more);

@@ -117,6 +117,7 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
         .min_by_key(|(member, status)| {
             let may_be_stale = member.observed.linearizable_read.value().is_none();
             let is_leader = status.leader == status.header.member_id;
+            // The drawbacks are in order of importance, and `false` sorts first.
             (view.has_wrong_data(member.id()), may_be_stale, is_leader)
         });
     let Some((member, status)) = best else {

@@ -42,13 +42,13 @@ pub fn may_share_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
         return true;
     }
     // A member that joined later lists the peer URLs of the earlier ones.
-    let peers = (peers(one), peers(other));
-    if !peers.0.is_empty() && !peers.1.is_empty() {
-        return !peers.0.is_disjoint(&peers.1);
+    let (one_peers, other_peers) = (peers(one), peers(other));
+    if !one_peers.is_empty() && !other_peers.is_empty() {
+        return !one_peers.is_disjoint(&other_peers);
     }
     // Without peer URLs, compare the client ports. Unknown ports rule nothing out.
-    let ports = (client_ports(one), client_ports(other));
-    ports.0.is_empty() || ports.1.is_empty() || !ports.0.is_disjoint(&ports.1)
+    let (one_ports, other_ports) = (client_ports(one), client_ports(other));
+    one_ports.is_empty() || other_ports.is_empty() || !one_ports.is_disjoint(&other_ports)
 }
 
 /// Recognises the names that kubespray uses (roles/etcd/templates/etcd-events.env.j2).

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Starts the helper pod for `--via api-helper`.
+//! Starts the helper pod for `--via api-helper`: a temporary pod that runs the node helper on an etcd node.
+//! It reads the node's certificates and manifests, and opens connections to the members.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -54,10 +55,8 @@ fn directories_to_mount(files: &[[String; 3]]) -> Vec<String> {
     folders.sort_unstable();
     folders.dedup();
     let all = folders.clone();
-    folders.retain(|folder| {
-        !all.iter()
-            .any(|other| folder.starts_with(&format!("{other}/")))
-    });
+    let is_inside = |folder: &str, parent: &str| folder.starts_with(&format!("{parent}/"));
+    folders.retain(|folder| !all.iter().any(|other| is_inside(folder, other)));
     folders
 }
 
@@ -204,10 +203,8 @@ fn helper_binary(
     architecture: Option<&String>,
 ) -> Result<Vec<u8>, ShownError> {
     let architecture = architecture.map_or("amd64", String::as_str);
-    settings
-        .helper
-        .load_binary(architecture)
-        .map_err(ShownError::failed)
+    let binary = settings.helper.load_binary(architecture);
+    binary.map_err(ShownError::failed)
 }
 
 /// Reads the first complete set of CA, certificate and key.

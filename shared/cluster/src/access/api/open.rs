@@ -67,8 +67,8 @@ pub async fn open(
     if settings.via == Some(Via::ApiHelper) {
         return with_helper_pod(settings, target, discovery, given_tls).await;
     }
-    let forced_method = settings.via.filter(|via| *via != Via::Api);
-    if forced_method.is_some() && etcd.pods.is_empty() {
+    let method_needs_pods = settings.via.is_some_and(|via| via != Via::Api);
+    if method_needs_pods && etcd.pods.is_empty() {
         return Err(no_pods_error(settings.via, etcd));
     }
     let mut access = ApiAccess::new(given_tls);
@@ -255,17 +255,17 @@ async fn read_certificate<'a>(
                 let why = format!(
                     "certificates were not checked, because the image of {pod_label} has no shell; --ssh can check them"
                 );
-                let is_first_pod = pods
-                    .iter()
-                    .find(|pod| pod.is_running())
-                    .is_some_and(|first| first.name == pod.name);
+                let first_running = pods.iter().find(|pod| pod.is_running());
+                let is_first_pod = first_running.is_some_and(|first| first.name == pod.name);
                 let has_same_image = |other: &EtcdPod| other.process.image == pod.process.image;
                 if is_first_pod && pods.iter().all(has_same_image) {
                     return Err(why);
                 }
                 why
             }
-            Err(ReadError::ExecFailed(why)) => format!("cannot run a command in {pod_label}: {why}"),
+            Err(ReadError::ExecFailed(why)) => {
+                format!("cannot run a command in {pod_label}: {why}")
+            }
             Err(ReadError::NoFiles) => {
                 format!("{pod_label} has no client certificate in the usual locations")
             }

@@ -41,8 +41,8 @@ pub fn is_confirmed(candidates: &[TlsMaterial]) -> bool {
     })
 }
 
-/// Drops the unusable files that came from a node, so that the check can still report on the nodes.
-/// Returns a note for each. A file that the user gave remains an error.
+/// Removes from `tls` the unusable files that came from a node, so that the nodes can still be reported.
+/// Returns a note for each. A file in `given`, which the user supplied, stays and causes an error later.
 pub fn drop_unusable(tls: &mut TlsMaterial, given: &TlsMaterial) -> Vec<String> {
     let mut notes = Vec::new();
     if given.ca.is_none()

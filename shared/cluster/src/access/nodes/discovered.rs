@@ -19,10 +19,11 @@ use super::Installation;
 pub struct DiscoveredNode {
     /// The connection, or why there is none. An unreachable node may still run etcd.
     pub machine: Result<Arc<dyn Machine>, ShownError>,
+    /// How etcd is set up on the node, if that was found.
     pub installation: Option<Installation>,
     /// The node name, member name and addresses, as far as they are known.
     pub(crate) names: Vec<String>,
-    /// Whether only etcd's member list named this node, so that removing its member hides it.
+    /// Whether only etcd's member list led to this node. It is not found again once its member is removed.
     pub is_from_member_list: bool,
 }
 
@@ -108,11 +109,10 @@ impl fmt::Debug for DiscoveredNodes {
 #[async_trait]
 impl StreamFactory for DiscoveredNodes {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
-        if let Some((_, error)) = lock(&self.dial_failures)
-            .iter()
-            .find(|(failed, _)| failed == endpoint)
-        {
-            return Err(error.clone());
+        for (failed_endpoint, error) in lock(&self.dial_failures).iter() {
+            if failed_endpoint == endpoint {
+                return Err(error.clone());
+            }
         }
         let mut nodes = self.all();
         // The member's own node comes first, because false sorts before true.

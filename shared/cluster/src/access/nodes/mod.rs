@@ -2,14 +2,14 @@
 
 //! The facts that the discovery collects about the nodes, whichever access method it uses.
 
-mod source_result;
 pub mod client_certificate;
 mod discovered;
 mod installation;
 pub mod mounts;
 pub mod silent_hosts;
+mod source_result;
 
-pub use source_result::{SourceResult, message_with_source};
 pub(super) use discovered::advertised_names;
 pub use discovered::{DiscoveredNode, DiscoveredNodes};
 pub use installation::Installation;
+pub use source_result::{SourceResult, message_with_source};

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Ends the wait for a Docker engine whose host is silent, which means that its etcd port does not
-//! respond.
+//! Ends the wait for a Docker engine whose host is *silent*: its etcd port does not respond.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The result of opening an access method.
+//! Defines [`Access`], which `access::open` returns and `observe` consumes.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::access::{Login, NamedTargets, Settings, SilentHosts, SourceResult};
 ///
 /// Results that are still pending arrive through the channels, so a slow source delays nothing else.
 pub struct Access {
-    /// How etcd is reached.
+    /// The access method and the notes about it, as the report shows them.
     pub report: AccessReport,
     /// The endpoints to probe first.
     pub seeds: Vec<Endpoint>,

@@ -13,7 +13,7 @@ use crate::access::settings::{Origin, endpoints, override_tls};
 use crate::access::source::docker;
 
 impl Opener {
-    /// Uses the endpoints that the user gave.
+    /// Uses the endpoints that the user gave as the `seeds`, which are the ones to probe first.
     pub(super) fn open_endpoints(mut self) -> Result<Access, ShownError> {
         let seeds = endpoints::seeds(&self.settings)?;
         if seeds.is_empty() {
@@ -88,7 +88,11 @@ impl Opener {
         mut processes: ProcessReceiver,
     ) -> ShownError {
         while let Some(result) = processes.recv().await {
-            if let SourceResult::Missing { source_url, error: why } = result {
+            if let SourceResult::Missing {
+                source_url,
+                error: why,
+            } = result
+            {
                 error = error.caused_by(message_with_source(&source_url, &why));
             }
         }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Selects the access method and opens it.
+//! The entry point of `access`: chooses the access method ([`Via`]) and calls its function on [`Opener`].
 
 use std::sync::Arc;
 
@@ -59,8 +59,8 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         _ => LocalEtcd::find(&settings, search, &tls).await,
     };
     // A user who cannot read the node's keys goes on to the API server, if there is one.
-    let local_tls_error = local.as_ref().filter(|_| has_kubeconfig);
-    let local_tls_error = local_tls_error.and_then(|local| local.tls.clone().err());
+    let local_tls_error = local.as_ref().and_then(|local| local.tls.clone().err());
+    let local_tls_error = local_tls_error.filter(|_| has_kubeconfig);
     let via = choose(&MethodInputs {
         has_local_etcd: local.is_some() && local_tls_error.is_none(),
         ..inputs
@@ -79,20 +79,17 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     let is_automatic = settings.via.is_none() && !settings.has_kube_flags;
     let fallback_reason = local_tls_error.filter(|_| via == Via::Api && is_automatic);
     let fallback_note = fallback_reason.map(|error| {
-        format!(
-            "{}, so the Kubernetes API is used instead of this machine's files",
-            error.message()
-        )
+        let why = error.message();
+        format!("{why}, so the Kubernetes API is used instead of this machine's files")
     });
     let kube_task = match has_kubeconfig {
         true => start_kubernetes(&settings, via)?,
         false => None,
     };
-    let notes = fallback_note
-        .into_iter()
-        .chain(unused_targets_note(&settings, via));
+    let mut notes = Vec::from_iter(fallback_note);
+    notes.extend(unused_targets_note(&settings, via));
     let opener = Opener {
-        notes: notes.collect(),
+        notes,
         named: NamedTargets::default(),
         settings,
         given_tls: tls,

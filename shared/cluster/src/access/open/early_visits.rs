@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Logs in to the cached nodes over ssh while a slow API server is still listing the current ones.
+//! Saves time for `--ssh` while a slow API server is still listing the nodes, by visiting the nodes that an
+//! earlier command cached. A *visit* is an ssh login followed by a search for etcd on the node.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,10 +15,9 @@ use crate::access::source::ssh::{NodeVisit, SshDiscovery};
 
 /// The wait before using the cache, which may list a removed node. Most API servers answer sooner.
 const API_SERVER_WAIT: Duration = Duration::from_millis(300);
-/// An API server cannot list the nodes while its etcd has no quorum.
+/// The shortened wait for an API server whose etcd has no quorum, and which thus cannot list the nodes.
 const WAIT_WITHOUT_QUORUM: Duration = Duration::from_secs(1);
 
-/// The results of logging in to the cached nodes and inspecting them.
 pub(super) struct EarlyVisits {
     /// The name and address of each node.
     nodes: Vec<(String, String)>,

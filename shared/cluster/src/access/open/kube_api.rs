@@ -30,9 +30,10 @@ enum NodeSource {
 /// The nodes that a pattern such as `{address}` in `--ssh` or `--docker-host` stands for.
 #[derive(Default)]
 pub(super) struct KnownNodes {
-    /// Names and addresses.
+    /// The name and address of each node.
     pub nodes: Vec<(String, String)>,
     pub kubernetes: Option<KubeReceiver>,
+    /// Set if `nodes` came from the cache instead of the API.
     pub cached: Option<Topology>,
 }
 
@@ -155,6 +156,7 @@ impl Opener {
         };
         let (why, kube_receiver) = match result {
             Some(Ok(result)) => return Ok(NodeSource::Api(Box::new(result))),
+            // A provider manages this control plane, so the cache is no way to reach its etcd.
             Some(Err(error @ KubeError::Managed { .. })) => return Err(error.into()),
             Some(Err(error)) => (
                 error.to_string(),

@@ -91,11 +91,9 @@ impl KubeTask {
         let Some(began) = self.wait_for_start_time().await else {
             return false;
         };
-        // The condition never holds, so this waits for the channel to close, which it does when the task
-        // ends.
-        timeout_at(began + limit, self.started_at.wait_for(|_| false))
-            .await
-            .is_err()
+        // The condition never holds, so this waits until the task ends and thereby closes the channel.
+        let task_end = self.started_at.wait_for(|_| false);
+        timeout_at(began + limit, task_end).await.is_err()
     }
 
     /// Returns `None` if the login failed before timeouts started.

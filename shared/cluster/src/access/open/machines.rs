@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The two access methods that work on the nodes themselves: `--via local` and `--ssh`.
+//! The two access methods that work on the nodes themselves: `--via local` and `--ssh`. Both find a node's
+//! *installation* (etcd's setup in its files) and take a *survey* (its processes and endpoints).
 
 use std::sync::Arc;
 
@@ -35,10 +36,10 @@ impl LocalEtcd {
     ) -> Option<Self> {
         let machine = machine::local(&settings.helper)?;
         let installation = find_installation(machine.as_ref(), search).await?;
+        let read_tls = installation.read_client_tls(machine.as_ref(), given_tls);
+        let tls = read_tls.await;
         Some(Self {
-            tls: installation
-                .read_client_tls(machine.as_ref(), given_tls)
-                .await,
+            tls,
             machine,
             installation,
         })
@@ -67,9 +68,8 @@ impl Opener {
         let limit = self.settings.command_timeout;
         let options = self.discovery_options(/* seeds */ &[]);
         let node_survey = survey(&machine, Some(&installation), &tls, options, limit).await;
-        // If the user named Docker engines, their containers are reported instead of local
-        // processes. Nothing receives from `config_sender`, because the endpoints and certificates
-        // are already known.
+        // If the user named Docker engines, their containers are reported instead of local processes. Nothing
+        // receives from `config_sender`, because the endpoints and certificates are already known.
         let (config_sender, _) = mpsc::unbounded_channel();
         let seeds = node_survey.endpoints;
         let engine_processes = self.query_engines(&config_sender, /* nodes */ &[], &seeds)?;
@@ -121,7 +121,7 @@ impl Opener {
         self.combine_visits(visits, known)
     }
 
-    /// Combines what was found on each node. The `seeds` are the endpoints to probe first.
+    /// Builds the `Access` from `visits`, one for each ssh login. `seeds` are the endpoints to probe first.
     fn combine_visits(
         mut self,
         visits: Vec<NodeVisit>,

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The state and the steps that all access methods share.
+//! Holds what all access methods (`--ssh`, `--endpoints` and so on) need while they look for etcd. `dispatch`
+//! creates an [`Opener`] and calls one `open_*` method from a sibling module. That method finds certificates
+//! and *seeds*, the client endpoints to probe first, and ends with `build_access`.
 
 use std::sync::Arc;
 
@@ -22,25 +24,30 @@ use crate::access::{NamedTargets, Settings, SilentHosts, SourceResult};
 /// machine that may be busy.
 pub(super) const LOGIN_TIMEOUT_FACTOR: u32 = 3;
 
-/// Builds an [`Access`]. The sibling modules add one function for each access method.
+/// The inputs of an [`Access`], and the notes and targets that are collected while it is opened.
 pub(super) struct Opener {
     pub settings: Arc<Settings>,
     /// The certificates that the user gave.
     pub given_tls: TlsMaterial,
+    /// The chosen access method.
     pub via: Via,
+    /// The selected kubeconfig context, which need not describe the same cluster.
     pub context: Option<CurrentContext>,
     /// The running Kubernetes query, until an access method takes it.
     pub kube_task: Option<KubeTask>,
     /// Remarks for the report.
     pub notes: Vec<String>,
+    /// The endpoints and nodes that the user named, each of which the report must account for.
     pub named: NamedTargets,
-    /// The hosts whose Docker engines should no longer be awaited.
+    /// The hosts whose etcd port does not respond. The queries of their Docker engines give up early.
     pub silent_hosts: SilentHosts,
 }
 
 pub(super) type ProcessReceiver = mpsc::UnboundedReceiver<SourceResult<ProcessObservation>>;
 
 impl Opener {
+    /// Returns the members and addresses that an earlier command saved. The cache is ignored for a
+    /// rehearsal's temporary (`disposable`) cluster, because it describes other clusters.
     pub(super) fn cached_topology(&self, keys: &CacheKeys) -> Option<Topology> {
         if self.settings.disposable.is_some() {
             return None;
@@ -48,16 +55,16 @@ impl Opener {
         TopologyCache::in_home()?.find(keys)
     }
 
-    /// Returns the keys under which this cluster's members are cached. `seeds` are the endpoints to
-    /// probe first. The kubeconfig context is a key only if it selected this cluster.
+    /// Returns this cluster's cache keys. The kubeconfig context is one only if it selected the cluster.
     pub(super) fn cache_keys(&self, seeds: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
         let context = self.context.as_ref();
         let context = context.filter(|_| self.settings.is_selected_by_context(self.via));
         CacheKeys::new(context, seeds, tls)
     }
 
-    /// Starts querying the user's Docker engines for the cluster at `seeds`. `None` without
-    /// engines. `nodes` are the names and addresses that expand patterns such as `{address}`.
+    /// Starts searching the user's Docker engines for etcd containers, or returns `None` without engines.
+    /// Each container's configuration goes to `config_sender`, and its state and log to the returned
+    /// receiver. `nodes` are the names and addresses that expand patterns such as `{address}`.
     pub(super) fn query_engines(
         &mut self,
         config_sender: &mpsc::UnboundedSender<ContainerConfig>,
@@ -80,6 +87,7 @@ impl Opener {
         Ok(Some(receiver))
     }
 
+    /// Returns the options of a container search. The ports of `seeds` select among a host's clusters.
     pub(super) fn discovery_options(&self, seeds: &[Endpoint]) -> docker::DiscoveryOptions {
         let settings = &self.settings;
         let disposable = settings.disposable.as_ref();
@@ -93,8 +101,8 @@ impl Opener {
         }
     }
 
-    /// Builds the `Access` from what an access method found and from the cached topology.
-    /// The caller adds its sources of processes and of Kubernetes results.
+    /// Builds an `Access` without process or Kubernetes results, which the caller adds. `source` tells the
+    /// user where the seeds came from. `cached` is the topology if the caller has already loaded it.
     pub(super) fn build_access(
         mut self,
         source: String,
@@ -105,6 +113,7 @@ impl Opener {
         self.notes.extend(drop_unusable(&mut tls, &self.given_tls));
         let cache_keys = self.cache_keys(&seeds, &tls);
         let cached = cached.or_else(|| self.cached_topology(&cache_keys));
+        // If no endpoint was found, use the cached ones, and report when they were saved.
         let (seeds, from_cache) = match &cached {
             Some(topology) if seeds.is_empty() => (topology.endpoints(), Some(topology.saved_at)),
             _ => (seeds, None),

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Caches the members and nodes of each cluster, so that they can be found while the API server is
-//! down.
+//! Caches each cluster's members and nodes, so that they can be found while the API server is down.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -89,13 +88,12 @@ impl CacheKeys {
     }
 
     fn all(&self) -> BTreeSet<String> {
-        let ca = self.ca.iter();
-        let endpoints = ca.flat_map(|ca| {
-            self.endpoints
-                .iter()
-                .map(move |endpoint| format!("{endpoint} {ca}"))
-        });
-        endpoints.chain(self.context.clone()).collect()
+        let mut keys = BTreeSet::from_iter(self.context.clone());
+        if let Some(ca) = &self.ca {
+            let endpoints = self.endpoints.iter();
+            keys.extend(endpoints.map(|endpoint| format!("{endpoint} {ca}")));
+        }
+        keys
     }
 
     /// Returns the cache file name, keyed by context, or else by cluster id and CA. A cluster with the
@@ -136,9 +134,8 @@ impl TopologyCache {
     /// Uses `$XDG_CACHE_HOME/kubectl-etcd/topology`.
     pub fn in_home() -> Option<Self> {
         let base = etcetera::choose_base_strategy().ok()?;
-        Some(Self::in_directory(
-            &base.cache_dir().join("kubectl-etcd/topology"),
-        ))
+        let directory = base.cache_dir().join("kubectl-etcd/topology");
+        Some(Self::in_directory(&directory))
     }
 
     pub fn in_directory(directory: &Path) -> Self {
@@ -212,9 +209,8 @@ impl TopologyCache {
         };
         fs::create_dir_all(&self.directory)?;
         // The rename is atomic, so concurrent runs never leave a partial file.
-        let temporary = self
-            .directory
-            .join(format!(".{file}.{}", std::process::id()));
+        let pid = std::process::id();
+        let temporary = self.directory.join(format!(".{file}.{pid}"));
         fs::write(&temporary, serde_json::to_string_pretty(&topology)?)?;
         fs::rename(&temporary, self.directory.join(file))
     }

@@ -65,8 +65,7 @@ pub struct Settings {
     pub flags: Vec<String>,
     /// Set if this tool created the cluster for a rehearsal.
     pub disposable: Option<DisposableCluster>,
-    /// Whether to observe every etcd cluster on the nodes, because the member to replace may belong to
-    /// any of them.
+    /// Whether to observe every etcd cluster on the nodes, because the member to replace may be in any.
     pub include_other_clusters: bool,
     /// Whether the cluster may be changed. Unlike a check, a repair waits for every source, such as the
     /// login to a node whose etcd ports do not respond.
@@ -241,10 +240,10 @@ pub fn targets_kube_context(args: &AccessArgs, environment: &Environment) -> boo
 }
 
 fn first_non_empty<T: Clone, const N: usize>(lists: [(&Vec<T>, Origin); N]) -> (Vec<T>, Origin) {
-    let found = lists.into_iter().find(|(list, _)| !list.is_empty());
-    found.map_or((Vec::new(), Origin::Unset), |(list, origin)| {
-        (list.clone(), origin)
-    })
+    match lists.into_iter().find(|(list, _)| !list.is_empty()) {
+        Some((list, origin)) => (list.clone(), origin),
+        None => (Vec::new(), Origin::Unset),
+    }
 }
 
 /// Accepts the same spellings as Go's `strconv.ParseBool`.

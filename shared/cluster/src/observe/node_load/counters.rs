@@ -10,7 +10,7 @@ use super::paths::{Cgroup, CounterPaths};
 
 const SECTOR_BYTES: f64 = 512.0;
 
-/// The text of each file that could be read.
+/// One reading of the counter files in `/proc` and `/sys`. It maps each readable path to its text.
 pub(super) struct Counters(BTreeMap<String, String>);
 
 impl Counters {
@@ -92,8 +92,7 @@ impl CounterInterval {
                 column(text.rsplit_once(')')?.1, 9)
             }),
             cpu_limits: can_read_cgroups.then(|| cpu_limits.collect()),
-            // A partition competes with the rest of its disk, so prefer the disk, which is its parent in
-            // `/sys`.
+            // A partition competes with the rest of its disk, so prefer the disk, its parent in `/sys`.
             device: paths.device.as_ref().and_then(|directory| {
                 self.device(&format!("{directory}/.."))
                     .or_else(|| self.device(directory))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The kernel's figures for etcd and its node. Nothing is written to the node.
+//! Measures the CPU, memory and disk load of a member's node from kernel counters. It writes nothing there.
 
 mod counters;
 mod paths;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Locates the files in `/proc` and `/sys` that hold the kernel's counters for one process.
+//! Locates the kernel's counter files for one process, and names the pod, container or unit of a process.
 
 pub(super) struct CounterPaths {
     pub pid: u32,
@@ -11,6 +11,7 @@ pub(super) struct CounterPaths {
 }
 
 pub(super) struct Cgroup {
+    /// The path within the cgroup hierarchy. `directory` is where that path is mounted.
     pub name: String,
     pub directory: String,
 }
@@ -41,6 +42,7 @@ impl CounterPaths {
 /// A line of mountinfo (proc_pid_mountinfo(5)).
 struct Mount<'a> {
     device: &'a str,
+    /// The directory of the file system that appears at `mount_point`.
     root: &'a str,
     mount_point: String,
     fs_type: &'a str,

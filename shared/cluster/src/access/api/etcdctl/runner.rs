@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Runs etcdctl in the etcd pods, and batches the queries for several members to save execs.
+//! Runs etcdctl in the etcd pods, for `--via api-exec` or when no client certificate can be read. Queries for
+//! several members are batched to save execs. `name` is always an endpoint's URL.
 
 mod protobuf;
 
@@ -140,16 +141,14 @@ impl PodEtcdctl {
         }
     }
 
+    fn take_early_probe(&self, endpoint: &Endpoint) -> Option<JoinHandle<EtcdctlAnswers>> {
+        self.batch.early_probes.lock().ok()?.remove(endpoint)
+    }
+
     /// Returns the answers of the probe that `start_probes` began, or else queries the endpoint.
     pub async fn probe(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
-        let early_probes = self
-            .batch
-            .early_probes
-            .lock()
-            .ok()
-            .and_then(|mut probes| probes.remove(endpoint));
-        if let Some(early_probes) = early_probes
-            && let Ok(answers) = early_probes.await
+        if let Some(early_probe) = self.take_early_probe(endpoint)
+            && let Ok(answers) = early_probe.await
         {
             return answers;
         }
@@ -215,12 +214,8 @@ impl PodEtcdctl {
     /// Later calls for the same endpoint return `None`, because the batch is stale by then.
     async fn batched_status(&self, name: &str) -> Option<Status> {
         let endpoints = self.batch_endpoints();
-        let is_first_probe = self
-            .batch
-            .already_probed
-            .lock()
-            .ok()?
-            .insert(name.to_owned());
+        let already_probed = &self.batch.already_probed;
+        let is_first_probe = already_probed.lock().ok()?.insert(name.to_owned());
         if !is_first_probe || !endpoints.iter().any(|endpoint| endpoint == name) {
             return None;
         }

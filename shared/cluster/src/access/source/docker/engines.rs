@@ -170,7 +170,7 @@ fn newest_of_each_member(mut containers: Vec<Value>) -> Vec<Value> {
     containers
 }
 
-/// Returns the containers of the target cluster, and the names of the others.
+/// Returns the containers of the cluster being checked, identified by `ports`, and the others' names.
 fn split_by_cluster(containers: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String>) {
     let configs: Vec<EtcdConfig> = containers.iter().map(config_from_inspect).collect();
     let is_in_target = in_target_cluster(&configs.iter().collect::<Vec<_>>(), ports);
@@ -197,7 +197,7 @@ pub struct DiscoveryOptions {
     pub ports: Vec<u16>,
     /// Whether to include the containers of other etcd clusters.
     pub include_other_clusters: bool,
-    /// The hosts that are not worth waiting for.
+    /// The hosts whose etcd port does not respond, so that their engines are not worth waiting for.
     pub silent_hosts: SilentHosts,
 }
 
@@ -223,7 +223,10 @@ pub fn spawn(
             // although ssh may work. So the engine always gets at least the dial timeout.
             let minimum_wait = tokio::time::sleep(options.dial_timeout);
             let host_is_silent = async {
-                tokio::join!(options.silent_hosts.wait_until_silent(&source_url), minimum_wait)
+                tokio::join!(
+                    options.silent_hosts.wait_until_silent(&source_url),
+                    minimum_wait
+                )
             };
             let containers = tokio::select! {
                 result = listing => result,
@@ -328,8 +331,7 @@ async fn observe_container(
     let _ = processes.send(SourceResult::Found(process));
 }
 
-/// Returns the settings in `--config-file` if it can be read, because etcd then ignores its other flags
-/// and its environment.
+/// Returns the settings in a readable `--config-file`, because etcd then ignores its flags and environment.
 async fn resolve_config_file(engine: &Engine, container: &str, config: EtcdConfig) -> EtcdConfig {
     let Some(path) = config.config_file.clone() else {
         return config;
@@ -343,13 +345,11 @@ async fn resolve_config_file(engine: &Engine, container: &str, config: EtcdConfi
 async fn read_log(engine: &Engine, id: &str, name: &str) -> Probe<LogTail> {
     let began = std::time::Instant::now();
     match engine.logs_tail(id, LOG_LINES, None).await {
-        Ok(lines) => Probe::answered(
-            LogTail {
-                source: format!("docker logs {name} on {}", engine.host()),
-                lines: lines.into_iter().map(|line| line.text).collect(),
-            },
-            began.elapsed(),
-        ),
+        Ok(lines) => {
+            let source = format!("docker logs {name} on {}", engine.host());
+            let lines = lines.into_iter().map(|line| line.text).collect();
+            Probe::answered(LogTail { source, lines }, began.elapsed())
+        }
         Err(error) => Probe::failed(ProbeErrorKind::Other, ShownError::from(error).message()),
     }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Measures what fills the file system of a member's data.
+//! Measures what fills the file system of a member that has logged "no space left".
 
 use std::cmp::Reverse;
 
@@ -10,10 +10,10 @@ use machine::Machine;
 
 /// How many of the largest files and directories are reported.
 const MAX_ENTRIES: usize = 4;
-/// Measuring a node's container images can take minutes. `du` prints each entry when it is done.
+/// Limits `du`, which can take minutes on container images. The entries printed until then are used.
 const DU_TIMEOUT_SECONDS: &str = "2";
 
-/// Describes the fullest file system that holds one of `etcd_dirs`, the member's own directories.
+/// Describes the fullest file system among those of `data_dir` and `etcd_dirs` (`member` and the WAL).
 pub(super) async fn read(
     machine: &dyn Machine,
     data_dir: &str,
@@ -33,12 +33,11 @@ pub(super) async fn read(
     // Look for other large files in each directory from etcd's up to the mount point.
     let mut directories = ancestors(path, &file_system.mount_point);
     directories.retain(|directory| etcd_dirs.iter().all(|etcd_dir| etcd_dir != directory));
-    let results = join_all(
-        directories
-            .iter()
-            .map(|directory| measure(machine, directory, &directories)),
-    )
-    .await;
+    let mut measurements = Vec::new();
+    for directory in &directories {
+        measurements.push(measure(machine, directory, &directories));
+    }
+    let results = join_all(measurements).await;
     file_system.is_fully_measured = results.iter().all(|(_, is_complete)| *is_complete);
     let entries = results.into_iter().flat_map(|(entries, _)| entries);
     // etcd's directories and their parents are not reported, because their sizes include the data.

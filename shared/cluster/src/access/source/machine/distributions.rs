@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Where each distribution keeps etcd's configuration and client certificates.
+//! Detects how etcd is installed on a machine, from the files in which each distribution keeps its
+//! configuration and client certificates. `--via local` and `--ssh` do this first on each node.
 
 use diagnosis::model::{Distribution, EtcdConfig};
 use etcd_api::config::{certificate_paths, in_target_cluster, may_share_cluster};

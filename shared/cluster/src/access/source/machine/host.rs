@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A machine's addresses, certificate files and settings files.
+//! Reads a node's addresses, certificates and settings files, for the diagnosis and its printed commands.
 
 use diagnosis::model::{
     CertificateFile, CertificateRole, Distribution, EtcdConfig, HostAddress, HostFacts,
@@ -107,8 +107,7 @@ fn sets_url(line: &str) -> bool {
         && (line.contains("://") || value.trim_matches('"').parse::<std::net::IpAddr>().is_ok())
 }
 
-/// Returns the configured certificates, and the paths of etcd's certificate files that are empty or cut
-/// off.
+/// Returns the configured certificates, and the paths of etcd's empty or truncated certificate files.
 async fn certificates(
     machine: &dyn Machine,
     installation: &Installation,
@@ -205,9 +204,9 @@ async fn load_certificate(
     }
     // Only a file with one PEM block can be issued again. The printed openssl command writes one
     // certificate, so a chain, a bundle or a key in the same file would be lost.
-    let ca = paths
-        .ca
-        .filter(|_| text.matches("-----BEGIN ").count() == 1);
+    let can_be_reissued = text.matches("-----BEGIN ").count() == 1;
+    let ca = paths.ca.filter(|_| can_be_reissued);
+    // Any node can make a signing `request`, but `signing` needs the CA's key on this node.
     let signing = ca_key.filter(|_| ca_key_metadata.is_some()).zip(ca);
     Some(CertificateFile {
         role: paths.role,
@@ -218,6 +217,7 @@ async fn load_certificate(
             ca: ca.to_owned(),
         }),
         signing: signing.map(|(ca_key, ca)| SigningFiles {
+            // A CA's entry has no `key`, because its key is `ca_key`.
             key: paths.key.map_or_else(|| ca_key.clone(), str::to_owned),
             ca: ca.to_owned(),
             ca_key,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Why the kubelet restarts etcd's static pod, read without the API server, which is often down too.
+//! Reads why the kubelet restarts etcd's static pod. It uses the node, as the API server is often down too.
 
 use diagnosis::model::{CgroupDriver, KubeletFacts, Version};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

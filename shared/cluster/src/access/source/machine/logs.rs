@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! etcd's log, wherever the kubelet, Docker or journald keeps it.
+//! Reads the end of etcd's log on a node, from the files of the kubelet or Docker, or from journald.
 
 use std::time::Duration;
 

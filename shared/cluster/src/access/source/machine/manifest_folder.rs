@@ -12,8 +12,7 @@ pub(super) fn etcd_config(text: &str) -> Option<EtcdConfig> {
     etcd_pod(&pod_from_yaml(text)?).map(|pod| pod.process.config)
 }
 
-/// Parses a file in the static pod directory. Returns `None` if it is unrelated to etcd or the kubelet
-/// ignores it.
+/// Parses a file of the directory. Returns `None` if it is unrelated to etcd or the kubelet ignores it.
 fn parse(name: &str, text: &str) -> Option<ManifestFile> {
     // The kubelet skips only hidden files (kubernetes pkg/kubelet/config/file_linux.go).
     if name.starts_with('.') {
@@ -26,6 +25,7 @@ fn parse(name: &str, text: &str) -> Option<ManifestFile> {
             problem: None,
         });
     }
+    // The file defines no etcd pod. That is a problem only if its name suggests that it should.
     if !name.starts_with("etcd") {
         return None;
     }
@@ -34,12 +34,10 @@ fn parse(name: &str, text: &str) -> Option<ManifestFile> {
         Ok(value) if name != "etcd.yaml" && is_pod(&value) => return None,
         Ok(value) if value.is_null() => "it is empty".to_owned(),
         Ok(_) => "it does not define a pod with an etcd container".to_owned(),
-        Err(error) => error
-            .to_string()
-            .lines()
-            .next()
-            .unwrap_or_default()
-            .to_owned(),
+        Err(error) => {
+            let message = error.to_string();
+            message.lines().next().unwrap_or_default().to_owned()
+        }
     };
     Some(ManifestFile {
         name: name.to_owned(),

@@ -4,13 +4,13 @@
 
 mod disk_usage;
 mod distributions;
-mod process_state;
 mod host;
 mod kubelet;
 pub mod logs;
 pub mod manifest_folder;
 mod open_database;
 mod process;
+mod process_state;
 mod storage;
 mod survey;
 #[cfg(test)]

@@ -19,7 +19,9 @@ const SNAPSHOT_INSTALL_TIME: Duration = Duration::from_millis(500);
 
 pub(super) struct Displaced {
     config: EtcdConfig,
+    /// The path of the open database, as `/proc/PID/maps` shows it.
     pub path: String,
+    /// Whether `member/snap` is gone from the configured data directory too.
     pub is_directory_missing: bool,
 }
 
@@ -98,7 +100,8 @@ async fn was_renamed(
     );
     let (mapped_on_node, mapped_file, configured_file) =
         (mapped_on_node?, mapped_file?, configured_file?);
-    // An absolute link is resolved from the node's root, so etcd must see the same paths as the node.
+    // Under `/proc/PID/root`, an absolute link is still resolved from the node's root. The comparison is
+    // therefore valid only if the mapped path names the same file for etcd and for the node.
     let is_comparable = mapped_file.0 == Kind::File && mapped_on_node == mapped_file;
     let is_file_or_absent = matches!(configured_file.0, Kind::File | Kind::Absent);
     Some(is_comparable && is_file_or_absent && configured_file != mapped_file)

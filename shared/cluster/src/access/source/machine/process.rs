@@ -52,9 +52,8 @@ pub(super) async fn read_server(machine: &dyn Machine, pid: u32) -> Option<Runni
         } else {
             format!("/proc/{pid}/cwd/")
         };
-        config = read_config_file(machine, &base, file)
-            .await
-            .unwrap_or(config);
+        let from_file = read_config_file(machine, &base, file).await;
+        config = from_file.unwrap_or(config);
     }
     // The state follows the program's name, which can itself contain a parenthesis. `T` means stopped.
     let stat = stat.unwrap_or_default();

@@ -171,10 +171,9 @@ async fn observe_service(
     let names = [installation.unit.as_deref()?];
     let (units, log) = tokio::join!(Unit::list(machine, &names), journal_tail(machine, names[0]));
     let unit = units.ok()?.pop()?;
+    let hazard = start_hazard(machine, installation, &unit).await;
     Some(ProcessObservation {
-        error: start_hazard(machine, installation, &unit)
-            .await
-            .map(str::to_owned),
+        error: hazard.map(str::to_owned),
         config: installation.config.clone(),
         log: log_probe(log),
         ..unit.to_process_observation(machine.name())
@@ -218,18 +217,15 @@ async fn observe_container(
     running: &[RunningServer],
 ) -> Option<ProcessObservation> {
     let directory = format!("{DOCKER_CONTAINERS}/{id}");
-    let text = machine
-        .read_text(&format!("{directory}/config.v2.json"))
-        .await;
+    let config_path = format!("{directory}/config.v2.json");
+    let text = machine.read_text(&config_path).await;
     let inspect = etcd_inspect_data(&text.ok()?)?;
     let mut container = process_from_inspect(&inspect, machine.name());
     container.id = Some(id.to_owned());
     container.log = log_probe(file_tail(machine, &format!("{directory}/{id}-json.log")).await);
     let name = container.config.get("name");
-    if let Some(server) = running
-        .iter()
-        .find(|server| server.config.get("name") == name)
-    {
+    let has_same_name = |server: &&RunningServer| server.config.get("name") == name;
+    if let Some(server) = running.iter().find(has_same_name) {
         set_live_state(&mut container, server);
     } else if container.state == ProcessState::Running {
         container.state = ProcessState::Exited;

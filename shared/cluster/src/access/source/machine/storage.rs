@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the data directory of a failing member, and reads who owns it.
+//! Examines a failing member's data directory on its node: whether it is empty, what fills its disk, and
+//! whether etcd's user may access it. For any member, it also reads which recovery has locked the data.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ const SANDBOX_SETTINGS: [&str; 5] = [
 /// The user and the mounts with which the etcd process runs.
 #[derive(Default)]
 struct ProcessContext {
+    /// The user whose file access is to be checked. `None` skips that check.
     user: Option<String>,
     /// The mounts, in Docker's format. `None` if the process uses the node's paths.
     mounts: Option<Vec<Value>>,
@@ -175,10 +177,8 @@ async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Opti
         return Some(ProcessContext::default());
     }
     let spec = pod_from_yaml(&machine.read_text(&installation.file).await.ok()?)?.spec?;
-    let container = spec
-        .containers
-        .iter()
-        .find(|container| container.name == "etcd")?;
+    let mut containers = spec.containers.iter();
+    let container = containers.find(|container| container.name == "etcd")?;
     let mounts = container.volume_mounts.iter().flatten().filter_map(|mount| {
         let volume = spec.volumes.iter().flatten().find(|volume| volume.name == mount.name)?;
         let source = volume.host_path.as_ref().filter(|_| mount.sub_path.is_none())?;

@@ -14,7 +14,7 @@ use machine::Machine;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use super::{process_state, host, kubelet, manifest_folder, open_database, storage};
+use super::{host, kubelet, manifest_folder, open_database, process_state, storage};
 use crate::access::nodes::{Installation, SourceResult};
 use crate::access::source::docker;
 use crate::access::source::docker::{DiscoveryOptions, EngineTarget};
@@ -105,10 +105,10 @@ async fn find_processes(
     mut options: DiscoveryOptions,
     call_timeout: Duration,
 ) -> Survey {
-    let configured_endpoints = installation
+    let configured = installation
         .map(Installation::endpoints)
         .unwrap_or_default();
-    options.ports = configured_endpoints.iter().map(|endpoint| endpoint.port).collect();
+    options.ports = configured.iter().map(|endpoint| endpoint.port).collect();
     // An installation has its own certificates, so the containers' are only read without one.
     options.read_certificates &= installation.is_none();
     let (engine, tls, manifest_folder) = tokio::join!(
@@ -147,10 +147,8 @@ async fn find_processes(
     {
         processes = process_state::processes(machine.as_ref(), installation).await;
         // Docker can be installed on a node whose etcd does not use it.
-        if processes
-            .iter()
-            .any(|process| process.kind != ProcessKind::DockerContainer)
-        {
+        let mut kinds = processes.iter().map(|process| &process.kind);
+        if kinds.any(|kind| *kind != ProcessKind::DockerContainer) {
             engine_failure = None;
         }
     }
@@ -164,7 +162,7 @@ async fn find_processes(
         }
     }
     if endpoints.is_empty() {
-        endpoints = configured_endpoints;
+        endpoints = configured;
     }
     Survey {
         tls: tls.unwrap_or_else(|| Ok(container_tls.unwrap_or_default())),

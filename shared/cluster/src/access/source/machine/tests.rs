@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::process::unit_from_cgroups;
 use super::{
-    InstallationSearch, process_state, find_installation, logs, manifest_folder, running_servers,
+    InstallationSearch, find_installation, logs, manifest_folder, process_state, running_servers,
 };
 
 const MANIFEST: (&str, &str) = (

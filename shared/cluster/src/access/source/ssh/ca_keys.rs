@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rules out the CA keys that cannot sign, so that the printed commands use another node's key.
+//! Finds the nodes whose CA key is encrypted or belongs to another CA, after `--ssh` has inspected them all.
+//! The commands that the report prints to renew a certificate then sign with another node's key.
 //!
 //! openssl reads the key on its node and prints only the public part. A health check should not
 //! open a CA's key without need, so this happens only if a certificate may have to be issued.
@@ -15,8 +16,8 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::discovery::NodeVisit;
 
-/// Clears the `signing` files of each certificate whose CA key is unusable. Does nothing if only
-/// one node has a key, because there is no other to choose.
+/// Clears `signing` (the files needed to issue a certificate again) wherever the CA key is unusable. Does
+/// nothing if only one node has a key, because there is no other to choose.
 pub async fn rule_out_wrong_ca_keys(visits: &mut [NodeVisit]) {
     let hosts = visits.iter_mut().filter_map(|visit| {
         let mut processes = visit.survey.as_mut()?.processes.iter_mut();

@@ -46,6 +46,7 @@ pub struct NodeVisit {
 struct SshTarget {
     destination: Destination,
     node_name: Option<String>,
+    /// The node's address from Kubernetes, the cache or etcd. `destination` may be an ssh alias instead.
     address: Option<String>,
 }
 
@@ -110,6 +111,7 @@ impl SshDiscovery<'_> {
             Some(machine) => Ok(machine),
             None => {
                 let host = address.as_deref().unwrap_or(&destination.host);
+                // Abandon the login if a node that was reached finds this host's etcd ports timing out.
                 let ports_time_out = port_probe.wait_until_unreachable(self.settings, host);
                 let wait = announce_wait(&destination, self.settings.progress);
                 let give_up = async { tokio::join!(ports_time_out, wait).0 };
@@ -286,10 +288,8 @@ impl SshDiscovery<'_> {
         let mut client = client.await.ok()?;
         let mut list = client.member_list(/* linearizable */ false).await;
         if let (Err(_), Some(login)) = (&list, &self.settings.login) {
-            client
-                .authenticate(&login.name, &login.password)
-                .await
-                .ok()?;
+            let logged_in = client.authenticate(&login.name, &login.password).await;
+            logged_in.ok()?;
             list = client.member_list(/* linearizable */ false).await;
         }
         list.ok().map(|(_, members)| members)
@@ -342,12 +342,9 @@ async fn peers_from_database(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
 /// have expired, when no client can get the member list.
 async fn connected_peers(visit: &NodeVisit) -> Option<Vec<String>> {
     let config = &visit.node.installation.as_ref()?.config;
-    let own_endpoint = Endpoint::parse(
-        config.urls("initial-advertise-peer-urls").first()?,
-        /* default_tls */ true,
-    )
-    .ok()?;
-    let port = format!(":{}", own_endpoint.port);
+    let peer_urls = config.urls("initial-advertise-peer-urls");
+    let peer_endpoint = Endpoint::parse(peer_urls.first()?, /* default_tls */ true).ok()?;
+    let port = format!(":{}", peer_endpoint.port);
     let command = ["ss", "-Htnp", "state", "established", "dport", "=", &port];
     let output = visit.node.machine.as_ref().ok()?.run(&command).await.ok()?;
     let text = String::from_utf8_lossy(&output.stdout);

@@ -49,8 +49,8 @@ impl ReachedNode {
         address.parse::<IpAddr>().is_ok().then_some(address)
     }
 
-    /// Stores a sample of the metrics of `host`. Seeing whether peers still hear from a silent
-    /// member takes two samples, seconds apart. Taking the first during the dial saves that time.
+    /// Stores the metrics of the member at `host`. `observe::peer_traffic` needs two samples, seconds apart,
+    /// to see whether an unreachable member still sends to its peers. Sampling now saves that wait.
     async fn sample(&self, settings: &Settings, host: String) -> Option<()> {
         let tunnel = DiscoveredNodes::default();
         tunnel.set(vec![self.node.clone()]);
@@ -61,10 +61,8 @@ impl ReachedNode {
             ..self.client_endpoint.clone()
         };
         let mut connection = HttpConnection::open(&dialer, &endpoint).await.ok()?;
-        let page = connection
-            .get("/metrics", settings.command_timeout)
-            .await
-            .ok()?;
+        let request = connection.get("/metrics", settings.command_timeout);
+        let page = request.await.ok()?;
         settings.nodes.early_samples().push(MetricSample {
             taken_at: Some(Timestamp::now()),
             values: parse_metrics(&page.body),
@@ -77,6 +75,7 @@ impl ReachedNode {
 /// Dials other machines from the first node that was reached.
 #[derive(Default)]
 pub(super) struct PortProbe {
+    /// The node to dial from. Dials wait until it is set.
     first: watch::Sender<Option<ReachedNode>>,
     /// Every host to which an ssh login has been attempted.
     hosts: watch::Sender<Vec<String>>,
@@ -114,14 +113,14 @@ impl PortProbe {
         pending().await
     }
 
-    /// Dials `host` on the reached node's etcd port numbers. If both dials time out, this records the
-    /// failures and returns a message.
+    /// Dials `host` from `origin`, the first node that was reached, assuming that both use the same etcd
+    /// ports. If both dials time out, this records the failures and returns a message.
     async fn dial(&self, settings: &Settings, host: &str) -> Option<String> {
         let mut first = self.first.subscribe();
-        let reached = first.wait_for(Option::is_some).await.ok()?.clone()?;
-        let (machine, address) = (reached.node.machine.clone().ok()?, reached.address_of(host)?);
+        let origin = first.wait_for(Option::is_some).await.ok()?.clone()?;
+        let (machine, address) = (origin.node.machine.clone().ok()?, origin.address_of(host)?);
         let limit = settings.dial_timeout;
-        let templates = [reached.client_endpoint.clone(), reached.peer_endpoint.clone()];
+        let templates = [origin.client_endpoint.clone(), origin.peer_endpoint.clone()];
         let dials = templates
             .iter()
             .map(|template| timeout(limit, machine.connect(Socket::Tcp(&address, template.port))));
@@ -130,10 +129,10 @@ impl PortProbe {
             sleep(USUAL_DIAL_TIME).await;
             let hosts = self.hosts.borrow().clone();
             let mut others =
-                BTreeSet::from_iter(hosts.iter().filter_map(|host| reached.address_of(host)));
-            others.insert(reached.client_endpoint.host.clone());
+                BTreeSet::from_iter(hosts.iter().filter_map(|host| origin.address_of(host)));
+            others.insert(origin.client_endpoint.host.clone());
             others.remove(&address);
-            join_all(others.into_iter().map(|host| reached.sample(settings, host))).await;
+            join_all(others.into_iter().map(|host| origin.sample(settings, host))).await;
             pending::<bool>().await
         };
         // `Ok` means that a dial ended before the timeout, so a refused connection is an answer too.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Runs etcdctl with binary output, which suits keys and values better than JSON.
+//! Runs etcdctl with protobuf output for `top`, because that suits keys and values better than JSON.
 
 use base::error::ShownError;
 use etcd_api::Endpoint;
