@@ -108,9 +108,9 @@ impl Agent {
             let _ = outgoing.send([&frames::header(kind, id, number), payload].concat());
         };
         send(frames::START, arguments.len(), arguments);
-        let (stdio, far_end) = tokio::io::duplex(MAX_PAYLOAD);
-        let (mut stdin, mut stdout) = tokio::io::split(far_end);
-        let (errors, stderr) = mpsc::unbounded_channel();
+        let (stdio, task_end) = tokio::io::duplex(MAX_PAYLOAD);
+        let (mut stdin, mut stdout) = tokio::io::split(task_end);
+        let (stderr_sender, stderr) = mpsc::unbounded_channel();
         let exit = tokio::spawn(async move {
             let input = async {
                 let mut buffer = vec![0; MAX_PAYLOAD];
@@ -123,21 +123,21 @@ impl Agent {
                 std::future::pending().await
             };
             let output = async {
-                let mut consumed = 0;
+                let mut unacknowledged = 0;
                 loop {
                     match received.recv().await? {
                         Frame::Stdout(bytes) => {
-                            consumed += bytes.len();
+                            unacknowledged += bytes.len();
                             let _ = stdout.write_all(&bytes).await;
                         }
                         Frame::Stderr(bytes) => {
-                            consumed += bytes.len();
-                            let _ = errors.send(bytes);
+                            unacknowledged += bytes.len();
+                            let _ = stderr_sender.send(bytes);
                         }
                         Frame::Exit(code) => return Some(code),
                     }
-                    if consumed >= ACK_BATCH_BYTES {
-                        send(frames::ACK, std::mem::take(&mut consumed), &[]);
+                    if unacknowledged >= ACK_BATCH_BYTES {
+                        send(frames::ACK, std::mem::take(&mut unacknowledged), &[]);
                     }
                 }
             };

@@ -79,16 +79,16 @@ impl CommandLine {
     /// Updates a setting wherever it occurs. A new setting becomes a flag, unless etcd is
     /// configured only through variables.
     fn set(&mut self, flag: &str, value: &str) {
-        let mut found = update_flag(&mut self.entrypoint, flag, value);
-        found |= update_flag(&mut self.command, flag, value);
+        let mut is_updated = update_flag(&mut self.entrypoint, flag, value);
+        is_updated |= update_flag(&mut self.command, flag, value);
         let prefix = format!("{}=", variable_name(flag));
         for pair in &mut self.environment {
             if pair.starts_with(&prefix) {
                 *pair = format!("{prefix}{value}");
-                found = true;
+                is_updated = true;
             }
         }
-        if found {
+        if is_updated {
             return;
         }
         let words = || self.entrypoint.iter().chain(&self.command);
@@ -175,23 +175,23 @@ pub(crate) fn parse_flag(word: &str) -> Option<(&str, Option<&str>)> {
 
 /// Replaces the value wherever `flag` occurs. Returns whether it was found.
 fn update_flag(words: &mut [String], flag: &str, value: &str) -> bool {
-    let mut found = false;
+    let mut is_updated = false;
     let mut rest = words;
     while let [word, following @ ..] = rest {
         match parse_flag(word) {
             Some((name, Some(_))) if name == flag => {
                 *word = format!("--{flag}={value}");
-                found = true;
+                is_updated = true;
             }
             Some((name, None)) if name == flag && !following.is_empty() => {
                 following[0] = value.to_owned();
-                found = true;
+                is_updated = true;
             }
             _ => {}
         }
         rest = following;
     }
-    found
+    is_updated
 }
 
 fn remove_flag(words: &mut Vec<String>, flag: &str) {

@@ -95,8 +95,8 @@ fn unmatched_processes(request: &NodeRequest<'_>) -> Vec<String> {
         .filter(|member| member.listed.is_none())
         .filter_map(|member| member.process.as_ref())
         .map(|process| {
-            let (name, state, place) = (&process.name, &process.state_text, &process.seen_on);
-            format!("\"{name}\" ({state}) on {place}")
+            let (name, state, seen_on) = (&process.name, &process.state_text, &process.seen_on);
+            format!("\"{name}\" ({state}) on {seen_on}")
         })
         .collect()
 }

@@ -12,7 +12,7 @@
 //! - To *set aside* a path is to rename it to `PATH.before-STAMP` instead of deleting it.
 //! - A member's *definition* is the container, manifest or unit that runs it.
 //! - An *obstacle* is a condition on the node that makes the tool refuse an operation.
-//! - A `place` is a description of the member for messages, such as `etcd.service on this machine`.
+//! - A `member_label` or `place` names the member in messages, such as `etcd.service on this machine`.
 
 mod command_line;
 mod data;

@@ -54,10 +54,13 @@ impl QuotaChange {
         }
     }
 
-    pub(crate) fn as_file_edit(&self, place: &str) -> Result<&FileEdit, NodeError> {
+    pub(crate) fn as_file_edit(&self, member_label: &str) -> Result<&FileEdit, NodeError> {
         match self {
             Self::File(edit) => Ok(edit),
-            Self::Container { .. } => Err(quota_refusal(place, "it no longer runs in a container")),
+            Self::Container { .. } => Err(quota_refusal(
+                member_label,
+                "it no longer runs in a container",
+            )),
         }
     }
 }
@@ -69,12 +72,12 @@ impl FileEdit {
         &self,
         direction: Direction,
         current: Option<&str>,
-        place: &str,
+        member_label: &str,
     ) -> Result<Option<&str>, NodeError> {
         let (before, after) = (self.before.as_deref(), Some(self.after.as_str()));
         if current != before && current != after {
             let why = format!("someone else has changed \"{}\" during this run", self.path);
-            return Err(quota_refusal(place, why));
+            return Err(quota_refusal(member_label, why));
         }
         Ok(match direction {
             Direction::Apply => after,
@@ -83,8 +86,8 @@ impl FileEdit {
     }
 }
 
-pub(crate) fn quota_refusal(place: &str, why: impl std::fmt::Display) -> NodeError {
-    let sentence = format!("{place}: {why}");
+pub(crate) fn quota_refusal(member_label: &str, why: impl std::fmt::Display) -> NodeError {
+    let sentence = format!("{member_label}: {why}");
     let remedy = "Set its quota by hand and restart it. Then repeat this command.";
     Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy).into()
 }

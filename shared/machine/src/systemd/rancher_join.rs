@@ -53,18 +53,18 @@ impl RancherServer {
     /// Returns the settings that must match, in a fixed order. Defaults are filled in and values
     /// are normalized, so that two spellings of one value compare equal.
     fn critical_settings(&self) -> Vec<(&'static str, String)> {
-        let node_address = self.list("node-ip").into_iter().next();
+        let node_address = self.list_entries("node-ip").into_iter().next();
         let is_ipv6 = node_address.is_some_and(|address| address.contains(':'));
         let (default_pods, default_services) = match is_ipv6 {
             true => ("fd00:42::/56", "fd00:43::/112"),
             false => ("10.42.0.0/16", "10.43.0.0/16"),
         };
         let addresses = |key, default: &str| {
-            let mut list = self.list(key);
-            if list.is_empty() {
-                list = default.split(',').collect();
+            let mut entries = self.list_entries(key);
+            if entries.is_empty() {
+                entries = default.split(',').collect();
             }
-            Vec::from_iter(list.into_iter().map(|text| normalize(text, None))).join(",")
+            Vec::from_iter(entries.into_iter().map(|text| normalize(text, None))).join(",")
         };
         let services = addresses("service-cidr", default_services);
         // By default, the DNS service has the tenth address of each service range.
@@ -91,7 +91,7 @@ impl RancherServer {
     }
 
     /// The entries of a list. Flags add to the value from the files.
-    fn list(&self, key: &'static str) -> Vec<&str> {
+    fn list_entries(&self, key: &'static str) -> Vec<&str> {
         let flags = self
             .occurrences(key)
             .filter(|(_, source)| **source == SettingSource::Flag);

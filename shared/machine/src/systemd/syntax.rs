@@ -4,7 +4,7 @@
 
 /// The `ExecStart=` values that are in effect after these files, with continued lines joined.
 pub(super) fn exec_start_lines(files: &[String]) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut commands = Vec::new();
     for text in files {
         let (mut in_service, mut joined) = (false, String::new());
         // The empty line ends a continuation on the last line of the file.
@@ -26,13 +26,13 @@ pub(super) fn exec_start_lines(files: &[String]) -> Vec<String> {
             let assignment = line.split_once('=');
             match assignment.map(|(key, value)| (key.trim(), value.trim())) {
                 // An empty value discards the earlier ones.
-                Some(("ExecStart", "")) if in_service => found.clear(),
-                Some(("ExecStart", value)) if in_service => found.push(value.to_owned()),
+                Some(("ExecStart", "")) if in_service => commands.clear(),
+                Some(("ExecStart", value)) if in_service => commands.push(value.to_owned()),
                 _ => {}
             }
         }
     }
-    found
+    commands
 }
 
 /// Splits a line into words. `None` for an unclosed quote or an unusual escape sequence.

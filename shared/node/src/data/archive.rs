@@ -16,8 +16,8 @@ use node_helper::{Kind, Outcome, Stat};
 
 use super::aside_dir::uncopyable_reason;
 use super::db_lock::lock_aside_database;
+use super::layout::DataPaths;
 use super::names;
-use super::places::DataPaths;
 use crate::paths::file_name;
 use crate::transport::{HelperRunner, ensure_success, reports_absent};
 use crate::{Leftover, LeftoverKind, NodeError, ProgressCallback};
@@ -130,8 +130,8 @@ pub async fn remove_copied(
             let copy = format!("{}/{}", aside.copy_path(&stamp), source.name);
             folders.push(Task::new(["remove-copied", &source.from, &copy]));
             for stat in list_entries(runner, source).await? {
-                let rest = stat.path.strip_prefix(&source.from).unwrap_or_default();
-                let task = Task::new(["remove-copied", &stat.path, &format!("{copy}{rest}")]);
+                let suffix = stat.path.strip_prefix(&source.from).unwrap_or_default();
+                let task = Task::new(["remove-copied", &stat.path, &format!("{copy}{suffix}")]);
                 if stat.kind == Kind::Folder {
                     folders.push(task);
                 } else {
@@ -161,7 +161,7 @@ pub async fn list_copies(
     };
     let args = ["tree", &aside.helper_path, "--flat"];
     let lines = runner.query(&args).await?;
-    let mut found = Vec::new();
+    let mut copies = Vec::new();
     for line in &lines {
         let Outcome::Entry(stat) = line else {
             continue;
@@ -174,7 +174,7 @@ pub async fn list_copies(
         let output = runner.query(&["read", &origin_file, "--if-there"]).await?;
         let text = node_helper::read_content(&output, &origin_file).unwrap_or_default();
         if text.trim_ascii_end() == aside.source_data_dir.as_bytes() {
-            found.push(Leftover {
+            copies.push(Leftover {
                 kind: LeftoverKind::Data,
                 what: "the copy in".to_owned(),
                 name: aside.to_node_path(&stat.path),
@@ -182,7 +182,7 @@ pub async fn list_copies(
             });
         }
     }
-    Ok(found)
+    Ok(copies)
 }
 
 /// The directories that were set aside at `since` or later, grouped by stamp.
@@ -197,7 +197,7 @@ async fn find_sources(
         args.extend(["--", "tree", parent, "--flat"]);
     }
     let lines = runner.query(&args).await?;
-    let mut found: BTreeMap<String, Vec<SourceDirectory>> = BTreeMap::new();
+    let mut by_stamp: BTreeMap<String, Vec<SourceDirectory>> = BTreeMap::new();
     let directories = paths.dirs_to_set_aside();
     for (path, name) in directories.iter().zip(names::COPY_SUBDIRECTORIES) {
         for line in &lines {
@@ -206,12 +206,12 @@ async fn find_sources(
                 && stamp >= since
             {
                 let from = stat.path.clone();
-                let sources = found.entry(stamp.to_owned()).or_default();
+                let sources = by_stamp.entry(stamp.to_owned()).or_default();
                 sources.push(SourceDirectory { from, name });
             }
         }
     }
-    Ok(found)
+    Ok(by_stamp)
 }
 
 /// Everything in the directory, with each subdirectory before its contents.
@@ -219,7 +219,7 @@ async fn list_entries(
     runner: &dyn HelperRunner,
     source: &SourceDirectory,
 ) -> Result<Vec<Stat>, NodeError> {
-    let mut found = Vec::new();
+    let mut entries = Vec::new();
     for line in runner.query(&["tree", &source.from]).await? {
         match line {
             Outcome::Entry(stat) => {
@@ -227,7 +227,7 @@ async fn list_entries(
                     let why = format!("{why}: it is not copied");
                     return Err(NodeError::unexpected(runner.description(), why));
                 }
-                found.push(stat);
+                entries.push(stat);
             }
             Outcome::Tree {
                 other_file_systems: 1..,
@@ -239,7 +239,7 @@ async fn list_entries(
             _ => {}
         }
     }
-    Ok(found)
+    Ok(entries)
 }
 
 /// Appends the tasks that copy and verify a directory.
@@ -280,7 +280,7 @@ fn plan_copy(from: &str, to: &str, entries: &[Stat], plan: &mut CopyPlan) {
 fn batches(tasks: &[Task]) -> Vec<&[Task]> {
     // Three extra bytes for each word allow for its terminator and for the `--` between commands.
     let length = |task: &Task| -> usize { task.args.iter().map(|word| word.len() + 3).sum() };
-    let mut found = Vec::new();
+    let mut batches = Vec::new();
     let mut rest = tasks;
     while !rest.is_empty() {
         let (mut bytes, mut characters) = (0, 0);
@@ -291,10 +291,10 @@ fn batches(tasks: &[Task]) -> Vec<&[Task]> {
         };
         let count = rest.iter().take_while(fits).count().max(1);
         let (batch, more) = rest.split_at(count);
-        found.push(batch);
+        batches.push(batch);
         rest = more;
     }
-    found
+    batches
 }
 
 /// Runs the tasks in batches. Fails at the first error, or when `progress` returns false.

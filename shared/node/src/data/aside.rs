@@ -6,8 +6,8 @@
 use jiff::Timestamp;
 use node_helper::Kind;
 
+use super::layout::DataPaths;
 use super::names;
-use super::places::DataPaths;
 use crate::NodeError;
 use crate::transport::{HelperRunner, find_stat};
 
@@ -20,24 +20,25 @@ pub async fn set_aside(
 ) -> Result<Vec<(String, String)>, NodeError> {
     let mut renames = Vec::new();
     for path in paths.dirs_to_set_aside() {
-        let mut to = names::set_aside_path(&path, stamp);
+        let mut new_path = names::set_aside_path(&path, stamp);
         let copy = paths.aside_dir.as_ref().map(|aside| aside.copy_path(stamp));
-        let mut args = vec!["stat", &path, "--", "stat", &to];
+        let mut args = vec!["stat", &path, "--", "stat", &new_path];
         if let Some(copy) = &copy {
             args.extend(["--", "stat", copy]);
         }
         let lines = runner.query(&args).await?;
         let is_absent =
             |path: &str| find_stat(&lines, path).is_some_and(|stat| stat.kind == Kind::Absent);
-        let is_stamp_used = !is_absent(&to) || copy.as_ref().is_some_and(|copy| !is_absent(copy));
+        let is_stamp_used =
+            !is_absent(&new_path) || copy.as_ref().is_some_and(|copy| !is_absent(copy));
         if !is_absent(&path) && is_stamp_used {
             // An interrupted run has used this stamp, and new data has appeared since. It gets a new stamp.
-            to = names::set_aside_path(&path, &base::stamp::stamp(Timestamp::now()));
+            new_path = names::set_aside_path(&path, &base::stamp::stamp(Timestamp::now()));
         }
         if !is_absent(&path) {
-            runner.execute(&["rename", &path, &to]).await?;
+            runner.execute(&["rename", &path, &new_path]).await?;
         }
-        renames.push((path, to));
+        renames.push((path, new_path));
     }
     Ok(renames)
 }

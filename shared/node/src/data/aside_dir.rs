@@ -6,8 +6,8 @@
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
+use super::layout::{AsideDir, DataPaths};
 use super::names;
-use super::places::{AsideDir, DataPaths};
 use crate::transport::find_stat;
 use crate::view::{AsideView, Obstacle};
 
@@ -35,11 +35,11 @@ impl AsideDir {
 
     /// The helper commands that inspect the directory. `probe` tests that a file there can be given the
     /// owner of `member`, the directory to be copied.
-    pub(super) fn inspection_commands<'a>(&'a self, member: &'a str) -> [Vec<&'a str>; 3] {
+    pub(super) fn inspection_commands<'a>(&'a self, member_dir: &'a str) -> [Vec<&'a str>; 3] {
         [
             vec!["stat", &self.helper_path],
             vec!["space", &self.helper_path],
-            vec!["probe", &self.helper_path, "--like", member],
+            vec!["probe", &self.helper_path, "--like", member_dir],
         ]
     }
 
@@ -58,17 +58,17 @@ impl AsideDir {
     fn find_problem(
         &self,
         directory_lines: &[Outcome],
-        device: Option<u64>,
-        copy_size: u64,
+        data_device: Option<u64>,
+        copy_bytes: u64,
     ) -> Option<Problem> {
         let needs_other_disk = |what: &str| Some((what.to_owned(), OTHER_DISK_REMEDY));
         if self.is_inside_data() {
             return needs_other_disk("is in the data directory itself");
         }
-        let needed_bytes = copy_size.saturating_add(MARGIN_BYTES);
+        let needed_bytes = copy_bytes.saturating_add(MARGIN_BYTES);
         directory_lines.iter().find_map(|line| match line {
             Outcome::Stat(stat) => match stat.kind {
-                Kind::Folder if Some(stat.device) == device => Some((
+                Kind::Folder if Some(stat.device) == data_device => Some((
                     "is on the same file system as the data".to_owned(),
                     "omit `--aside-dir` to rename the data in place, which needs no space, or \
                      choose a directory on another disk",
@@ -86,7 +86,7 @@ impl AsideDir {
             } => needs_other_disk("is on a file system that is mounted read-only"),
             // With no data in place, skip the space checks below. Either there is nothing to copy,
             // or the data was set aside and its copy may already use the space.
-            Outcome::Space { .. } | Outcome::Probe { .. } if copy_size == 0 => None,
+            Outcome::Space { .. } | Outcome::Probe { .. } if copy_bytes == 0 => None,
             Outcome::Space {
                 in_memory: true, ..
             } => needs_other_disk("is in memory: a restart of the node would delete the data"),
@@ -117,13 +117,13 @@ const MISSING_REMEDY: &str =
     "create or mount it on the node; the tool does not create it, in case a mount is missing";
 
 /// Returns the size of the copy and the obstacles to it. `data_lines` is the helper's output about
-/// the data, and `directory_lines` that about `--aside-dir`. `place` names the member in messages.
+/// the data, and `directory_lines` that about `--aside-dir`. `member_label` names the member in messages.
 pub(super) fn check(
     aside: &AsideDir,
     paths: &DataPaths,
     data_lines: &[Outcome],
     directory_lines: &[Outcome],
-    place: &str,
+    member_label: &str,
 ) -> (AsideView, Vec<Obstacle>) {
     let device = find_stat(data_lines, &paths.data_dir).map(|stat| stat.device);
     let data_paths = paths.dirs_to_set_aside();
@@ -149,11 +149,13 @@ pub(super) fn check(
     };
     let unfit_dir = aside
         .find_problem(directory_lines, device, view.copy_bytes)
-        .map(|(what, remedy)| unfit(place, &aside.node_path, &what, remedy));
+        .map(|(what, remedy)| unfit(member_label, &aside.node_path, &what, remedy));
     let uncopyable_file = entries.iter().find_map(|stat| uncopyable_reason(stat));
     let uncopyable_file = uncopyable_file.map(|what| Obstacle {
         refusal: RefusalId::DataNotCopyable,
-        sentence: format!("{place}: {what}, so `--aside-dir` cannot copy the data faithfully"),
+        sentence: format!(
+            "{member_label}: {what}, so `--aside-dir` cannot copy the data faithfully"
+        ),
         remedy:
             "move it out of the data directory, or omit `--aside-dir` to rename the data in place"
                 .to_owned(),
@@ -163,13 +165,13 @@ pub(super) fn check(
 
 /// Builds the obstacle for an unusable `--aside-dir`. `what` completes a sentence about the
 /// directory.
-pub fn unfit(place: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
-    let sentence = format!("{place}: \"{folder}\", the directory of `--aside-dir`, {what}");
+pub fn unfit(member_label: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
+    let sentence = format!("{member_label}: \"{folder}\", the directory of `--aside-dir`, {what}");
     Obstacle::new(RefusalId::AsideDir, sentence, remedy)
 }
 
-pub fn missing(place: &str, folder: &str) -> Obstacle {
-    unfit(place, folder, "is not there", MISSING_REMEDY)
+pub fn missing(member_label: &str, folder: &str) -> Obstacle {
+    unfit(member_label, folder, "is not there", MISSING_REMEDY)
 }
 
 /// The size of a copy. It is not sparse, even if the original has holes, as WAL segments do.

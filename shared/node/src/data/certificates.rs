@@ -7,7 +7,7 @@ use node_helper::Outcome;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::places::DataPaths;
+use super::layout::DataPaths;
 use crate::view::OwnCertificate;
 
 /// The certificates in the helper's output. Unreadable ones are skipped.

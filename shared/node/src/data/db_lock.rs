@@ -6,7 +6,7 @@
 use diagnosis::model::{Refusal, RefusalId};
 use node_helper::Outcome;
 
-use super::places::DataPaths;
+use super::layout::DataPaths;
 use crate::NodeError;
 use crate::transport::{HelperRunner, ensure_success};
 
@@ -53,7 +53,7 @@ async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), N
         return Ok(());
     }
     let output = runner.start_lock_holder(&["lock", database]).await?;
-    let place = runner.description();
+    let member_label = runner.description();
     match output.first() {
         Some(Outcome::Lock { .. }) => Ok(()),
         Some(Outcome::Failed {
@@ -61,16 +61,17 @@ async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), N
             ..
         }) => {
             runner.stop_lock_holder().await?;
-            let sentence = format!("another process holds the database \"{database}\" of {place}");
+            let sentence =
+                format!("another process holds the database \"{database}\" of {member_label}");
             let remedy = "find it on the node with `fuser` or `lsof` on that file and stop it; then check again, because the member may not need replacing";
             Err(Refusal::new(RefusalId::DataInUse, sentence, remedy).into())
         }
         _ => {
             // Stop the holder in any case, and prefer the helper's own error to the general one.
             runner.stop_lock_holder().await?;
-            ensure_success(place, output)?;
+            ensure_success(member_label, output)?;
             let why = "the lock on the database could not be taken";
-            Err(NodeError::unexpected(place, why))
+            Err(NodeError::unexpected(member_label, why))
         }
     }
 }

@@ -2,12 +2,12 @@
 
 //! Inspects a member's data with the node helper, and reports the obstacles that would prevent
 //! setting it aside (renaming it), such as mount points, symbolic links and a read-only disk. A
-//! parameter named `place` describes the member in messages.
+//! parameter named `member_label` describes the member in messages.
 
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
-use super::places::{AsideDir, DataPaths};
+use super::layout::{AsideDir, DataPaths};
 use super::{aside_dir, certificates, identity, names, run_files, tls_files};
 use crate::paths::file_name;
 use crate::transport::{HelperRunner, find_stat};
@@ -42,14 +42,14 @@ pub async fn inspect(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
 ) -> Result<DataInspection, NodeError> {
-    let place = runner.description();
+    let member_label = runner.description();
     // An `--aside-dir` inside the data directory is refused without being inspected.
     let aside = paths.aside_dir.as_ref().filter(|dir| !dir.is_inside_data());
     let lines = run_commands(runner, paths, aside).await?;
     let (aside_lines, lines): (Vec<_>, Vec<_>) = lines
         .into_iter()
         .partition(|line| aside.is_some_and(|aside| aside.is_inspection_result(line)));
-    let mut inspection = interpret_output(&lines, paths, place);
+    let mut inspection = interpret_output(&lines, paths, member_label);
     let (view, obstacles) = (&mut inspection.view, &mut inspection.obstacles);
 
     // A missing data directory reports no size. It will be created again, so measure its parent.
@@ -68,7 +68,8 @@ pub async fn inspect(
         }
     }
     if let Some(aside) = &paths.aside_dir {
-        let (usage, aside_obstacles) = aside_dir::check(aside, paths, &lines, &aside_lines, place);
+        let (usage, aside_obstacles) =
+            aside_dir::check(aside, paths, &lines, &aside_lines, member_label);
         view.aside = Some(usage);
         obstacles.extend(aside_obstacles);
     }
@@ -99,12 +100,12 @@ async fn run_commands(
     paths: &DataPaths,
     aside: Option<&AsideDir>,
 ) -> Result<Vec<Outcome>, NodeError> {
-    let (member, wal) = (paths.member_dir(), paths.wal());
+    let (member_dir, wal) = (paths.member_dir(), paths.wal());
     let wal_parent = paths.wal_parent().filter(|path| *path != paths.data_dir);
     let lock = paths.in_data_dir(names::LOCK_FILE);
     let record = paths.in_data_dir(names::RECORD_FILE);
     let data_dir = paths.data_dir.as_str();
-    let mut commands: Vec<Vec<&str>> = vec![vec!["stat", data_dir], vec!["stat", &member]];
+    let mut commands: Vec<Vec<&str>> = vec![vec!["stat", data_dir], vec!["stat", &member_dir]];
     if let Some(wal) = &paths.wal_dir {
         commands.push(vec!["stat", wal]);
     }
@@ -130,7 +131,7 @@ async fn run_commands(
         commands.push(vec!["space", parent]);
     }
     if let Some(aside) = aside {
-        commands.extend(aside.inspection_commands(&member));
+        commands.extend(aside.inspection_commands(&member_dir));
     }
     for (_, path) in &paths.certificates {
         commands.push(vec!["read", path, "--if-there"]);
@@ -140,7 +141,7 @@ async fn run_commands(
 
 /// Derives the data's size, the free space and the obstacles from the output of `run_commands`.
 /// Failed commands are ignored if the data directory is missing, because it is created again.
-fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataInspection {
+fn interpret_output(lines: &[Outcome], paths: &DataPaths, member_label: &str) -> DataInspection {
     let mut inspection = DataInspection::new(paths);
     let (view, obstacles) = (&mut inspection.view, &mut inspection.obstacles);
     let data_dir = find_stat(lines, &paths.data_dir).filter(|stat| stat.kind != Kind::Absent);
@@ -156,7 +157,7 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataIn
                     _ => &paths.data_dir,
                 };
                 let device = find_stat(lines, parent_dir).map(|parent| parent.device);
-                obstacles.extend(stat_obstacle(stat, paths, device, place));
+                obstacles.extend(stat_obstacle(stat, paths, device, member_label));
                 if stat.path == paths.member_dir() {
                     view.member_present = stat.kind != Kind::Absent;
                 }
@@ -165,7 +166,7 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataIn
                 let is_mount = stat.kind == Kind::Folder
                     && data_dir.is_some_and(|data_dir| data_dir.device != stat.device);
                 if is_mount && hides_data(&stat.path, paths) {
-                    obstacles.push(split_data_obstacle(place, &stat.path));
+                    obstacles.push(split_data_obstacle(member_label, &stat.path));
                 }
                 record_entry(view, stat, paths);
             }
@@ -183,7 +184,7 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataIn
                 if *read_only {
                     obstacles.push(Obstacle::new(
                         RefusalId::DataNotWritable,
-                        format!("{place}: the file system of its data is mounted read-only"),
+                        format!("{member_label}: the file system of its data is mounted read-only"),
                         "check `dmesg` for file system errors, then remount it writable",
                     ));
                 }
@@ -196,11 +197,17 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataIn
                 ..
             } if data_dir.is_some() && command != "head" && !is_certificate(path) => {
                 // An unreadable WAL (`head`) or certificate does not prevent setting the data aside.
-                obstacles.push(command_obstacle(place, command, path, tried, *errno));
+                obstacles.push(command_obstacle(member_label, command, path, tried, *errno));
             }
             // A rename works on a full disk, but the old data must then be moved elsewhere.
             Outcome::Probe { path, full: true } if paths.aside_dir.is_none() => {
-                obstacles.push(command_obstacle(place, "probe", path, "write", ENOSPC));
+                obstacles.push(command_obstacle(
+                    member_label,
+                    "probe",
+                    path,
+                    "write",
+                    ENOSPC,
+                ));
             }
             _ => {}
         }
@@ -210,10 +217,10 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataIn
 
 /// Counts an entry of the directory walk as current data, or as data that an earlier run set aside.
 fn record_entry(view: &mut DataView, stat: &Stat, paths: &DataPaths) {
-    let (path, member) = (&stat.path, paths.member_dir());
-    if path.starts_with(&format!("{member}/")) {
+    let (path, member_dir) = (&stat.path, paths.member_dir());
+    if path.starts_with(&format!("{member_dir}/")) {
         view.disk_bytes += stat.disk_bytes;
-    } else if names::is_set_aside_path(path, &member)
+    } else if names::is_set_aside_path(path, &member_dir)
         || names::is_set_aside_path(path, &paths.in_data_dir(crate::RECOVERY_DIRECTORY))
     {
         view.set_aside.push(path.clone());
@@ -242,34 +249,42 @@ fn hides_data(mount: &str, paths: &DataPaths) -> bool {
         && renamed_dirs.any(|path| is_inside(mount, &path) || is_inside(&path, mount))
 }
 
-fn split_data_obstacle(place: &str, mount: &str) -> Obstacle {
+fn split_data_obstacle(member_label: &str, mount: &str) -> Obstacle {
     Obstacle::new(
         RefusalId::DataMountPoint,
-        format!("{place}: a part of its data is on another file system, mounted at \"{mount}\""),
+        format!(
+            "{member_label}: a part of its data is on another file system, mounted at \"{mount}\""
+        ),
         "while etcd is stopped, unmount it and copy its content into that directory",
     )
 }
 
 /// Reports a file system mounted inside `path`. The mount would stay in place when `path` is
 /// renamed, and the new member would find the old content.
-pub fn nested_mount_obstacle(place: &str, path: &str) -> Obstacle {
+pub fn nested_mount_obstacle(member_label: &str, path: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::DataMountPoint,
-        sentence: format!("{place}: another file system is mounted inside \"{path}\""),
+        sentence: format!("{member_label}: another file system is mounted inside \"{path}\""),
         remedy: "mount its parent directory instead, or give the write-ahead log a `--wal-dir` of its own outside the data directory".to_owned(),
     }
 }
 
 /// Reports that a path cannot be renamed because it is a mount point.
-pub fn mount_point_obstacle(place: &str, path: &str) -> Obstacle {
+pub fn mount_point_obstacle(member_label: &str, path: &str) -> Obstacle {
     Obstacle::new(
         RefusalId::DataMountPoint,
-        format!("{place}: \"{path}\" is a mount point and cannot be renamed"),
+        format!("{member_label}: \"{path}\" is a mount point and cannot be renamed"),
         "mount its parent directory instead, or move its content by hand while etcd is stopped",
     )
 }
 
-fn command_obstacle(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> Obstacle {
+fn command_obstacle(
+    member_label: &str,
+    command: &str,
+    path: &str,
+    tried: &str,
+    errno: i32,
+) -> Obstacle {
     let why = node_helper::linux_error(errno);
     let remedy = if errno == ENOSPC {
         "free some space. A replacement can also move the old data to another disk with `--aside-dir DIRECTORY`"
@@ -278,11 +293,11 @@ fn command_obstacle(place: &str, command: &str, path: &str, tried: &str, errno: 
     };
     if command == "probe" {
         let sentence = format!(
-            "{place}: in \"{path}\", where the data has to be renamed, {tried} fails: {why}"
+            "{member_label}: in \"{path}\", where the data has to be renamed, {tried} fails: {why}"
         );
         return Obstacle::new(RefusalId::DataNotWritable, sentence, remedy);
     }
-    let sentence = format!("{place}: {command} of \"{path}\" fails: {why}");
+    let sentence = format!("{member_label}: {command} of \"{path}\" fails: {why}");
     Obstacle::new(RefusalId::HelperFailed, sentence, remedy)
 }
 
@@ -292,7 +307,7 @@ fn stat_obstacle(
     stat: &Stat,
     paths: &DataPaths,
     parent_device: Option<u64>,
-    place: &str,
+    member_label: &str,
 ) -> Option<Obstacle> {
     let is_data_dir = stat.path == paths.data_dir;
     // Before Linux 5.8, a mount point can only be recognized by its device.
@@ -302,17 +317,19 @@ fn stat_obstacle(
     match stat.kind {
         Kind::Symlink => Some(Obstacle {
             refusal: RefusalId::DataSymlink,
-            sentence: format!("{place}: \"{}\" is a symbolic link", stat.path),
+            sentence: format!("{member_label}: \"{}\" is a symbolic link", stat.path),
             remedy: "name the directory that it points to instead, in `--data-dir` or in the mount"
                 .to_owned(),
         }),
         Kind::File | Kind::Other => Some(Obstacle {
             refusal: RefusalId::HelperFailed,
-            sentence: format!("{place}: \"{}\" is not a directory", stat.path),
+            sentence: format!("{member_label}: \"{}\" is not a directory", stat.path),
             remedy: "inspect that path on the node".to_owned(),
         }),
         // The data directory may be a mount point, because only its contents are renamed.
-        Kind::Folder if !is_data_dir && is_mount => Some(mount_point_obstacle(place, &stat.path)),
+        Kind::Folder if !is_data_dir && is_mount => {
+            Some(mount_point_obstacle(member_label, &stat.path))
+        }
         _ => None,
     }
 }

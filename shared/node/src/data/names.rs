@@ -32,8 +32,8 @@ pub fn is_copy_dir_name(name: &str) -> bool {
 }
 
 /// The stamp in `aside`, if that is a name under which `path` was set aside.
-pub(crate) fn set_aside_stamp<'a>(aside: &'a str, path: &str) -> Option<&'a str> {
-    let stamp = aside.strip_prefix(path)?.strip_prefix(".before-")?;
+pub(crate) fn set_aside_stamp<'a>(renamed: &'a str, original: &str) -> Option<&'a str> {
+    let stamp = renamed.strip_prefix(original)?.strip_prefix(".before-")?;
     is_stamp(stamp).then_some(stamp)
 }
 

@@ -7,8 +7,8 @@ use diagnosis::model::{Refusal, RefusalId};
 use machine::HELPER_INPUT;
 use node_helper::Outcome;
 
+use super::layout::DataPaths;
 use super::names;
-use super::places::DataPaths;
 use crate::transport::{HelperRunner, ensure_success};
 use crate::view::LockHolder;
 use crate::{NodeError, RunRecord};

@@ -51,7 +51,7 @@ fn path_prefixes(path: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Reports the files that `stat` shows to be missing or to be directories, if there are any.
-fn obstacle(lines: &[Outcome], files: &[String], place: &str) -> Option<Obstacle> {
+fn obstacle(lines: &[Outcome], files: &[String], member_label: &str) -> Option<Obstacle> {
     let kind_of = |path: &str| find_stat(lines, path).map(|stat| stat.kind);
     let problem = |file: &String| {
         let mut kinds = path_prefixes(file).map(kind_of);
@@ -68,7 +68,7 @@ fn obstacle(lines: &[Outcome], files: &[String], place: &str) -> Option<Obstacle
     (!problems.is_empty()).then(|| Obstacle {
         refusal: RefusalId::WouldFail,
         sentence: format!(
-            "{place} cannot start without the TLS files in its settings: {}",
+            "{member_label} cannot start without the TLS files in its settings: {}",
             problems.join(", ")
         ),
         remedy: "Restore each file, or correct its path in the settings. New data does not fix \

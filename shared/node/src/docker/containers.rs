@@ -49,7 +49,7 @@ pub async fn find(
         filters: Vec::new(),
     };
     let all = engine.list_containers(&filter).await?;
-    let mut found = MemberContainers::default();
+    let mut containers = MemberContainers::default();
     let mut others = Vec::new();
     for listed in &all {
         let id = listed["Id"].as_str().unwrap_or_default().to_owned();
@@ -59,15 +59,15 @@ pub async fn find(
             .filter(|name| !name.contains('/'));
         for listed_name in listed_names {
             if listed_name == name {
-                found.current = inspect(engine, &id).await?;
+                containers.current = inspect(engine, &id).await?;
             } else if listed_name == helper_names::lock_holder_name(name) {
                 if listed["State"].as_str() == Some("running") {
-                    found.lock_holder = Some(id.clone());
+                    containers.lock_holder = Some(id.clone());
                 } else {
-                    found.exited_lock_holder = Some(id.clone());
+                    containers.exited_lock_holder = Some(id.clone());
                 }
             } else if names::is_set_aside_name(listed_name, name) {
-                found.set_aside_names.push(listed_name.to_owned());
+                containers.set_aside_names.push(listed_name.to_owned());
             } else if listed["Labels"][helper_names::LABEL].is_null() {
                 // Without the label, it is not one of this tool's helper containers.
                 others.push((listed_name.to_owned(), id.clone()));
@@ -75,24 +75,25 @@ pub async fn find(
         }
     }
     // The names contain a timestamp, so the greatest is the newest.
-    if let Some(newest_name) = found.set_aside_names.iter().max().cloned() {
-        found.newest_set_aside = inspect(engine, &newest_name).await?;
-        found.newest_set_aside_name = Some(newest_name);
+    if let Some(newest_name) = containers.set_aside_names.iter().max().cloned() {
+        containers.newest_set_aside = inspect(engine, &newest_name).await?;
+        containers.newest_set_aside_name = Some(newest_name);
     }
-    if let Some(current) = found.current.as_ref().filter(|_| with_references) {
+    if let Some(current) = containers.current.as_ref().filter(|_| with_references) {
         let id = current["Id"].as_str().unwrap_or_default().to_owned();
         // A Kubernetes node has dozens of containers, and each costs a round trip.
         for batch in others.chunks(CONCURRENCY) {
             let requests = batch.iter().map(|(_, other_id)| inspect(engine, other_id));
             let inspects = futures_util::future::try_join_all(requests).await?;
             for ((other, _), inspect) in batch.iter().zip(inspects) {
-                if let Some(how) = inspect.and_then(|inspect| reference_kind(&inspect, name, &id)) {
-                    found.dependents.push(format!("\"{other}\" ({how})"));
+                if let Some(usage) = inspect.and_then(|inspect| reference_kind(&inspect, name, &id))
+                {
+                    containers.dependents.push(format!("\"{other}\" ({usage})"));
                 }
             }
         }
     }
-    Ok(found)
+    Ok(containers)
 }
 
 /// Iterates over the strings of a JSON array, which may be missing.

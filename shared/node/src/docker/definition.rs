@@ -74,16 +74,16 @@ fn edit(
     change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommandError>,
 ) -> Result<(), NotEditable> {
     let config = process_config(source);
-    let mut words = CommandLine {
+    let mut command_line = CommandLine {
         entrypoint: config.entrypoint,
         command: config.command,
         environment: config.environment,
     };
-    change(&mut words)?;
+    change(&mut command_line)?;
     let edited = ProcessConfig {
-        entrypoint: words.entrypoint,
-        command: words.command,
-        environment: words.environment,
+        entrypoint: command_line.entrypoint,
+        command: command_line.command,
+        environment: command_line.environment,
     };
     set_process_config(source, &edited);
     Ok(())

@@ -95,7 +95,7 @@ impl DockerNode {
         let paths = &template.paths;
         let all_mounts = mounts::from_inspect(&template.inspect);
         let data_mounts = mounts::data_mounts(&all_mounts, paths);
-        let place = self.display_name();
+        let member_label = self.display_name();
         let is_volatile = |mount: &Mount| mount.kind != "bind" && mount.kind != "volume";
         let mut inspection = DataInspection::new(paths);
         if data_mounts.is_empty() {
@@ -106,12 +106,12 @@ impl DockerNode {
                 let what = "cannot take the data, which is in the container's own layer and stays with \
                             the old container";
                 let remedy = "leave `--aside-dir` out";
-                let obstacle = data::aside_dir_unfit(&place, &aside.node_path, what, remedy);
+                let obstacle = data::aside_dir_unfit(&member_label, &aside.node_path, what, remedy);
                 inspection.obstacles.push(obstacle);
             }
         } else if let Some(volatile) = data_mounts.iter().find(|mount| is_volatile(mount)) {
             let sentence = format!(
-                "{place}: its data is on a mount of type {}, which is lost when the container stops",
+                "{member_label}: its data is on a mount of type {}, which is lost when the container stops",
                 volatile.kind
             );
             let remedy = "move the data to a host directory or a volume first";
@@ -122,7 +122,7 @@ impl DockerNode {
                 Ok(result) => inspection = result,
                 Err(obstacle) => inspection.obstacles.push(obstacle),
             }
-            add_mount_obstacles(&mut inspection.obstacles, &all_mounts, paths, &place);
+            add_mount_obstacles(&mut inspection.obstacles, &all_mounts, paths, &member_label);
         }
         inspection.view.paths_on_node = paths
             .dirs_to_set_aside()
@@ -211,18 +211,18 @@ fn add_mount_obstacles(
     obstacles: &mut Vec<Obstacle>,
     mounts: &[Mount],
     paths: &DataPaths,
-    place: &str,
+    member_label: &str,
 ) {
     let dirs = paths.dirs_to_set_aside();
     let contains_mount = |dir: &&String| mounts.iter().any(|mount| mount.is_inside(dir));
     if let Some(path) = dirs.iter().find(contains_mount) {
-        obstacles.push(data::nested_mount_obstacle(place, path));
+        obstacles.push(data::nested_mount_obstacle(member_label, path));
     }
     // Before Linux 5.8, the helper cannot detect a mount point, so check Docker's list too.
     let is_mount_point = |dir: &&String| mounts.iter().any(|mount| mount.is_at(dir));
     let mut known = obstacles.iter();
     let is_reported = known.any(|obstacle| obstacle.refusal == RefusalId::DataMountPoint);
     if !is_reported && let Some(path) = dirs.iter().find(is_mount_point) {
-        obstacles.push(data::mount_point_obstacle(place, path));
+        obstacles.push(data::mount_point_obstacle(member_label, path));
     }
 }

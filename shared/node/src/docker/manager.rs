@@ -282,7 +282,7 @@ impl MemberManager for DockerNode {
         } else {
             "the stopped container"
         };
-        let mut all: Vec<Leftover> = template
+        let mut leftovers: Vec<Leftover> = template
             .containers
             .set_aside_names
             .iter()
@@ -298,7 +298,7 @@ impl MemberManager for DockerNode {
         for path in view.set_aside {
             let on_node =
                 mounts::containing(&mounted, &path).map(|mount| mount.to_node_path(&path));
-            all.push(Leftover {
+            leftovers.push(Leftover {
                 kind: LeftoverKind::Data,
                 what: "the data in".to_owned(),
                 name: on_node.unwrap_or_else(|| path.clone()),
@@ -306,9 +306,9 @@ impl MemberManager for DockerNode {
             });
         }
         if let Some(runner) = self.runner(&template).await? {
-            all.extend(data::list_copies(&runner, &template.paths).await?);
+            leftovers.extend(data::list_copies(&runner, &template.paths).await?);
         }
-        Ok(all)
+        Ok(leftovers)
     }
 
     async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {

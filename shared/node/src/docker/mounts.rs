@@ -62,18 +62,18 @@ pub fn containing<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
 
 /// The distinct mounts that contain the member's data. Empty if it is in the container's own layer.
 pub(crate) fn data_mounts<'a>(mounts: &'a [Mount], paths: &DataPaths) -> Vec<&'a Mount> {
-    let mut found: Vec<&Mount> = Vec::new();
+    let mut distinct: Vec<&Mount> = Vec::new();
     for path in paths.dirs_to_set_aside() {
         // Include the data directory's mount, so that the helper can tell whether `path` is a mount point.
         for candidate in [paths.data_dir.clone(), path] {
             if let Some(mount) = containing(mounts, &candidate)
-                && !found.contains(&mount)
+                && !distinct.contains(&mount)
             {
-                found.push(mount);
+                distinct.push(mount);
             }
         }
     }
-    found
+    distinct
 }
 
 /// The mount point of `--aside-dir` in the helper container.
@@ -91,24 +91,24 @@ pub(super) fn for_helper<'a>(mounts: &'a [Mount], path: &str, data_dir: &str) ->
 /// every request, so that one helper container is enough.
 pub fn helper_mount_specs(mounts: &[Mount], data: &[&Mount], paths: &DataPaths) -> Vec<Value> {
     let mut included = data.to_vec();
-    let mut requests: Vec<Value> = data.iter().map(|mount| mount.to_spec()).collect();
+    let mut specs: Vec<Value> = data.iter().map(|mount| mount.to_spec()).collect();
     let certificates = paths.certificates.iter().map(|(_, path)| path);
     for path in certificates.chain(&paths.tls_files) {
         if let Some(mount) = for_helper(mounts, path, &paths.data_dir)
             && !included.contains(&mount)
         {
             included.push(mount);
-            let mut request = mount.to_spec();
-            request["ReadOnly"] = json!(true);
-            requests.push(request);
+            let mut spec = mount.to_spec();
+            spec["ReadOnly"] = json!(true);
+            specs.push(spec);
         }
     }
     if let Some(aside) = &paths.aside_dir {
         // The engine rejects this mount if the directory is missing, and does not create it.
         let (from, to) = (&aside.node_path, &aside.helper_path);
-        requests.push(json!({ "Type": "bind", "Source": from, "Target": to }));
+        specs.push(json!({ "Type": "bind", "Source": from, "Target": to }));
     }
-    requests
+    specs
 }
 
 impl Mount {
@@ -116,16 +116,15 @@ impl Mount {
     pub fn to_spec(&self) -> Value {
         let is_volume = self.kind == "volume";
         let source = if is_volume { &self.name } else { &self.source };
-        let mut request =
-            json!({ "Type": self.kind, "Source": source, "Target": self.destination });
+        let mut spec = json!({ "Type": self.kind, "Source": source, "Target": self.destination });
         if is_volume {
             // An empty volume must not be filled from the image.
-            request["VolumeOptions"] = json!({ "NoCopy": true });
+            spec["VolumeOptions"] = json!({ "NoCopy": true });
             if !self.subpath.is_empty() {
-                request["VolumeOptions"]["Subpath"] = json!(self.subpath);
+                spec["VolumeOptions"]["Subpath"] = json!(self.subpath);
             }
         }
-        request
+        spec
     }
 
     pub(crate) fn is_inside(&self, folder: &str) -> bool {

@@ -100,10 +100,10 @@ impl ManualCommands<'_> {
     }
 
     /// Returns commands that back up etcd's config file and put the join settings into it.
-    fn edit_file(&self, file: &str, new: &JoinSettings, stamp: &str) -> Vec<String> {
+    fn edit_file(&self, file: &str, join: &JoinSettings, stamp: &str) -> Vec<String> {
         let backup = quote(&set_aside_path(file, stamp));
         let file = quote(file);
-        let mut flags = new.removed.clone();
+        let mut flags = join.removed.clone();
         flags.extend(["initial-cluster", "initial-cluster-state"].map(str::to_owned));
         let deletions: Vec<_> = flags
             .iter()
@@ -111,7 +111,7 @@ impl ManualCommands<'_> {
             .collect();
         let add = format!(
             "initial-cluster: \"{}\"\\ninitial-cluster-state: existing\\n",
-            new.initial_cluster
+            join.initial_cluster
         );
         [
             format!("cp -a {file} {backup}"),
@@ -123,29 +123,29 @@ impl ManualCommands<'_> {
     }
 
     /// Returns commands that rename the old container and run a copy with the join settings.
-    fn recreate_commands(&self, new: &JoinSettings, stamp: &str) -> Vec<String> {
+    fn recreate_commands(&self, join: &JoinSettings, stamp: &str) -> Vec<String> {
         let (host, name) = (quote(self.host), quote(self.container));
         let backup = quote(&names::set_aside_name(self.container, stamp));
-        let mut edit = format!("docker-inspect-run --host {host} {backup}");
+        let mut print_run_command = format!("docker-inspect-run --host {host} {backup}");
         for (flag, value) in [
             ("initial-cluster-state", "existing"),
-            ("initial-cluster", &new.initial_cluster),
+            ("initial-cluster", &join.initial_cluster),
         ] {
-            let set = if self.missing_flags.contains(&flag) {
+            let option = if self.missing_flags.contains(&flag) {
                 // A flag that does not exist cannot be edited, so it is set in the environment.
                 let variable = flag.to_uppercase().replace('-', "_");
                 format!(" --set-env ETCD_{variable}={}", quote(value))
             } else {
                 format!(" --set-arg {flag}={}", quote(value))
             };
-            edit.push_str(&set);
+            print_run_command.push_str(&option);
         }
-        for flag in &new.removed {
-            edit.push_str(&format!(" --unset-arg {flag}"));
+        for flag in &join.removed {
+            print_run_command.push_str(&format!(" --unset-arg {flag}"));
         }
         vec![
             format!("docker -H {host} rename {name} {backup}"),
-            format!("{edit} --name {name} | DOCKER_HOST={host} sh"),
+            format!("{print_run_command} --name {name} | DOCKER_HOST={host} sh"),
         ]
     }
 

@@ -90,11 +90,11 @@ pub(super) fn edit_obstacle(
     file: &Result<SettingsFile, String>,
     config_file: &str,
     data_in_layer: bool,
-    place: &str,
+    member_label: &str,
 ) -> Option<Obstacle> {
     let obstacle_with = |why: &str, remedy: &str| Obstacle {
         refusal: RefusalId::ConfigFile,
-        sentence: format!("{place}: its settings are in \"{config_file}\", and {why}"),
+        sentence: format!("{member_label}: its settings are in \"{config_file}\", and {why}"),
         remedy: remedy.to_owned(),
     };
     let move_settings_remedy = "move `initial-cluster` and `initial-cluster-state` into a file on a mount of the node, or all settings into flags, first";

@@ -37,20 +37,20 @@ pub fn restart_policy_argument(inspect: &Value) -> String {
     }
 }
 
-/// Lists the reasons not to re-create the container. `place` describes it in the messages.
-pub fn obstacles(containers: &MemberContainers, place: &str) -> Vec<Obstacle> {
-    let mut found = Vec::new();
+/// Lists the reasons not to re-create the container.
+pub fn obstacles(containers: &MemberContainers, member_label: &str) -> Vec<Obstacle> {
+    let mut obstacles = Vec::new();
     let mut add = |refusal: RefusalId, sentence: String, remedy: &str| {
-        found.push(Obstacle::new(refusal, sentence, remedy));
+        obstacles.push(Obstacle::new(refusal, sentence, remedy));
     };
     // The template is the inspect data of the container on which a new one would be based.
     let Some(template) = containers.template() else {
-        return found;
+        return obstacles;
     };
     if template["HostConfig"]["AutoRemove"].as_bool() == Some(true) {
         add(
             RefusalId::AutoRemove,
-            format!("{place} was created with `--rm`: stopping it would delete it"),
+            format!("{member_label} was created with `--rm`: stopping it would delete it"),
             "re-create it without `--rm` first (docker-inspect-run --recreate keeps its volumes)",
         );
     }
@@ -58,38 +58,43 @@ pub fn obstacles(containers: &MemberContainers, place: &str) -> Vec<Obstacle> {
     if let Some(service) = label("com.docker.swarm.service.name") {
         add(
             RefusalId::NotOursToChange,
-            format!("{place} is a task of the Swarm service \"{service}\""),
+            format!("{member_label} is a task of the Swarm service \"{service}\""),
             "Swarm re-creates its tasks automatically: remove the member, clear its volume, add it again, and give the service the new settings with `docker service update`",
         );
     }
     if let Some(project) = label("com.docker.compose.project") {
         add(
             RefusalId::ComposeProject,
-            format!("{place} belongs to the compose project \"{project}\""),
+            format!("{member_label} belongs to the compose project \"{project}\""),
             "if you override this refusal, remove the old container with `kubectl etcd-replace cleanup` before the next `docker compose` command",
         );
     } else if may_be_run_by_service(template, Timestamp::now()) {
         add(
             RefusalId::HeldByAService,
-            format!("{place} was not created with `--detach`, so a systemd service may manage it"),
+            format!(
+                "{member_label} was not created with `--detach`, so a systemd service may manage it"
+            ),
             "stop that service on the node (`systemctl stop etcd` on kubespray), wait half a minute, and start it again after the replacement. `docker create` gives a container the same settings, so if there is no such service, override this refusal",
         );
     }
     if !containers.dependents.is_empty() {
         add(
             RefusalId::ReferringContainers,
-            format!("{place} is used by {}", containers.dependents.join(", ")),
+            format!(
+                "{member_label} is used by {}",
+                containers.dependents.join(", ")
+            ),
             "stop them, and re-create them after the replacement",
         );
     }
     if let Err(error) = super::definition::check_editable(template) {
         add(
             RefusalId::ConfigFile,
-            format!("{place}: {error}"),
+            format!("{member_label}: {error}"),
             "re-create it with etcd's flags as separate arguments first (docker-inspect-run prints the command)",
         );
     }
-    found
+    obstacles
 }
 
 /// Whether a service may be waiting to re-create the container. Such a service uses `docker run` without

@@ -69,9 +69,9 @@ pub(super) fn guard_drop_in(unit: &str) -> NewFile {
 }
 
 /// Builds the join drop-in. It lifts the start timeout, which a large database could exceed.
-pub(super) fn join_drop_in(unit: &str, lines: &str) -> NewFile {
+pub(super) fn join_drop_in(unit: &str, directives: &str) -> NewFile {
     // 0 disables the timeout in every version; `infinity` needs systemd 229.
-    let text = format!("[Service]\nTimeoutStartSec=0\n{lines}");
+    let text = format!("[Service]\nTimeoutStartSec=0\n{directives}");
     NewFile::new(path(unit, JOIN_DROP_IN), &text)
 }
 
@@ -114,12 +114,12 @@ pub(super) fn join_files(
             .map_err(|_| UnitError::new("ExecStart=", "has several flags in one argument"))?;
     }
 
-    let mut lines = String::new();
+    let mut directives = String::new();
     let text = environment_overrides(&service.environment, &command_line.environment);
     if !text.is_empty() {
         let file = path(unit, JOIN_ENVIRONMENT);
         // `Environment=` would not do: the operator's environment files override it.
-        lines += &format!("EnvironmentFile={file}\n");
+        directives += &format!("EnvironmentFile={file}\n");
         files.push(NewFile::new(file, &text));
     }
     if command_line.command != service.arguments {
@@ -130,9 +130,9 @@ pub(super) fn join_files(
             .map(|word| systemd_quote(word).replace('%', "%%").replace('$', "$$"))
             .collect();
         // The empty assignment discards the unit's own command.
-        lines += &format!("ExecStart=\nExecStart={}\n", command.join(" "));
+        directives += &format!("ExecStart=\nExecStart={}\n", command.join(" "));
     }
-    files.push(join_drop_in(unit, &lines));
+    files.push(join_drop_in(unit, &directives));
     Ok(files)
 }
 

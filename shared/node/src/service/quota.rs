@@ -18,20 +18,20 @@ use crate::quota::{
 use crate::transport::HelperRunner as _;
 use crate::view::Obstacle;
 
-const DROP_IN: &str = "kubectl-etcd-quota.conf";
+const QUOTA_DROP_IN: &str = "kubectl-etcd-quota.conf";
 
 impl ServiceManager {
     /// Plans the edit that sets the quota to `bytes`. Refuses if a repair has left its drop-ins.
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
-        let (service, place) = (self.load().await?, &self.control.runner.description);
+        let (service, member_label) = (self.load().await?, &self.control.runner.description);
         if service.has_guard_drop_in() || service.has_join_drop_in() {
             let why = "it still has a drop-in of an earlier run";
-            return Err(quota_refusal(place, why));
+            return Err(quota_refusal(member_label, why));
         }
         self.check_hidden_settings(&service).await?;
         let Some(edit) = self.quota_edit(&service, bytes).await? else {
             let why = "its quota is not set as a plain number that can be edited";
-            return Err(quota_refusal(place, why));
+            return Err(quota_refusal(member_label, why));
         };
         let limits =
             ["MemoryMax", "MemoryLimit"].map(|name| service.unit.get(name).parse::<u64>().ok());
@@ -55,7 +55,7 @@ impl ServiceManager {
             let names = self.control.machine().list(&directory).await;
             let is_drop_in = |name: &&String| name.ends_with(".conf") && !name.starts_with('.');
             let found = names.iter().flatten().filter(is_drop_in);
-            let mut other_drop_ins = found.filter(|name| *name != DROP_IN);
+            let mut other_drop_ins = found.filter(|name| *name != QUOTA_DROP_IN);
             if let Some(name) = other_drop_ins.find(|name| !service.unit.has_drop_in(name)) {
                 let why = format!("systemd has not loaded \"{directory}/{name}\"");
                 return Err(self.unchecked_settings_error(&why));
@@ -84,12 +84,12 @@ impl ServiceManager {
         };
         if let Some(path) = &etcd.config.config_file {
             return self
-                .edit_file(path, |text| set_quota_in_config(text, bytes))
+                .plan_file_edit(path, |text| set_quota_in_config(text, bytes))
                 .await;
         }
         let Some(old) = etcd.config.get(FLAG) else {
             let text = format!("[Service]\nEnvironment={QUOTA_VARIABLE}={bytes}\n");
-            let file = NewFile::new(drop_ins::path(&self.control.name, DROP_IN), &text);
+            let file = NewFile::new(drop_ins::path(&self.control.name, QUOTA_DROP_IN), &text);
             // An empty assignment in an environment file would override the drop-in.
             let mut variables = etcd.environment.iter();
             let is_unset = !variables.any(|pair| pair.starts_with(QUOTA_VARIABLE));
@@ -105,7 +105,7 @@ impl ServiceManager {
         // A later file overrides an earlier one.
         for path in paths.into_iter().rev() {
             let set_quota = |text: &str| replace_quota_value(text, old, bytes);
-            if let Some(edit) = self.edit_file(path, set_quota).await? {
+            if let Some(edit) = self.plan_file_edit(path, set_quota).await? {
                 return Ok(Some(edit));
             }
         }
@@ -113,7 +113,7 @@ impl ServiceManager {
     }
 
     /// Plans `edit` and writes nothing. `None` if the file is missing or `edit` does not apply.
-    async fn edit_file(
+    async fn plan_file_edit(
         &self,
         path: &str,
         edit: impl FnOnce(&str) -> Option<String>,

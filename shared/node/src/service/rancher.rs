@@ -38,14 +38,14 @@ impl ServiceManager {
         &self,
         server: &RancherServer,
     ) -> Result<Option<NewFile>, Obstacle> {
-        let place = &self.control.runner.description;
+        let member_label = &self.control.runner.description;
         let obstacle = |problem: String, remedy: String| Obstacle {
             refusal: RefusalId::JoinServer,
-            sentence: format!("{place} could not rejoin the cluster: {problem}"),
+            sentence: format!("{member_label} could not rejoin the cluster: {problem}"),
             remedy,
         };
         let temporary_path = format!("{}/{JOIN_CONFIG}", server.drop_in_directory);
-        let mut text = String::new();
+        let mut added_yaml = String::new();
         let configured_url = server.get("server").unwrap_or_default();
         if self.resolve_healthy_peers(configured_url).await.is_none() {
             let (url, _) = self.find_peer(server).await.ok_or_else(|| {
@@ -65,7 +65,7 @@ impl ServiceManager {
                     ),
                 ));
             }
-            text += &format!("server: {}\n", json!(url));
+            added_yaml += &format!("server: {}\n", json!(url));
         }
         if server.get("token").is_none() {
             let file = server
@@ -80,18 +80,18 @@ impl ServiceManager {
                 ));
             }
             // The new file may overwrite the one that set `token-file`, so it repeats the setting.
-            if server.get("token-file").is_none() || !text.is_empty() {
-                text += &format!("token-file: {}\n", json!(file));
+            if server.get("token-file").is_none() || !added_yaml.is_empty() {
+                added_yaml += &format!("token-file: {}\n", json!(file));
             }
         }
         let file = match needs_permanent_config(server) {
             true => NewFile::new(
                 permanent_path(server),
-                &format!("# {RESET_WARNING}\n{text}"),
+                &format!("# {RESET_WARNING}\n{added_yaml}"),
             ),
-            false => NewFile::new(temporary_path, &text),
+            false => NewFile::new(temporary_path, &added_yaml),
         };
-        Ok((!text.is_empty()).then_some(file))
+        Ok((!added_yaml.is_empty()).then_some(file))
     }
 
     /// The hosts of the servers through which this one would join.

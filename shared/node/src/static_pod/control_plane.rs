@@ -41,12 +41,12 @@ impl ControlPlane<'_> {
     pub async fn stop_etcd(&self) {
         let restarts_kubelet = self.servers.kubelet_depends_on_member(self.node).await;
         // etcd waits for its clients to disconnect, which the API server never does.
-        let disconnect = async {
+        let stop_api_server = async {
             if restarts_kubelet {
                 self.stop(API_SERVER, Duration::ZERO).await;
             }
         };
-        let (has_stopped, ()) = tokio::join!(self.stop("etcd", ETCD_GRACE), disconnect);
+        let (has_stopped, ()) = tokio::join!(self.stop("etcd", ETCD_GRACE), stop_api_server);
         // If no container runtime confirmed the stop, keep the kubelet, because only it can stop the pod.
         if has_stopped && restarts_kubelet {
             // If the API server has started again, it would serve the new kubelet from its cache.

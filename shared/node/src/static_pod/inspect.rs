@@ -175,17 +175,17 @@ fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String)
 }
 
 /// Returns the reason why the manifest's etcd settings cannot be edited, if there is one.
-fn edit_obstacle(manifest: &Manifest, place: &str) -> Option<Obstacle> {
+fn edit_obstacle(manifest: &Manifest, member_label: &str) -> Option<Obstacle> {
     let (sentence, remedy) = if let Some(file) = &manifest.config().config_file {
         (
-            format!("{place} takes its settings from the config file \"{file}\""),
+            format!("{member_label} takes its settings from the config file \"{file}\""),
             "move `initial-cluster` and `initial-cluster-state` into flags: this version of the tool \
              changes flags and environment only",
         )
     } else {
         let error = edit_manifest(manifest, &JoinSettings::default()).err()?;
         (
-            format!("{place}: {error}"),
+            format!("{member_label}: {error}"),
             "write etcd's flags as separate arguments in its manifest first",
         )
     };

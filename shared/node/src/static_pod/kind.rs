@@ -180,7 +180,7 @@ async fn open_through_api(
     let architecture = status.node_info.map(|info| info.architecture);
     let architecture = architecture.unwrap_or_else(|| "amd64".to_owned());
     let settings = request.settings;
-    let program = settings.helper.load_binary(&architecture).map_err(|why| {
+    let helper_binary = settings.helper.load_binary(&architecture).map_err(|why| {
         ShownError::refused(why)
             .with_hint("pass a helper for that architecture with `--helper-binary FILE`")
     })?;
@@ -216,7 +216,7 @@ async fn open_through_api(
         run_id: request.run_id.to_owned(),
         image,
         may_pull: settings.helper_image.is_some(),
-        helper_binary: program,
+        helper_binary,
         dirs_to_create: vec![names::BACKUP_DIR.to_owned()],
         files: vec![names::KUBELET_CONFIG.to_owned()],
         created: jiff::Timestamp::now(),

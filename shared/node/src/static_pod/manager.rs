@@ -401,7 +401,7 @@ impl StaticPodNode {
         // A rename cannot cross mounts, so copy the file, verify the copy and delete the original.
         // The kubelet ignores the temporary names, because they start with a dot.
         let directory = from.rsplit_once('/').map_or("", |(directory, _)| directory);
-        let original = format!(
+        let hidden_original = format!(
             "{directory}/.kubectl-etcd-moved-{}",
             jiff::Timestamp::now().as_millisecond()
         );
@@ -413,9 +413,9 @@ impl StaticPodNode {
         // `same` compares `length` bytes from offset 0, and `release` deletes the file.
         let commands = [
             &["write", to, "--from", from, "--like", from, "--new"][..],
-            &["rename", from, &original],
-            &["same", &original, to, "0", &length],
-            &["release", &original],
+            &["rename", from, &hidden_original],
+            &["same", &hidden_original, to, "0", &length],
+            &["release", &hidden_original],
         ];
         self.runner.execute(&commands.join(&"--")).await
     }

@@ -36,20 +36,21 @@ pub fn edit_command_line(
     if has_no_args {
         std::mem::swap(&mut after.entrypoint, &mut after.command);
     }
-    let read = |text: &str| base::yaml::parse(text).ok();
-    let wanted = read(&manifest.text).map(|value| with_command_line(value, manifest, &after));
+    let parse = |text: &str| base::yaml::parse(text).ok();
+    let expected_pod =
+        parse(&manifest.text).map(|value| with_command_line(value, manifest, &after));
     let (old_items, new_items) = if has_no_args {
         (&before.entrypoint, &after.entrypoint)
     } else {
         (&before.command, &after.command)
     };
     if let Some(text) = replace_list_items(&manifest.text, old_items, new_items)
-        && read(&text) == wanted
+        && parse(&text) == expected_pod
     {
         return Ok(text);
     }
     // Any other style is rewritten as JSON, which is valid YAML.
-    let wanted = wanted.unwrap_or_default();
+    let expected_pod = expected_pod.unwrap_or_default();
     Ok(format!("{wanted:#}\n"))
 }
 

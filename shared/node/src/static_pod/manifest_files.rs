@@ -74,7 +74,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
         is_database_locked: lock_holders::any_found(&lines),
         ..Manifests::default()
     };
-    let (place, obstacles) = (runner.description(), &mut manifests.obstacles);
+    let (member_label, obstacles) = (runner.description(), &mut manifests.obstacles);
     let mut paths_to_read: Vec<String> = Vec::new();
     for line in &lines {
         match line {
@@ -84,14 +84,14 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
                 if stat.kind != Kind::Folder
                     || (stat.mount_point == Some(true) && !runner.has_separate_mounts()) =>
             {
-                obstacles.push(unusable_directory(place, stat.kind));
+                obstacles.push(unusable_directory(member_label, stat.kind));
             }
             Outcome::Entry(stat)
                 if stat.kind == Kind::Symlink
                     && name_in_manifest_dir(&stat.path)
                         .is_some_and(|name| name.starts_with("etcd")) =>
             {
-                obstacles.push(symlink_obstacle(place, &stat.path));
+                obstacles.push(symlink_obstacle(member_label, &stat.path));
             }
             Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MAX_BYTES => {
                 // The kubelet ignores files whose names start with a dot.
@@ -110,7 +110,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     manifests.backups.sort();
     paths_to_read.extend([names::KUBELET_CONFIG, names::HOSTS_FILE].map(str::to_owned));
     let texts = read_files(runner, &paths_to_read).await?;
-    classify_files(&mut manifests, place, texts);
+    classify_files(&mut manifests, member_label, texts);
     if manifests.current().is_none()
         && let Some(last) = manifests.backups.last()
     {
@@ -146,7 +146,7 @@ fn is_pod(text: &str) -> bool {
 }
 
 /// Sorts the files, each a path and its text, into `manifests`, and reports those that conflict.
-fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
+fn classify_files(manifests: &mut Manifests, member_label: &str, texts: Vec<(String, String)>) {
     let mut unreadable = Vec::new();
     for (path, text) in texts {
         let name = file_name(&path).to_owned();
@@ -178,7 +178,7 @@ fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, St
         manifests.obstacles.push(Obstacle {
             refusal: RefusalId::ExtraManifest,
             sentence: format!(
-                "{place}: the static pod directory also contains {}",
+                "{member_label}: the static pod directory also contains {}",
                 extra.join(" and ")
             ),
             remedy: format!(
@@ -189,7 +189,9 @@ fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, St
         });
     }
     if manifests.stopped.is_some() && !manifests.active.is_empty() {
-        manifests.obstacles.push(added_manifest_obstacle(place));
+        manifests
+            .obstacles
+            .push(added_manifest_obstacle(member_label));
     }
 }
 
@@ -203,19 +205,19 @@ fn retain_member_manifests(manifests: &mut Manifests) {
     let moved_out = manifests.stopped.as_ref().or(manifests.staged.as_ref());
     let first = active.first().map(|(_, first)| first);
     if let Some(member) = moved_out.or(first).cloned() {
-        let data = |manifest: &Manifest| manifest.config().get("data-dir").map(str::to_owned);
+        let data_dir = |manifest: &Manifest| manifest.config().get("data-dir").map(str::to_owned);
         active.retain(|(_, manifest)| {
-            manifest.etcd().name == member.etcd().name || data(manifest) == data(&member)
+            manifest.etcd().name == member.etcd().name || data_dir(manifest) == data_dir(&member)
         });
     }
 }
 
 /// Someone added a manifest while the tool kept the member stopped.
-fn added_manifest_obstacle(place: &str) -> Obstacle {
+fn added_manifest_obstacle(member_label: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::ManifestEdited,
         sentence: format!(
-            "{place}: someone has put a manifest into {} while \"{}\" is kept from running",
+            "{member_label}: someone has put a manifest into {} while \"{}\" is kept from running",
             names::MANIFEST_DIR,
             names::stopped_manifest_path()
         ),
@@ -226,10 +228,10 @@ fn added_manifest_obstacle(place: &str) -> Obstacle {
 
 /// The kubelet follows symbolic links (k8s pkg/kubelet/config/file.go). A moved link may break, and its
 /// target may be outside the helper's mounts.
-fn symlink_obstacle(place: &str, path: &str) -> Obstacle {
+fn symlink_obstacle(member_label: &str, path: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::ManifestFolder,
-        sentence: format!("{place}: \"{path}\" is a symbolic link"),
+        sentence: format!("{member_label}: \"{path}\" is a symbolic link"),
         remedy:
             "put the file itself in its place, as kubeadm does, or move the link to another directory \
                  where it is not the manifest that runs"
@@ -237,7 +239,7 @@ fn symlink_obstacle(place: &str, path: &str) -> Obstacle {
     }
 }
 
-fn unusable_directory(place: &str, kind: Kind) -> Obstacle {
+fn unusable_directory(member_label: &str, kind: Kind) -> Obstacle {
     let what = match kind {
         Kind::Absent => "is not there",
         Kind::Folder => "is a mount point: a manifest cannot be renamed out of it",
@@ -245,7 +247,7 @@ fn unusable_directory(place: &str, kind: Kind) -> Obstacle {
     };
     Obstacle {
         refusal: RefusalId::ManifestFolder,
-        sentence: format!("{place}: {} {what}", names::MANIFEST_DIR),
+        sentence: format!("{member_label}: {} {what}", names::MANIFEST_DIR),
         remedy: "make the kubelet's `staticPodPath` a plain directory, as kubeadm does".to_owned(),
     }
 }

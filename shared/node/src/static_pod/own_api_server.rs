@@ -143,7 +143,7 @@ pub fn kubeconfig_server(kubeconfig: &str) -> Option<String> {
 /// the kubelet at that server (feature gate `ControlPlaneKubeletLocalMode`). That kubelet then starts no
 /// helper pod and reports no exit, whichever API server the tool uses.
 pub async fn obstacle(
-    server: &str,
+    tool_server: &str,
     target: &NodeObservation,
     nodes: &[NodeObservation],
     node_servers: &ApiServers,
@@ -155,10 +155,10 @@ pub async fn obstacle(
     if let Some(kubelet_server) = node_servers.kubelet_server_if_dependent(target).await {
         return Some(kubelet_obstacle(kubelet_server, target));
     }
-    let resolved = resolve_host(server, /* hosts */ "").await;
+    let resolved = resolve_host(tool_server, /* hosts */ "").await;
     let is_client_on_node = machine_name().eq_ignore_ascii_case(&target.name);
-    leads_only_to_node(server, &resolved, target, port, is_client_on_node)
-        .then(|| kubeconfig_obstacle(server, port, target, nodes))
+    leads_only_to_node(tool_server, &resolved, target, port, is_client_on_node)
+        .then(|| kubeconfig_obstacle(tool_server, port, target, nodes))
 }
 
 /// Whether `url` leads only to `port` of `node`, when it is used on another machine with this hosts file.

@@ -219,10 +219,10 @@ fn pod_name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String
 }
 
 /// Adds the directories that are not already inside one in `all`.
-pub fn add_mount_dirs(all: &mut BTreeSet<String>, folders: &[String]) {
+pub fn add_mount_dirs(mounted: &mut BTreeSet<String>, folders: &[String]) {
     for folder in folders {
-        if !all.iter().any(|known| is_at_or_below(folder, known)) {
-            all.insert(folder.clone());
+        if !mounted.iter().any(|known| is_at_or_below(folder, known)) {
+            mounted.insert(folder.clone());
         }
     }
 }

@@ -88,7 +88,7 @@ fn is_holder(proc_dir: &OwnedFd, pid: &[u8], args: Command) -> bool {
         // The command line ends with a NUL, so the last piece is empty.
         && arguments.next() == Some(b"")
         && arguments.next().is_none()
-        && is_of_this_node(proc_dir, pid)
+        && shares_pid_namespace(proc_dir, pid)
 }
 
 /// Reads a process's NUL-separated arguments into `chunk`, and returns the bytes read.
@@ -105,7 +105,7 @@ pub fn command_line(proc_dir: &OwnedFd, pid: &[u8], chunk: &mut [u8]) -> Result<
 }
 
 /// Excludes other PID namespaces, which may be other nodes running in containers, as with kind.
-fn is_of_this_node(proc_dir: &OwnedFd, pid: &[u8]) -> bool {
+fn shares_pid_namespace(proc_dir: &OwnedFd, pid: &[u8]) -> bool {
     let process_namespace = namespace(proc_dir, pid);
     process_namespace.is_ok() && process_namespace == namespace(proc_dir, b"self")
 }

@@ -96,13 +96,13 @@ fn measure(socket: &OwnedFd) -> Result<()> {
         send(b"x")?;
         pause();
     }
-    let has_small_arrived = is_acknowledged(socket, SMALL_ACK_TICKS)?;
+    let has_small_arrived = wait_for_ack(socket, SMALL_ACK_TICKS)?;
     let (info, info_words) = tcp_info(socket)?;
     let filler = [b'x'; 12_000];
     let mut has_large_arrived = None;
     if has_small_arrived {
         send(&filler[..filler.len().min(info[SND_MSS] as usize)])?;
-        has_large_arrived = Some(is_acknowledged(socket, LARGE_ACK_TICKS)?);
+        has_large_arrived = Some(wait_for_ack(socket, LARGE_ACK_TICKS)?);
     }
     // Older kernels provide fewer words, and lack the minimum round trip.
     let round_trip = info[if info_words > MIN_RTT { MIN_RTT } else { RTT }];
@@ -125,7 +125,7 @@ fn measure(socket: &OwnedFd) -> Result<()> {
 }
 
 /// Waits up to `ticks` times [`TICK`] for the peer to acknowledge everything that was sent.
-fn is_acknowledged(socket: &OwnedFd, ticks: usize) -> Result<bool> {
+fn wait_for_ack(socket: &OwnedFd, ticks: usize) -> Result<bool> {
     for _ in 0..ticks {
         pause();
         sockopt::socket_error(socket)??;

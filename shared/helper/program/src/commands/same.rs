@@ -48,13 +48,13 @@ fn compare(
     while done < length {
         let wanted = usize::try_from(length - done).unwrap_or(source_buffer.len());
         let wanted = wanted.min(source_buffer.len());
-        let chunk = source_buffer.get_mut(..wanted).unwrap_or_default();
-        let other = target_buffer.get_mut(..wanted).unwrap_or_default();
-        let read = files::read_at(&source, &mut *chunk, offset + done)
+        let source_chunk = source_buffer.get_mut(..wanted).unwrap_or_default();
+        let target_chunk = target_buffer.get_mut(..wanted).unwrap_or_default();
+        let read = files::read_at(&source, &mut *source_chunk, offset + done)
             .map_err(|error| (from, "read", error))?;
-        let read_back = files::read_at(&target, &mut *other, offset + done)
+        let read_back = files::read_at(&target, &mut *target_chunk, offset + done)
             .map_err(|error| (to, "read", error))?;
-        if read == 0 || chunk.get(..read) != other.get(..read_back) {
+        if read == 0 || source_chunk.get(..read) != target_chunk.get(..read_back) {
             return Err(mismatch);
         }
         done += read as u64;

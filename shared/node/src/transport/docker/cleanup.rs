@@ -36,7 +36,7 @@ pub fn track(engine: &Engine, name: &str) {
 }
 
 /// Records that the create request has returned, even if it failed.
-pub fn mark_created(name: &str) {
+pub fn mark_create_returned(name: &str) {
     TRACKED.with_borrow_mut(|tracked| {
         for container in tracked.iter_mut().filter(|entry| entry.name == name) {
             container.has_create_returned = true;

@@ -171,7 +171,7 @@ impl DockerRunner<'_> {
         let created = self
             .create(&helper.name, args, Lifetime::UntilDisconnected)
             .await;
-        cleanup::mark_created(&helper.name);
+        cleanup::mark_create_returned(&helper.name);
         let connect = async {
             let id = created?;
             let (stdout, stdin) = self.engine.attach(&id).await?;
