@@ -202,12 +202,9 @@ pub struct UnexpectedLine(pub String);
 struct Envelope {
     did: String,
     ok: Option<bool>,
-    #[serde(default)]
     path: Option<String>,
     /// The path at fault, for a command that has two.
-    #[serde(default)]
     fault: Option<String>,
-    #[serde(default)]
     from: Option<String>,
     #[serde(default)]
     tried: String,

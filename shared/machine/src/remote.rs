@@ -153,9 +153,8 @@ impl Machine for RemoteMachine {
     }
 
     async fn process_ids(&self, programs: &[&str]) -> io::Result<Vec<u32>> {
-        let names = self
-            .query_names(&[&["processes"], programs].concat())
-            .await?;
+        let arguments = [&["processes"], programs].concat();
+        let names = self.query_names(&arguments).await?;
         let mut ids: Vec<u32> = names.iter().filter_map(|id| id.parse().ok()).collect();
         ids.sort_unstable();
         Ok(ids)
@@ -227,7 +226,6 @@ pub async fn connect_to_agent(
         )));
     }
     let agent = Agent::new(stdout, stdin);
-    Ok(Arc::new(RemoteMachine::new(
-        name, agent, /* ssh */ None,
-    )))
+    let machine = RemoteMachine::new(name, agent, /* ssh */ None);
+    Ok(Arc::new(machine))
 }

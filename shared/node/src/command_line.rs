@@ -31,7 +31,7 @@ pub struct ShellCommandError {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommandLine {
-    /// Overrides the image's entrypoint, unless it is empty.
+    /// The words before `command`, as in Docker. Unless it is empty, it overrides the image's entrypoint.
     pub entrypoint: Vec<String>,
     pub command: Vec<String>,
     /// `NAME=value`.
@@ -43,16 +43,12 @@ impl CommandLine {
     fn check_editable(&self) -> Result<(), ShellCommandError> {
         let all_words: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
         let inline_script = shell_script(&all_words);
-        let mut scripts = all_words
-            .iter()
-            .filter(|word| word.contains(" --") || word.contains("etcd -"))
-            .chain(&inline_script);
-        if let Some(word) = scripts.next() {
-            return Err(ShellCommandError {
-                word: word.chars().take(40).collect(),
-            });
-        }
-        Ok(())
+        let embeds_flags = |word: &&String| word.contains(" --") || word.contains("etcd -");
+        let Some(script) = all_words.into_iter().find(embeds_flags).or(inline_script) else {
+            return Ok(());
+        };
+        let word = script.chars().take(40).collect();
+        Err(ShellCommandError { word })
     }
 
     pub fn set_quota(&mut self, bytes: u64) -> Result<(), ShellCommandError> {
@@ -145,10 +141,10 @@ pub fn flags_to_remove(config: &EtcdConfig) -> Vec<String> {
 /// Whether a forbidden setting is present and has an effect.
 fn is_in_effect(settings: &BTreeMap<String, String>, flag: &str) -> bool {
     settings.get(flag).is_some_and(|value| match flag {
-        "force-new-cluster" => matches!(
-            value.as_str(),
-            "true" | "1" | "t" | "T" | "TRUE" | "True" | ""
-        ),
+        // These are Go's spellings of true. A boolean flag without a value is true as well.
+        "force-new-cluster" => {
+            ["true", "1", "t", "T", "TRUE", "True", ""].contains(&value.as_str())
+        }
         // This defaults to `proxy`, and has no effect without the other discovery settings.
         "discovery-fallback" => false,
         _ => !value.is_empty(),

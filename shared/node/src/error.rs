@@ -5,7 +5,7 @@
 use base::error::{Explain, Kind, ShownError};
 use diagnosis::model::Refusal;
 
-/// An operation on a node failed. `place` is [`crate::MemberManager::description`].
+/// An operation on a node failed. `place` names the member, as in `etcd.service on this machine`.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     #[error(transparent)]
@@ -13,7 +13,7 @@ pub enum NodeError {
     /// The connection to the node or the Kubernetes API failed.
     #[error("{}", .0.message())]
     Access(Box<ShownError>),
-    /// A helper command failed.
+    /// A node helper command failed. `tried` is the command and its failed step, as in `write (fsync)`.
     #[error("{place}: {tried} failed on \"{path}\": {why}")]
     Helper {
         place: String,

@@ -58,6 +58,7 @@ impl NodeRequest<'_> {
         if names.is_empty() {
             names.push(self.target_name.to_owned());
         }
+        // `machine` is an error for a node that could not be reached. Such a node may also match by name.
         nodes.retain(|node| {
             let is_unreached_target = node.machine.is_err() && node.has_name(self.target_name);
             is_unreached_target || names.iter().any(|name| node.has_name(name))

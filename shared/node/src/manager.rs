@@ -36,7 +36,7 @@ pub trait MemberManager {
     /// Discards cached results, so that the next observation is current.
     fn clear_cache(&self);
 
-    /// The current definition, with scripts that re-create the process with and without `join`.
+    /// Records the definition for a rollback, with scripts that re-create it with and without `join`.
     async fn definition(&self, join: &JoinSettings) -> Result<MemberDefinition, NodeError>;
 
     /// Gives access to the member's files, after the checks that `access` needs. `None` means that
@@ -182,7 +182,7 @@ pub enum DataAccess {
     OwnFiles,
     /// Rename the data. etcd must be stopped.
     SetAside,
-    /// Copy or remove data that was set aside. etcd must be stopped.
+    /// Move data that was set aside to `--aside-dir`, on another disk. etcd must be stopped.
     Archive,
 }
 
@@ -207,6 +207,6 @@ pub enum NodeStep<'a> {
 pub struct JoinSettings {
     /// `--initial-cluster`; `--initial-cluster-state` becomes `existing` with it.
     pub initial_cluster: String,
-    /// The flags to remove.
+    /// The flags that would prevent the join and are removed, such as `force-new-cluster`.
     pub removed: Vec<String>,
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A change of etcd's quota, in a form that can be stored, repeated and undone.
+//! Describes a change of one member's `--quota-backend-bytes`. A member manager plans it, and later applies
+//! or undoes it. It holds both the old and the new state, so it can be stored and repeated.
 
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::quota::FLAG;

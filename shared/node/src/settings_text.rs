@@ -41,6 +41,7 @@ pub fn with_join_settings(text: &str, join: &JoinSettings) -> Result<String, Not
     }
     let mut lines: Vec<String> = Vec::new();
     let mut updated_flags = Vec::new();
+    // This is true below a key that was removed or rewritten, whose old value may span more lines.
     let mut is_in_dropped_entry = false;
     for line in text.lines() {
         // An indented line, a list item or an empty line belongs to the entry above.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The refusal for a member that no member manager can work on, although its node is known.
+//! Explains why the tool will not change a member that runs in an unsupported way. [`crate::open`] calls this
+//! after the Docker, static pod and systemd managers have all failed to match the member.
 
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{Distribution, ProcessKind, Refusal, RefusalId};
@@ -8,7 +9,7 @@ use diagnosis::view::ClusterView;
 
 use super::NodeRequest;
 
-/// Explains why the member cannot be changed. Returns `None` if nothing shows what runs the member.
+/// Returns the reason and the advice for the user, or `None` if nothing shows what runs the member.
 pub fn refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     let view = ClusterView::new(request.observation);
     let candidate = Candidate::new(view, request.target.clone());
@@ -18,8 +19,8 @@ pub fn refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     refusal_for_candidate(&candidate, request.target_name, has_node_access)
 }
 
-/// Tries three explanations: a distribution manages the member, it has no systemd unit, or it is a
-/// pod that this access method cannot change.
+/// `candidate` is the member together with the cluster's state, and `name` is the user's name for it.
+/// `has_node_access` says whether its node was reached with `--ssh` or `--via local`.
 fn refusal_for_candidate(
     candidate: &Candidate<'_>,
     name: &str,
@@ -29,11 +30,13 @@ fn refusal_for_candidate(
         let sentence = format!("member {name} {what}");
         Refusal::new(RefusalId::NotOursToChange, sentence, remedy)
     };
-    let procedure = candidate.distribution_procedure();
-    if let Some((distribution, procedure)) = candidate.managed_by().zip(procedure) {
+    // A distribution such as Talos would undo this tool's changes, so advise its own replacement procedure.
+    if let Some(distribution) = candidate.managed_by()
+        && let Some(procedure) = candidate.distribution_procedure()
+    {
         let owner = distribution.name();
         let what = format!("is managed by {owner}, so this tool does not change it");
-        // A blocker is a reason why the cluster cannot safely replace the member now, by any means.
+        // A blocker, such as a lost quorum, makes that procedure unsafe too, so it is reported instead.
         let Some(blocker) = candidate.blockers().into_iter().next() else {
             return Some(refusal(&what, &procedure.text).with_commands(procedure.commands));
         };
@@ -48,14 +51,16 @@ fn refusal_for_candidate(
     let process = candidate
         .member()
         .and_then(|member| member.observed.process.as_ref());
-    // On a node that was reached, a systemd unit would have been found. RKE2, k3s and a plain
-    // process all need one. `process?` returns `None` if no process shows what runs the member.
-    if has_node_access && (is_rancher || process?.kind == ProcessKind::LocalProcess) {
+    let is_plain_process = process.is_some_and(|process| process.kind == ProcessKind::LocalProcess);
+    // These members are controlled through their systemd unit. If the node was reached and had such a unit,
+    // the systemd manager would have matched.
+    if has_node_access && (is_rancher || is_plain_process) {
         return Some(refusal(
             "is not run by a systemd unit, so this tool cannot keep it stopped",
             "Run it as a systemd service, or replace it by hand as the documentation of etcd or of your distribution describes.",
         ));
     }
+    // The last known case is a pod, which another access method may be able to change.
     let remedy = match is_rancher {
         true => "Add `--ssh USER@ADDRESS`, or run this command on its node with `--via local`.",
         false => {

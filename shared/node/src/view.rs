@@ -46,7 +46,6 @@ pub struct NodeView {
     /// Whether the runtime would restart the process.
     pub restarts_by_itself: bool,
     pub settings: EtcdConfig,
-    /// The version of the etcd binary.
     pub etcd_version: Option<Version>,
     pub data: DataView,
     /// The log line that explains why the process exited or recently restarted.
@@ -120,9 +119,10 @@ pub struct DataView {
     pub wal_present: bool,
     /// `None` if the WAL is missing or unreadable.
     pub identity: Option<WalIdentity>,
-    /// Why the identity could not be read.
     pub identity_error: Option<String>,
+    /// The space that the member's current data takes, including a separate WAL.
     pub disk_bytes: u64,
+    /// This and `total_bytes` describe the file system of the data directory.
     pub free_bytes: u64,
     /// Bytes free on the file system of a separate WAL.
     pub wal_free_bytes: Option<u64>,
@@ -146,13 +146,12 @@ pub struct DataView {
 pub struct AsideView {
     /// The directory's path on the node.
     pub folder: String,
-    /// The size of the copy.
     pub copy_bytes: u64,
     /// The space that removing the original frees on the data's file system.
     pub freed_bytes: u64,
 }
 
-/// One of etcd's own certificates.
+/// The certificate that the member presents to its clients or to its peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnCertificate {
     /// The setting that names the file: `cert-file`, `peer-cert-file`.

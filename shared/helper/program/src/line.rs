@@ -91,7 +91,6 @@ impl Line {
         // SAFETY: descriptor 2 is never closed by this program.
         let stderr = unsafe { rustix::stdio::stderr() };
         let _ = crate::files::write_all(stderr, self.buffer.get(..self.used).unwrap_or_default());
-        self.used = 0;
     }
 
     fn push_key(&mut self, name: &str) {
@@ -154,16 +153,8 @@ impl Line {
     }
 
     fn flush(&mut self) {
-        let mut rest = self.buffer.get(..self.used).unwrap_or_default();
-        // SAFETY: descriptor 1 is never closed by this program.
-        let stdout = unsafe { rustix::stdio::stdout() };
-        while !rest.is_empty() {
-            match rustix::io::retry_on_intr(|| rustix::io::write(stdout, rest)) {
-                Ok(written) => rest = rest.get(written..).unwrap_or_default(),
-                // The reader is gone. It can find the result later by inspecting the files.
-                Err(_) => break,
-            }
-        }
+        // An error means that the reader is gone. It can find the result later by inspecting the files.
+        let _ = crate::files::print(self.buffer.get(..self.used).unwrap_or_default());
         self.used = 0;
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! How a container last ended, and which cgroup driver the runtime uses.
+//! Asks a node's container runtime how a container last ended, and which cgroup driver the runtime uses.
+//! `cluster` calls this when it examines the kubelet on a member's node.
 
 use diagnosis::model::{CgroupDriver, Termination};
 use jiff::Timestamp;

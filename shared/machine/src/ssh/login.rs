@@ -128,10 +128,9 @@ async fn connect(
     // The shell runs the first entry, and receives the others as `$0`, `$1` and `$2`.
     let scripts = [BECOME_ROOT, START_HELPER, sudo_option, SUDO_WITH_TERMINAL];
     let mut command = options.command(destination);
+    let remote_command = base::shell::join(["exec", "sh", "-c"].into_iter().chain(scripts));
     command
-        .arg(base::shell::join(
-            ["exec", "sh", "-c"].into_iter().chain(scripts),
-        ))
+        .arg(remote_command)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -161,6 +160,7 @@ async fn connect(
     };
     let error = match login {
         Ok(Ok(_)) => return Ok((ssh, shell)),
+        // The output ended without the marker, so the script never ran.
         Ok(Err(stdout)) => {
             // Wait for stderr to close, but not for long: a ControlPersist master can keep it open.
             let _ = timeout(Duration::from_secs(1), stderr.wait_for(|_| false)).await;
@@ -255,10 +255,8 @@ impl RemoteShell {
         let binary = binary.map_err(LoginError::NoHelper)?;
         let length = format!("{}\n", binary.len());
         self.write(&[length.as_bytes(), &binary].concat()).await;
-        self.read_until(&[frames::GREETING])
-            .await?
-            .map_err(failed)?;
-        Ok(())
+        let greeting = self.read_until(&[frames::GREETING]).await?;
+        greeting.map(drop).map_err(failed)
     }
 
     /// Sends bytes to the shell. If this fails, the next read reports why.

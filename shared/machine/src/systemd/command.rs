@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The arguments and the environment with which a unit's next start would run.
+//! Works out the arguments and the environment of a unit's next start, for both etcd and RKE2 or k3s. It
+//! fails on any syntax that it cannot interpret with certainty.
 
 use std::io::ErrorKind;
 
@@ -117,10 +118,8 @@ fn without_shell(words: Vec<String>, environment: &[String]) -> Result<Vec<Strin
     let script = script
         .trim_start_matches("GOMAXPROCS=$(nproc) ")
         .trim_start_matches("exec ");
-    let is_plain = |text: &str| {
-        text.chars()
-            .all(|c| c.is_alphanumeric() || " \"'-_=/.,:@+".contains(c))
-    };
+    let is_plain_char = |c: char| c.is_alphanumeric() || " \"'-_=/.,:@+".contains(c);
+    let is_plain = |text: &str| text.chars().all(is_plain_char);
     split_words(script)
         // A shell and systemd agree on `$NAME` only if it is an unquoted word.
         .filter(|_| is_plain(script) || !script.contains(['"', '\'', '\\', '\n']))

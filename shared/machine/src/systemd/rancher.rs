@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The settings of an RKE2 or k3s server. The two share the code that manages etcd.
+//! Reads the settings of an RKE2 or k3s server from its unit and its configuration files. One type serves
+//! both Rancher distributions, because they share the code that manages etcd.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -15,7 +16,7 @@ use super::syntax::variable_value;
 use super::{Unit, UnitError};
 use crate::Machine;
 
-/// The settings that can come from a variable such as `K3S_URL`.
+/// Each setting that can come from a variable, and that variable's name after `K3S_` or `RKE2_`.
 const VARIABLES: [(&str, &str); 7] = [
     ("server", "URL"),
     ("token", "TOKEN"),

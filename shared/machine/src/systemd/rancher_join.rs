@@ -33,7 +33,7 @@ const K3S_SETTINGS: [(&str, &str); 6] = [
 /// With these values of `cloud-provider-name`, RKE2 disables its own cloud controller.
 const RKE2_CLOUD_PROVIDERS: [&str; 2] = ["rancher-vsphere", "harvester"];
 
-/// A setting whose value in effect differs between two servers.
+/// A setting that differs, with its value on the joining server (`own`) and on the `peer`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Mismatch {
     pub setting: &'static str,

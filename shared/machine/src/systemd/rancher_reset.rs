@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The command that resets an RKE2 or k3s cluster to one member, in a form that can be printed.
+//! Builds the command that resets an RKE2 or k3s cluster to one member. It omits secrets, as it is printed.
 
 use super::{RancherServer, SettingSource};
 

@@ -118,7 +118,7 @@ impl Unit {
         matches!(self.get("ActiveState"), "inactive" | "failed")
     }
 
-    /// Converts the unit's state to an observation, without etcd's configuration and log.
+    /// Describes the unit as a process on the machine `seen_on`, without etcd's configuration and log.
     pub fn to_process_observation(&self, seen_on: &str) -> ProcessObservation {
         let (active, detail) = (self.get("ActiveState"), self.get("SubState"));
         let state = match detail.contains("auto-restart") {

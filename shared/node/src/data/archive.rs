@@ -29,10 +29,10 @@ const MAX_ARGUMENT_BYTES: usize = 4000;
 /// The file in a copy that names the data directory that it came from.
 const ORIGIN_FILE: &str = "origin";
 
-/// A directory that was set aside.
+/// A directory that was set aside, and is now at the path `from`.
 struct SourceDirectory {
     from: String,
-    /// The directory's name in the copy.
+    /// The directory's name in the copy: `member` or `wal`.
     name: &'static str,
 }
 
@@ -77,7 +77,7 @@ pub async fn copy_to_aside_dir(
     for (stamp, sources) in find_sources(runner, paths, since).await? {
         let [member_name, _wal_name] = names::COPY_SUBDIRECTORIES;
         if let Some(member) = sources.iter().find(|source| source.name == member_name) {
-            lock_aside_database(runner, &paths.in_member_dir(&member.from, "snap/db")).await?;
+            lock_aside_database(runner, &paths.database_in(&member.from)).await?;
         }
         let final_path = aside.copy_path(&stamp);
         let needs_copy = reports_absent(&runner.query(&["stat", &final_path]).await?);
@@ -135,7 +135,7 @@ pub async fn remove_copied(
                 if stat.kind == Kind::Folder {
                     folders.push(task);
                 } else {
-                    let is_database = stat.path == paths.in_member_dir(&source.from, "snap/db");
+                    let is_database = stat.path == paths.database_in(&source.from);
                     files.push((is_database, task));
                 }
             }

@@ -29,13 +29,12 @@ pub async fn set_aside(
         let lines = runner.query(&args).await?;
         let is_absent =
             |path: &str| find_stat(&lines, path).is_some_and(|stat| stat.kind == Kind::Absent);
-        let is_stamp_used =
-            !is_absent(&new_path) || copy.as_ref().is_some_and(|copy| !is_absent(copy));
-        if !is_absent(&path) && is_stamp_used {
-            // An interrupted run has used this stamp, and new data has appeared since. It gets a new stamp.
-            new_path = names::set_aside_path(&path, &base::stamp::stamp(Timestamp::now()));
-        }
+        let is_stamp_used = !is_absent(&new_path) || copy.iter().any(|copy| !is_absent(copy));
         if !is_absent(&path) {
+            if is_stamp_used {
+                // An interrupted run has used this stamp, and new data has appeared since.
+                new_path = names::set_aside_path(&path, &base::stamp::stamp(Timestamp::now()));
+            }
             runner.execute(&["rename", &path, &new_path]).await?;
         }
         renames.push((path, new_path));

@@ -54,7 +54,7 @@ impl AsideDir {
         }
     }
 
-    /// Why `copy_size` bytes from `device` cannot be copied to the directory.
+    /// Finds a reason not to copy the data here. `directory_lines` is the output of the inspection commands.
     fn find_problem(
         &self,
         directory_lines: &[Outcome],
@@ -151,20 +151,17 @@ pub(super) fn check(
         .find_problem(directory_lines, device, view.copy_bytes)
         .map(|(what, remedy)| unfit(member_label, &aside.node_path, &what, remedy));
     let uncopyable_file = entries.iter().find_map(|stat| uncopyable_reason(stat));
-    let uncopyable_file = uncopyable_file.map(|what| Obstacle {
-        refusal: RefusalId::DataNotCopyable,
-        sentence: format!(
-            "{member_label}: {what}, so `--aside-dir` cannot copy the data faithfully"
-        ),
-        remedy:
-            "move it out of the data directory, or omit `--aside-dir` to rename the data in place"
-                .to_owned(),
+    let uncopyable_file = uncopyable_file.map(|what| {
+        let sentence =
+            format!("{member_label}: {what}, so `--aside-dir` cannot copy the data faithfully");
+        let remedy =
+            "move it out of the data directory, or omit `--aside-dir` to rename the data in place";
+        Obstacle::new(RefusalId::DataNotCopyable, sentence, remedy)
     });
     (view, unfit_dir.into_iter().chain(uncopyable_file).collect())
 }
 
-/// Builds the obstacle for an unusable `--aside-dir`. `what` completes a sentence about the
-/// directory.
+/// Builds the obstacle for an unusable `--aside-dir`. `what` is the problem, such as "is full".
 pub fn unfit(member_label: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
     let sentence = format!("{member_label}: \"{folder}\", the directory of `--aside-dir`, {what}");
     Obstacle::new(RefusalId::AsideDir, sentence, remedy)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Parses etcd's own certificates from the files that the node helper has read.
+//! Parses the member's server and peer certificates, which `inspect` has had the node helper read.
 
 use etcd_api::certificate_facts;
 use node_helper::Outcome;

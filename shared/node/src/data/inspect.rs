@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Inspects a member's data with the node helper, and reports the obstacles that would prevent
-//! setting it aside (renaming it), such as mount points, symbolic links and a read-only disk. A
-//! parameter named `member_label` describes the member in messages.
+//! Inspects a member's data with the node helper, whenever a member manager observes its node. It reports the
+//! *obstacles* to setting the data aside (renaming it), such as mount points and a read-only disk.
 
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::layout::{AsideDir, DataPaths};
 use super::{aside_dir, certificates, identity, names, run_files, tls_files};
-use crate::paths::file_name;
 use crate::transport::{HelperRunner, find_stat};
 use crate::view::{DataView, LockHolder, Obstacle};
 use crate::{NodeError, RunRecord};
@@ -149,7 +147,7 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, member_label: &str) ->
     let is_certificate = |path: &str| paths.certificates.iter().any(|(_, file)| file == path);
     for line in lines {
         match line {
-            // The WAL's parent is only inspected for its device.
+            // The WAL's parent is not renamed. Its device only shows whether the WAL is a mount point.
             Outcome::Stat(stat) if Some(&stat.path) == wal_parent.as_ref() => {}
             Outcome::Stat(stat) => {
                 let parent_dir = match &wal_parent {
@@ -201,13 +199,8 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, member_label: &str) ->
             }
             // A rename works on a full disk, but the old data must then be moved elsewhere.
             Outcome::Probe { path, full: true } if paths.aside_dir.is_none() => {
-                obstacles.push(command_obstacle(
-                    member_label,
-                    "probe",
-                    path,
-                    "write",
-                    ENOSPC,
-                ));
+                let full_disk = command_obstacle(member_label, "probe", path, "write", ENOSPC);
+                obstacles.push(full_disk);
             }
             _ => {}
         }
@@ -226,12 +219,7 @@ fn record_entry(view: &mut DataView, stat: &Stat, paths: &DataPaths) {
         view.set_aside.push(path.clone());
     }
     let Some(wal) = &paths.wal_dir else { return };
-    let name = file_name(path);
-    let parent = path.strip_suffix(name).map(|p| p.trim_end_matches('/'));
-    if let Some((wal_folder, wal_name)) = wal.rsplit_once('/')
-        && parent == Some(wal_folder)
-        && names::is_set_aside_path(name, wal_name)
-    {
+    if names::is_set_aside_path(path, wal) {
         view.set_aside.push(path.clone());
     }
     if path.starts_with(&format!("{wal}/")) {
@@ -314,22 +302,20 @@ fn stat_obstacle(
     let is_mount = stat.mount_point.unwrap_or_else(|| {
         !is_data_dir && parent_device.is_some_and(|device| device != stat.device)
     });
+    let path = &stat.path;
     match stat.kind {
-        Kind::Symlink => Some(Obstacle {
-            refusal: RefusalId::DataSymlink,
-            sentence: format!("{member_label}: \"{}\" is a symbolic link", stat.path),
-            remedy: "name the directory that it points to instead, in `--data-dir` or in the mount"
-                .to_owned(),
-        }),
-        Kind::File | Kind::Other => Some(Obstacle {
-            refusal: RefusalId::HelperFailed,
-            sentence: format!("{member_label}: \"{}\" is not a directory", stat.path),
-            remedy: "inspect that path on the node".to_owned(),
-        }),
+        Kind::Symlink => Some(Obstacle::new(
+            RefusalId::DataSymlink,
+            format!("{member_label}: \"{path}\" is a symbolic link"),
+            "name the directory that it points to instead, in `--data-dir` or in the mount",
+        )),
+        Kind::File | Kind::Other => Some(Obstacle::new(
+            RefusalId::HelperFailed,
+            format!("{member_label}: \"{path}\" is not a directory"),
+            "inspect that path on the node",
+        )),
         // The data directory may be a mount point, because only its contents are renamed.
-        Kind::Folder if !is_data_dir && is_mount => {
-            Some(mount_point_obstacle(member_label, &stat.path))
-        }
+        Kind::Folder if !is_data_dir && is_mount => Some(mount_point_obstacle(member_label, path)),
         _ => None,
     }
 }

@@ -1,7 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Derives the paths of a member's data and TLS files from etcd's settings. A replacement *sets
-//! aside* the old data, which means that it renames the directories.
+//! Says where a member's data and TLS files are. Each member manager builds a [`DataPaths`], from which the
+//! rest of `data` takes the paths for its node helper commands.
+//!
+//! A replacement *sets aside* (renames) the *member directory*, and the WAL directory if that is separate:
+//!
+//! | Layout | Member directory | Database |
+//! |---|---|---|
+//! | Plain etcd | `DATA_DIR/member` | `DATA_DIR/member/snap/db` |
+//! | Nested (RKE2, k3s) | `DATA_DIR/etcd` | `DATA_DIR/etcd/member/snap/db` |
 
 use diagnosis::model::EtcdConfig;
 
@@ -21,11 +28,10 @@ fn certificate_paths(config: &EtcdConfig) -> Vec<(String, String)> {
 /// The directory of `--aside-dir`, on another disk, to which the old data is moved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AsideDir {
-    /// The path that the helper uses.
+    /// The directory as the node helper sees it. Only in a Docker container does it differ from `node_path`.
     pub helper_path: String,
-    /// The path on the node.
     pub node_path: String,
-    /// The path of the data directory on the node, which is recorded in each copy.
+    /// The node's path of the member's data directory. Each copy records it, to show whose data it holds.
     pub source_data_dir: String,
 }
 
@@ -38,12 +44,13 @@ fn default_data_dir(config: &EtcdConfig) -> String {
 /// etcd's settings. Otherwise they are paths on the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataPaths {
+    /// etcd's `--data-dir` or, in the nested layout, the parent of that.
     pub data_dir: String,
-    /// Whether etcd's data directory is `data_dir/etcd` and is set aside whole, as on RKE2 and k3s.
+    /// Whether the files have the nested layout of RKE2 and k3s.
     pub is_nested: bool,
     /// `--wal-dir`, unless it is inside `member/`.
     pub wal_dir: Option<String>,
-    /// The setting and path of each of etcd's own certificates. Keys are never listed.
+    /// The certificates to read, as pairs such as `("cert-file", "/pki/server.crt")`. Keys are never listed.
     pub certificates: Vec<(String, String)>,
     /// The certificates, keys and CA files that must exist. Only paths that the helper can see belong here.
     pub tls_files: Vec<String>,
@@ -51,7 +58,7 @@ pub struct DataPaths {
 }
 
 impl DataPaths {
-    /// Relative paths in the settings are resolved against `working_dir`.
+    /// Builds the plain layout from etcd's settings. Relative data paths are resolved against `working_dir`.
     pub fn from_config(config: &EtcdConfig, working_dir: &str) -> Self {
         let absolute = |path: &str| {
             let path = path.trim_end_matches('/');
@@ -83,10 +90,10 @@ impl DataPaths {
         self.in_data_dir(if self.is_nested { "etcd" } else { "member" })
     }
 
-    /// Returns `path` below `member/`. `directory` is [`Self::member_dir`], before or after its renaming.
-    pub(super) fn in_member_dir(&self, directory: &str, path: &str) -> String {
+    /// Returns the database's path in a member directory, which may have been renamed.
+    pub(super) fn database_in(&self, member_dir: &str) -> String {
         let nesting = if self.is_nested { "/member" } else { "" };
-        format!("{directory}{nesting}/{path}")
+        format!("{member_dir}{nesting}/snap/db")
     }
 
     /// The path of an entry in the data directory.
@@ -95,13 +102,13 @@ impl DataPaths {
     }
 
     pub fn database(&self) -> String {
-        self.in_member_dir(&self.member_dir(), "snap/db")
+        self.database_in(&self.member_dir())
     }
 
     pub fn wal(&self) -> String {
-        self.wal_dir
-            .clone()
-            .unwrap_or_else(|| self.in_member_dir(&self.member_dir(), "wal"))
+        let nesting = if self.is_nested { "/etcd" } else { "" };
+        let default = format!("{}{nesting}/member/wal", self.data_dir);
+        self.wal_dir.clone().unwrap_or(default)
     }
 
     /// Returns the member directory and, if it is separate, the WAL directory.
@@ -111,7 +118,7 @@ impl DataPaths {
             .collect()
     }
 
-    /// Changes the path of the data directory, and of a WAL inside it, to an equivalent one.
+    /// Replaces `data_dir` with `to`, its path with symbolic links resolved. A WAL inside it is updated too.
     pub(crate) fn rebase_data_dir(&mut self, to: String) {
         let inside = format!("{}/", self.data_dir);
         if let Some(wal) = &mut self.wal_dir
@@ -125,7 +132,7 @@ impl DataPaths {
     /// The parent of a separate WAL directory, or `None` if the WAL is inside `member/`.
     pub(crate) fn wal_parent(&self) -> Option<String> {
         let wal = self.wal_dir.as_deref()?;
-        let parent = wal.rsplit_once('/').map_or("/", |(parent, _)| parent);
+        let (parent, _name) = wal.rsplit_once('/').unwrap_or_default();
         Some(if parent.is_empty() { "/" } else { parent }.to_owned())
     }
 }

@@ -92,6 +92,7 @@ pub async fn remove_run_files(
 ) -> Result<(), NodeError> {
     let lock = paths.in_data_dir(names::LOCK_FILE);
     let record = paths.in_data_dir(names::RECORD_FILE);
+    // The helper's `release` deletes a file if it exists.
     let args = ["release", &lock, "--", "release", &record];
     runner.execute(&args).await
 }

@@ -26,8 +26,7 @@ pub async fn replace_settings_file(
     }
     // If an interrupted run made a backup, that one has the original content.
     if kind_of(&backup) == Some(Kind::Absent) {
-        // The backup is also written atomically, so that a partial one is never mistaken for the
-        // original.
+        // The backup is also written atomically, so that a partial one is never mistaken for the original.
         let args = ["write", &backup, "--from", path, "--like", path, "--new"];
         runner.execute(&args).await?;
     }

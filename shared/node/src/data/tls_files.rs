@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Whether the TLS files in etcd's settings exist. They are never opened, because some are keys.
+//! Checks that the TLS files in etcd's settings exist, because a replaced member could not start without
+//! them. The files are never opened, because some are keys.
 
 use std::collections::BTreeSet;
 

@@ -12,7 +12,7 @@ use crate::transport::docker::names as helper_names;
 /// The number of containers that are inspected concurrently.
 const CONCURRENCY: usize = 8;
 
-/// The containers of an engine that matter for one member.
+/// One member's containers. *Inspect data* is the JSON that `docker inspect` prints.
 #[derive(Clone, Debug, Default)]
 pub struct MemberContainers {
     /// Inspect data of the container that has the member's name.
@@ -31,7 +31,7 @@ pub struct MemberContainers {
 }
 
 impl MemberContainers {
-    /// The container that a new one is based on.
+    /// The container to copy when creating a new one. None is current between the rename and the creation.
     pub fn template(&self) -> Option<&Value> {
         self.current.as_ref().or(self.newest_set_aside.as_ref())
     }

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::JoinSettings;
 use crate::command_line::{CommandLine, ShellCommandError};
 
-/// Why a definition cannot be changed safely.
+/// Why the container cannot be re-created with other settings.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotEditable {
     #[error(transparent)]

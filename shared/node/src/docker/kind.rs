@@ -38,8 +38,8 @@ impl NodeKind for Docker {
         Ok(Box::new(node) as Box<dyn MemberManager>)
     }
 
-    /// Explains that the target has no container, if each engine without an etcd process reported
-    /// having none. Otherwise returns `None`, because an engine that failed could have it.
+    /// Explains that the member has no container. Each engine on which no etcd was found has left a note.
+    /// Returns `None` unless all notes say that there is no container, because a failed engine could have it.
     fn missing_process_refusal(&self, request: &NodeRequest<'_>) -> Option<Refusal> {
         let name = request.target_name;
         let engine_notes = &request.observation.access.without_process;

@@ -228,10 +228,10 @@ impl MemberManager for DockerNode {
         let containers = self.containers().await?;
         self.unlock_database(&containers).await?;
         let id = saved.id.as_deref().unwrap_or_default();
-        let is_saved_container =
-            |found: &Option<Value>| found.as_ref().is_some_and(|it| it["Id"] == id);
-        if !is_saved_container(&containers.current) {
-            if containers.current.is_some() || !is_saved_container(&containers.newest_set_aside) {
+        let is_saved = |inspect: &Option<Value>| inspect.iter().any(|json| json["Id"] == id);
+        // If the run has renamed the saved container, its old name must still be free.
+        if !is_saved(&containers.current) {
+            if containers.current.is_some() || !is_saved(&containers.newest_set_aside) {
                 return Err(self.unexpected("another container now has its name"));
             }
             self.engine.rename_container(id, &self.container).await?;
@@ -282,17 +282,13 @@ impl MemberManager for DockerNode {
         } else {
             "the stopped container"
         };
-        let mut leftovers: Vec<Leftover> = template
-            .containers
-            .set_aside_names
-            .iter()
-            .map(|name| Leftover {
-                kind: LeftoverKind::Definition,
-                what: what.to_owned(),
-                name: name.clone(),
-                inner_path: String::new(),
-            })
-            .collect();
+        let old_containers = template.containers.set_aside_names.iter();
+        let mut leftovers = Vec::from_iter(old_containers.map(|name| Leftover {
+            kind: LeftoverKind::Definition,
+            what: what.to_owned(),
+            name: name.clone(),
+            inner_path: String::new(),
+        }));
         self.invalidate_data_cache();
         let DataInspection { view, .. } = self.inspect_data(&template).await?;
         for path in view.set_aside {

@@ -6,8 +6,7 @@
 pub use containers::recreate::final_old_name as set_aside_name;
 use containers::recreate::parse_final_old_name;
 
-/// The name for the old container. If an interrupted run has taken the usual name, it uses the stamp
-/// `now`.
+/// Names the old container after `stamp`, or after the stamp `now` if an interrupted run took that name.
 pub(crate) fn unused_set_aside_name(
     container: &str,
     stamp: &str,

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The state that all operations on a Docker member share: its engine, cached inspections, and the
-//! runners that execute the node helper next to its data.
+//! Defines [`DockerNode`], the member manager for a Docker container, on which the other files of this
+//! directory build. It reads the container into a [`Template`], and creates *runners*, which execute the node
+//! helper in a temporary container with the member's mounts.
 
 use std::cell::RefCell;
 
@@ -23,6 +24,7 @@ pub struct DockerNode {
     pub(super) engine: Engine,
     /// The container's name, which stays the same when it is re-created.
     pub(super) container: String,
+    /// The ID of the current operation, with which its helper containers are labelled.
     pub(super) run_id: String,
     helper: HelperSource,
     aside_dir: Option<String>,
@@ -73,6 +75,7 @@ impl DockerNode {
         self.cache.borrow_mut().data = None;
     }
 
+    /// Lists the member's containers. The slow search for their dependents is cached.
     pub(super) async fn containers(&self) -> Result<MemberContainers, NodeError> {
         let cached = self.cache.borrow().dependents.clone();
         let with_references = cached.is_none();
@@ -219,7 +222,7 @@ impl DockerNode {
 /// Everything that is needed to re-create a member's container.
 pub(super) struct Template {
     pub(super) containers: MemberContainers,
-    /// Inspect data of the current container, or else of the one that was set aside.
+    /// `docker inspect` of the current container, or else of the one that a replacement last renamed.
     pub(super) inspect: Value,
     pub(super) config: EtcdConfig,
     /// etcd's config file, if it has one, or the reason why it cannot be read.

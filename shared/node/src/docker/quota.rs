@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Changes the quota in a container's config file, or else by re-creating the container.
+//! Sets a Docker member's `--quota-backend-bytes`, in etcd's config file or by re-creating the container.
 
 use containers::recreate::create;
 use diagnosis::quota::FLAG;
@@ -34,8 +34,7 @@ impl DockerNode {
             }
             None => QuotaChange::Container {
                 old: Box::new(MemberDefinition {
-                    // `rescue_after` is a script that joins with new settings. No join happens
-                    // here.
+                    // `rescue_after` is the script for rejoining the cluster, which does not happen here.
                     rescue_after: String::new(),
                     ..self.definition(&JoinSettings::default()).await?
                 }),
@@ -63,7 +62,7 @@ impl DockerNode {
             }
             QuotaChange::Container { old, kept, bytes } => (old, kept, *bytes),
         };
-        // The container that has already taken the place of the old one, if there is one.
+        // On a resume or an undo, a new container may already have the name. It must be this run's.
         let new_id = template
             .current_id()
             .filter(|id| Some(*id) != old.id.as_deref());
@@ -105,7 +104,8 @@ impl DockerNode {
         edit: &FileEdit,
         direction: Direction,
     ) -> Result<(), NodeError> {
-        let file = template.settings_file.iter().flatten().next();
+        let read_result = template.settings_file.as_ref();
+        let file = read_result.and_then(|file| file.as_ref().ok());
         let current = file.map(|file| file.text.as_str());
         let text = edit.target_content(direction, current, &self.display_name())?;
         let mount = file.and_then(|file| file.helper_mount.as_ref());

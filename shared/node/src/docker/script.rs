@@ -55,6 +55,7 @@ fn post(path: &str, body: &Value) -> String {
 /// The commands that an operator would run, all from one machine.
 pub struct ManualCommands<'a> {
     pub container: &'a str,
+    /// The Docker engine's address, such as `ssh://root@10.0.0.2`.
     pub host: &'a str,
     /// The node's path of etcd's config file.
     pub settings_file: Option<&'a str>,
@@ -87,6 +88,7 @@ impl ManualCommands<'_> {
                     Some(file) => self.edit_file(file, new, stamp),
                     None => self.recreate_commands(new, stamp),
                 };
+                // An edited config file needs a start, whereas `recreate_commands` runs the new container.
                 if self.settings_file.is_some() {
                     commands.push(format!("{docker} start {name}"));
                 }

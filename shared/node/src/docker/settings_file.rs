@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! etcd's settings in a `--config-file` of the container.
+//! Reads the `--config-file` of etcd in a container, and checks that a replacement could edit it. The node
+//! helper makes that edit from another container, so the file must be on a bind mount or a volume.
 
 use diagnosis::model::{EtcdConfig, RefusalId};
 use docker_client::{Engine, EntryKind};

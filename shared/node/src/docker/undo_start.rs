@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Undoes the settings for joining the cluster, when a Docker member's start is rolled back.
+//! Undoes `write_join_settings` for a stopped Docker member, during a rollback. That call either edited
+//! etcd's config file, or renamed the container and created a new one.
 
 use node_helper::{Kind, Outcome};
 
@@ -11,8 +12,7 @@ use crate::transport::HelperRunner as _;
 use crate::{MemberDefinition, NodeError};
 
 impl DockerNode {
-    /// Restores the config file, or else the container, that was backed up under the timestamp
-    /// `stamp`.
+    /// Restores the backup with the timestamp `stamp`, if there is one. `saved` describes the old container.
     pub(super) async fn undo_definition(
         &self,
         saved: &MemberDefinition,

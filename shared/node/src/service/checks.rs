@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rejects systemd units with settings that could make a replacement deviate from its plan.
+//! Rejects a systemd unit whose settings make a replacement unsafe, for example because they hide where the
+//! data is, or run a hook that could change it. Every inspection of the unit runs these checks.
 
 use diagnosis::model::EtcdConfig;
 use machine::systemd::{EtcdService, RancherServer, UnitError};
@@ -29,6 +30,13 @@ const UNSUPPORTED_PROPERTIES: [(&str, &str); 9] = [
     ),
 ];
 
+/// The etcd flags that must be left to RKE2 or k3s, because they move the data or change the membership.
+const RESERVED_FLAGS: [&str; 4] = [
+    "data-dir",
+    "wal-dir",
+    "force-new-cluster",
+    "initial-cluster",
+];
 /// Programs that cannot delete or restore data, write settings or change the member list.
 const HARMLESS_HOOKS: [&str; 10] = [
     "mkdir",
@@ -115,14 +123,7 @@ fn check_rancher(server: &RancherServer) -> Result<(), UnitError> {
         }
     }
     for (value, source) in server.occurrences("etcd-arg") {
-        let mut flags = [
-            "data-dir",
-            "wal-dir",
-            "force-new-cluster",
-            "initial-cluster",
-        ]
-        .into_iter();
-        if let Some(flag) = flags.find(|flag| value.contains(flag)) {
+        if let Some(flag) = RESERVED_FLAGS.iter().find(|flag| value.contains(**flag)) {
             let problem = format!("overrides {flag}");
             return Err(UnitError::new(format!("etcd-arg in {source}"), problem));
         }

@@ -112,10 +112,10 @@ impl UnitControl {
                 self.run(&["mkdir", "-p", "-m", "755", file.directory()])
                     .await?;
             }
-            let [option, value] = file
-                .permissions_from
-                .as_deref()
-                .map_or(["--mode", "644"], |like| ["--like", like]);
+            let [option, value] = match file.permissions_from.as_deref() {
+                Some(reference_file) => ["--like", reference_file],
+                None => ["--mode", "644"],
+            };
             let args = ["write", &file.path, "--from", HELPER_INPUT, option, value];
             self.runner.execute_with_input(&args, &file.text).await?;
         }

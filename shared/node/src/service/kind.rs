@@ -35,6 +35,7 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
     let is_container = request
         .process
         .is_some_and(|process| process.kind != ProcessKind::LocalProcess);
+    // `rancher` is the distribution if the unit runs an RKE2 or k3s server, which in turn runs etcd.
     let rancher = match installation.distribution {
         rancher @ Some(Distribution::Rke2 | Distribution::K3s) => rancher,
         // The unit runs etcd itself.

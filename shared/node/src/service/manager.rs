@@ -51,10 +51,10 @@ impl MemberManager for ServiceManager {
             None => Some(self.control.run(&["systemctl", "cat", name]).await?),
         };
         let wal = quote(&service.paths.wal());
-        let script = |test: String, problem: &str, commands: Vec<String>| {
+        let script = |wal_test: &str, problem: &str, commands: Vec<String>| {
             let commands = [commands, self.start_commands()].concat().join("\n");
             format!(
-                "#!/bin/sh\nset -e\n[ {test} ] || {{ echo '{problem}' >&2; exit 1; }}\n{commands}\n"
+                "#!/bin/sh\nset -e\n[ {wal_test} {wal} ] || {{ echo '{problem}' >&2; exit 1; }}\n{commands}\n"
             )
         };
         let files = self.join_files(&service, settings).await?;
@@ -64,16 +64,8 @@ impl MemberManager for ServiceManager {
         Ok(MemberDefinition {
             name: name.clone(),
             definition: json!({ "unit": text, "guarded": service.has_guard_drop_in() }),
-            rescue_before: script(
-                format!("-d {wal}"),
-                "The old data is not in place.",
-                Vec::new(),
-            ),
-            rescue_after: script(
-                format!("! -d {wal}"),
-                "The old data is still in place.",
-                join_commands,
-            ),
+            rescue_before: script("-d", "The old data is not in place.", Vec::new()),
+            rescue_after: script("! -d", "The old data is still in place.", join_commands),
             was_running: !service.unit.is_down() || self.etcd_process(&service).await?.is_some(),
             ..MemberDefinition::default()
         })
@@ -107,8 +99,8 @@ impl MemberManager for ServiceManager {
         Ok(Some(MemberData { runner, paths }))
     }
 
-    /// Removes the operation's files, but not the guard drop-in. A guard remains only if a rollback
-    /// left the unit without a member. Starting that unit could create a new cluster.
+    /// Removes the operation's files, but not the guard drop-in. A guard remains only if a rollback left this
+    /// node outside the cluster's member list. Starting its unit could then create a new cluster.
     async fn release(&self) -> Result<(), NodeError> {
         let (service, ()) =
             futures_util::try_join!(self.load(), self.control.runner.stop_lock_holder())?;
@@ -127,6 +119,7 @@ impl MemberManager for ServiceManager {
         control.write(&[guard]).await?;
         control.remove_and_reload(&service.join_paths()).await?;
         control.run(&control.stop_command()).await?;
+        // RKE2 runs etcd in a pod, which outlives the unit.
         if self.rancher == Some(Distribution::Rke2) {
             self.stop_pod(&service).await?;
         }
@@ -300,6 +293,7 @@ impl ServiceManager {
         files.map_err(|obstacle| self.refuse(obstacle))
     }
 
+    /// On RKE2, returns the command that moves etcd's old manifest away, so that no kubelet starts it.
     fn move_manifest_command(&self, stamp: &str) -> Option<String> {
         let Program::Rancher(server) = &self.initial_service.get()?.program else {
             return None;

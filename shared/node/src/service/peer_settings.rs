@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Compares an RKE2 or k3s server's settings with its peer's before its member is removed. The
-//! server itself does so only when it joins, which is after the removal.
+//! Checks that an RKE2 or k3s server agrees with the peer that it would join through, on settings such as
+//! `cluster-cidr`. The server itself checks only when it joins, by which time its member has been removed.
 
 use std::time::Duration;
 

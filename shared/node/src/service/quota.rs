@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Changes the quota in the file that sets it. A permanent override would hide the operator's later
-//! edits, so a drop-in is only added if no file sets the quota.
+//! Sets a systemd member's `--quota-backend-bytes` in the file that already has it. A permanent override
+//! would hide the operator's later edits, so a drop-in is only added if no file sets the quota.
 
 use std::io::ErrorKind;
 
@@ -83,9 +83,8 @@ impl ServiceManager {
             return Ok(None);
         };
         if let Some(path) = &etcd.config.config_file {
-            return self
-                .plan_file_edit(path, |text| set_quota_in_config(text, bytes))
-                .await;
+            let set_quota = |text: &str| set_quota_in_config(text, bytes);
+            return self.plan_file_edit(path, set_quota).await;
         }
         let Some(old) = etcd.config.get(FLAG) else {
             let text = format!("[Service]\nEnvironment={QUOTA_VARIABLE}={bytes}\n");
@@ -172,9 +171,8 @@ impl ServiceManager {
             service.config.flags
         });
         if before != after {
-            return Err(
-                self.unchecked_settings_error("reloading systemd changed more than the quota")
-            );
+            let why = "reloading systemd changed more than the quota";
+            return Err(self.unchecked_settings_error(why));
         }
         control.restart().await
     }

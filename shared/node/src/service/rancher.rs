@@ -25,6 +25,7 @@ use crate::{NodeError, data};
 pub(super) const PERMANENT_CONFIG: &str = "99-kubectl-etcd.yaml";
 const RESET_WARNING: &str = "While `server` is set, `--cluster-reset` fails on this node. To reset \
                             the cluster or restore a snapshot here, add `--server=` to that command.";
+/// The static pod manifest of RKE2's etcd, relative to RKE2's data directory.
 pub(super) const MANIFEST: &str = "agent/pod-manifests/etcd.yaml";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -151,9 +152,8 @@ impl ServiceManager {
         let began = Instant::now();
         while let Some(process) = self.etcd_process(service).await? {
             if began.elapsed() > 2 * GRACE_PERIOD {
-                return Err(self
-                    .control
-                    .error(format!("etcd (pid {}) does not exit", process.pid)));
+                let why = format!("etcd (pid {}) does not exit", process.pid);
+                return Err(self.control.error(why));
             }
             let needs_force = process.is_suspended || began.elapsed() > GRACE_PERIOD;
             let signal = if needs_force { "KILL" } else { "TERM" };

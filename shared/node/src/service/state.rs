@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Loads a member's systemd unit, with the settings and data paths of its next start.
+//! Defines [`ServiceManager`], the member manager for systemd, and loads the unit that it controls.
 
 use std::cell::{Cell, OnceCell};
 
@@ -23,6 +23,7 @@ const PRIVATE_DIRECTORIES: [&str; 4] = ["/run/", "/var/run/", "/tmp/", "/var/tmp
 #[derive(Clone)]
 pub(super) enum Program {
     Etcd(EtcdService),
+    /// An RKE2 or k3s server, which configures and runs etcd.
     Rancher(RancherServer),
 }
 
@@ -69,7 +70,7 @@ pub(super) struct ServiceManager {
     pub aside_dir: Option<String>,
     /// etcd's version, once it is known.
     pub version: Cell<Option<Version>>,
-    /// The service as it was first read.
+    /// The result of the first `load`, on which the operation's plan is based.
     pub initial_service: OnceCell<Service>,
 }
 

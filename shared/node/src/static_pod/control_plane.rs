@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The kubelet and the API server next to the member, managed over ssh or on the node itself.
+//! Stops etcd's static pod and revives the API server next to it, on a node reached over ssh or locally.
 //!
-//! Since 1.33, kubeadm points the kubelet at its own node's API server, whose requests hang while the
-//! member is down. The kubelet deletes and creates the mirror pod before it acts on a changed manifest,
-//! and waits for each of those requests to time out. A restarted kubelet that has never reached an API
-//! server skips them. This module therefore restarts such a kubelet, which also makes it forget the old pod
-//! and the API server's crash-loop back-off.
+//! Since 1.33, kubeadm points the kubelet at its own node's API server, whose requests hang while the member
+//! is down. Before the kubelet acts on a changed manifest, it deletes and creates the mirror pod (the pod's
+//! copy in the API), and waits for each request to time out. A restarted kubelet that has never reached an
+//! API server skips them. This module therefore restarts such a kubelet, which also makes it forget the old
+//! pod and the API server's crash-loop back-off.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +32,7 @@ const API_SERVER: &str = "kube-apiserver";
 pub struct ControlPlane<'a> {
     pub machine: &'a Arc<dyn Machine>,
     pub node: &'a str,
+    /// The API server that runs on this node, and the one that its kubelet uses.
     pub servers: &'a ApiServers,
 }
 
@@ -158,6 +159,7 @@ pub fn container_labels<'a>(pod: &'a str, container: &'a str) -> [(&'a str, &'a 
     ]
 }
 
+/// Opens connections from the node instead of the workstation.
 struct MachineStreams(Arc<dyn Machine>);
 
 #[async_trait]

@@ -54,7 +54,10 @@ impl StaticPodNode {
         let Some(template) = manifests.current().or(manifests.newest_backup.as_ref()) else {
             return Ok(view);
         };
-        self.remember_initial_manifest(&template.text);
+        // The operation is planned from the first manifest that is read. `stop` refuses if it has changed.
+        if self.cache.borrow().initial_manifest.is_none() {
+            self.cache.borrow_mut().initial_manifest = Some(template.text.clone());
+        }
         view.settings = template.config().clone();
         view.forbidden_flags = flags_to_remove(template.config());
         view.obstacles.extend(edit_obstacle(template, &view.place));
@@ -113,14 +116,6 @@ impl StaticPodNode {
         Ok(inspection)
     }
 
-    /// Keeps the first manifest that was read, because the operation was planned from it.
-    fn remember_initial_manifest(&self, text: &str) {
-        let mut cache = self.cache.borrow_mut();
-        cache
-            .initial_manifest
-            .get_or_insert_with(|| text.to_owned());
-    }
-
     /// Reads etcd's version from its binary, or else from its log, or else from the image's tag.
     async fn version(&self, template: &Manifest) -> Option<Version> {
         if let Some(cached) = self.cache.borrow().version {
@@ -146,7 +141,7 @@ impl StaticPodNode {
     }
 }
 
-/// The state of the member according to its manifests and its pod.
+/// Returns the member's state and its description. An *active* manifest is one in the kubelet's directory.
 fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String) {
     let has_active_manifest = !manifests.active.is_empty();
     match pod.map(|pod| &pod.process) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Recognizes a member in a kubeadm static pod, and opens its node either directly (over ssh or
-//! locally) or through helper pods that the Kubernetes API creates.
+//! Recognizes a member in a kubeadm static pod. It opens the node of that member, the *target*, either
+//! directly (over ssh or locally) or through privileged helper pods that the Kubernetes API creates.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
@@ -90,10 +90,8 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     let advertised_urls = installation.config.get("initial-advertise-peer-urls")?;
     // A target that was already removed has no URLs to compare.
     let urls = &request.target.peer_urls;
-    let is_target = urls.is_empty()
-        || advertised_urls
-            .split(',')
-            .any(|advertised| urls.iter().any(|url| url == advertised.trim()));
+    let is_target_url = |advertised: &str| urls.iter().any(|url| url == advertised.trim());
+    let is_target = urls.is_empty() || advertised_urls.split(',').any(is_target_url);
     if installation.distribution != Some(Distribution::Kubeadm) || is_plain_container || !is_target
     {
         return None;
@@ -224,12 +222,9 @@ async fn open_through_api(
         connections: Connections::new(),
         target: api,
     };
-    Ok(StaticPodNode::new(
-        &node.name,
-        Box::new(runner),
-        Box::new(observer),
-        request.aside_dir,
-    ))
+    let (runner, observer) = (Box::new(runner), Box::new(observer));
+    let opened = StaticPodNode::new(&node.name, runner, observer, request.aside_dir);
+    Ok(opened)
 }
 
 /// Chooses the image of the helper pods: the user's, or else one that the node already has.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Implements [`PodObserver`] for a node that is reached over ssh or locally, without the Kubernetes
-//! API.
+//! Implements [`PodObserver`] without the Kubernetes API, for a node that is reached over ssh or locally.
 
 use std::sync::Arc;
 use std::time::Duration;

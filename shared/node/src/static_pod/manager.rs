@@ -43,8 +43,7 @@ impl MemberManager for StaticPodNode {
         self.display_name()
     }
 
-    /// Adopts the ID of an interrupted operation (a run), so that `release` removes its helper
-    /// pods.
+    /// Adopts the ID of an interrupted operation (a run), so that `release` removes its helper pods.
     fn set_run_id(&mut self, run: &str) {
         self.observer.set_run_id(run);
     }
@@ -193,7 +192,6 @@ impl MemberManager for StaticPodNode {
     async fn undo_join_settings(&self, _: &MemberDefinition, stamp: &str) -> Result<(), NodeError> {
         self.invalidate_data_cache();
         let (manifests, old) = (self.manifests().await?, names::backup_manifest_path(stamp));
-        self.invalidate_data_cache();
         if !manifests.backups.contains(&old) {
             return Ok(());
         }
@@ -262,16 +260,13 @@ impl MemberManager for StaticPodNode {
 
     async fn pod_image(&self) -> Result<Option<String>, NodeError> {
         let manifests = self.manifests().await?;
-        Ok(manifests
-            .template()
-            .and_then(|manifest| manifest.image().map(str::to_owned)))
+        let image = manifests.template().and_then(Manifest::image);
+        Ok(image.map(str::to_owned))
     }
 
     fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String> {
-        let restarts =
-            matches!(step, NodeStep::Stop) && self.cache.borrow().restarts_kubelet == Some(true);
         let mut commands = script::manual_commands(&self.node, step);
-        if restarts {
+        if matches!(step, NodeStep::Stop) && self.cache.borrow().restarts_kubelet == Some(true) {
             commands
                 .push("crictl ps -q --name '^kube-apiserver$' | xargs -r crictl stop".to_owned());
             commands.push("systemctl try-restart kubelet".to_owned());
@@ -285,9 +280,8 @@ impl MemberManager for StaticPodNode {
         let servers = match self.manifests().await {
             Ok(manifests) => manifests.api_servers,
             Err(error) => {
-                return Some(Err(format!(
-                    "cannot check whether node {node} is Ready: {error}"
-                )));
+                let why = format!("cannot check whether node {node} is Ready: {error}");
+                return Some(Err(why));
             }
         };
         // A node that only runs etcd has no API server and need not be part of the cluster.
@@ -296,9 +290,8 @@ impl MemberManager for StaticPodNode {
         let began = Instant::now();
         loop {
             let Err(reason) = self.observer.readiness(&servers, address).await else {
-                return Some(Ok(format!(
-                    "node {node} is Ready and its API server answers"
-                )));
+                let report = format!("node {node} is Ready and its API server answers");
+                return Some(Ok(report));
             };
             if stop.is_set() || began.elapsed() > READY_DEADLINE {
                 return Some(Err(format!(
@@ -398,13 +391,11 @@ impl StaticPodNode {
             let args = ["mkdir", names::BACKUP_DIR, "--", "rename", from, to];
             return self.runner.execute(&args).await;
         }
-        // A rename cannot cross mounts, so copy the file, verify the copy and delete the original.
-        // The kubelet ignores the temporary names, because they start with a dot.
+        // A helper pod mounts the two directories separately, and a rename cannot cross mounts. So copy,
+        // verify and delete instead. The kubelet ignores the temporary names, which start with a dot.
         let directory = from.rsplit_once('/').map_or("", |(directory, _)| directory);
-        let hidden_original = format!(
-            "{directory}/.kubectl-etcd-moved-{}",
-            jiff::Timestamp::now().as_millisecond()
-        );
+        let now = jiff::Timestamp::now().as_millisecond();
+        let hidden_original = format!("{directory}/.kubectl-etcd-moved-{now}");
         let lines = self.runner.query(&["stat", from]).await?;
         let Some(Outcome::Stat(stat)) = lines.first() else {
             return Err(self.unexpected(format!("cannot read the size of {from}")));

@@ -31,7 +31,7 @@ pub struct Manifests {
     pub backups: Vec<String>,
     /// The newest backup. It is read only if there is no other manifest.
     pub newest_backup: Option<Manifest>,
-    /// Whether a helper holds the database lock.
+    /// Whether a node helper has locked etcd's database. The request that lists the manifests asks this too.
     pub is_database_locked: bool,
     pub api_servers: ApiServers,
     pub obstacles: Vec<Obstacle>,
@@ -78,8 +78,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     let mut paths_to_read: Vec<String> = Vec::new();
     for line in &lines {
         match line {
-            // Only the kubelet's directory gets a `stat`. A helper pod's own mount of it is
-            // harmless.
+            // This `stat` is of the kubelet's directory. In a helper pod, that is always a mount point.
             Outcome::Stat(stat)
                 if stat.kind != Kind::Folder
                     || (stat.mount_point == Some(true) && !runner.has_separate_mounts()) =>
@@ -195,7 +194,7 @@ fn classify_files(manifests: &mut Manifests, member_label: &str, texts: Vec<(Str
     }
 }
 
-/// Keeps only the active manifests with the member's pod name or data directory.
+/// Drops the active manifests of any other etcd, which has a different pod name and data directory.
 fn retain_member_manifests(manifests: &mut Manifests) {
     let active = &mut manifests.active;
     // kubeadm's file comes first, because `false` sorts before `true`.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The state that all operations on a static pod share: the runner of the node helper, the pod's
-//! observer, and cached inspections.
+//! Defines [`StaticPodNode`], the member manager for a static pod, on which the other files of this directory
+//! build. Its `runner` executes the node helper for file operations, and its `observer` reports the pod's
+//! state. Both work either directly on the machine or through the Kubernetes API.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -30,7 +31,7 @@ pub(super) struct Cache {
     pub(super) version: Option<Version>,
     /// The manifest at the first inspection, on which the plan is based.
     pub(super) initial_manifest: Option<String>,
-    /// Whether the plan has to show a restart of the kubelet.
+    /// Whether stopping the member also restarts the kubelet, which the plan must tell the user.
     pub(super) restarts_kubelet: Option<bool>,
 }
 
@@ -82,9 +83,8 @@ impl StaticPodNode {
         &self,
         manifest: &Manifest,
     ) -> Result<HostPaths, NodeError> {
-        let host_paths = manifest
-            .host_paths()
-            .map_err(|error| self.unexpected(error))?;
+        let mapped = manifest.host_paths();
+        let host_paths = mapped.map_err(|error| self.unexpected(error))?;
         self.mount_paths(host_paths).await
     }
 

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Detects a dependency on the API server that stops with the target, the member to replace. If
-//! this tool or the node's kubelet uses that server, a replacement could neither finish nor roll
-//! back.
+//! Detects whether this tool or a kubelet depends on the API server next to the *target*, the member to
+//! replace. That server fails when the member stops, so a replacement could neither finish nor roll back.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -48,6 +47,7 @@ impl ApiServers {
             .is_some()
     }
 
+    /// Describes the node by its name and its API server's address, which is all that `is_node` compares.
     fn node_observation(&self, name: &str) -> NodeObservation {
         NodeObservation {
             name: name.to_owned(),
@@ -137,7 +137,7 @@ pub fn kubeconfig_server(kubeconfig: &str) -> Option<String> {
     cluster.cluster.as_ref()?.server.clone()
 }
 
-/// The obstacle to working through the API server at `server`, if there is one.
+/// Returns the reason why helper pods cannot be used. `tool_server` is the URL in the user's kubeconfig.
 ///
 /// The API server on the target's node stops responding when its etcd stops. Since 1.33, kubeadm points
 /// the kubelet at that server (feature gate `ControlPlaneKubeletLocalMode`). That kubelet then starts no

@@ -60,6 +60,7 @@ pub trait PodObserver {
 
 /// Observes the static pod through its mirror pod, the read-only copy that the kubelet creates in the API.
 pub struct MirrorPodObserver {
+    /// The connection to the Kubernetes API.
     pub target: Arc<KubeTarget>,
     pub namespace: String,
     pub name: String,
@@ -114,7 +115,7 @@ impl PodObserver for MirrorPodObserver {
         let name = format!("kube-apiserver-{}", self.node.name);
         let pod = with_retries(&self.target, "the API server pod", || pods.get(&name)).await;
         let status = pod.map_err(|error| error.to_string())?.status;
-        let mut conditions = status.iter().flat_map(|it| it.conditions.iter().flatten());
+        let mut conditions = status.unwrap_or_default().conditions.into_iter().flatten();
         if !conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True") {
             return Err(format!("pod {name} is not ready"));
         }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the helpers that hold the database lock on a node. A holder is either a pod or a plain process,
-//! and a resumed run finds both, whichever access method it uses.
+//! Finds and kills *lock holders*: node helpers that keep etcd's database locked during a repair. One may run
+//! in a pod or as a plain process, and a resumed repair finds both, whichever access method it uses.
 
 use kubernetes::helper_pod::PROGRAM;
 use machine::HELPER_NAME;

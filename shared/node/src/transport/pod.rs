@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Implements [`HelperRunner`] with privileged pods, for a node that is reached through the
-//! Kubernetes API.
+//! Implements [`HelperRunner`] through the Kubernetes API, with two privileged pods on the node. One serves
+//! requests. The other, the *lock holder*, keeps etcd's database locked even if this process dies.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -34,6 +34,7 @@ const POD_LIFETIME_SECONDS: u64 = 3600;
 
 /// Runs the helper in pods that are pinned to the node.
 pub struct PodRunner {
+    /// The connection to the Kubernetes API.
     pub target: Arc<KubeTarget>,
     pub description: String,
     pub node: String,
@@ -49,7 +50,7 @@ pub struct PodRunner {
     pub dirs_to_create: Vec<String>,
     /// The files of the node that are mounted read-only.
     pub files: Vec<String>,
-    /// Makes the pod's name unique to this process.
+    /// When this runner was created. It makes the pod's name unique to this process.
     pub created: Timestamp,
     /// Idle connections for reuse. All lead to the same pod, so their key is `()`.
     pub connections: Connections<()>,
@@ -218,7 +219,7 @@ fn pod_name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String
     format!("kubectl-etcd-{}-{hash:08x}", safe_name(run))
 }
 
-/// Adds the directories that are not already inside one in `all`.
+/// Adds each of `folders` that is not already inside a mounted directory.
 pub fn add_mount_dirs(mounted: &mut BTreeSet<String>, folders: &[String]) {
     for folder in folders {
         if !mounted.iter().any(|known| is_at_or_below(folder, known)) {

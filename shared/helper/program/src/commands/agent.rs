@@ -40,6 +40,7 @@ struct Process {
     pid: Pid,
     /// Its standard input and output (one socket), and its standard error.
     sockets: [Option<OwnedFd>; 2],
+    /// The number of bytes that wait at the start of this process's row of `INPUT`.
     pending_input: usize,
     /// The bytes of output that may be sent before the workstation acknowledges more.
     output_window: usize,

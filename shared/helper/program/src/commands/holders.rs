@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `holders PROGRAM… [--end]`: counts this node's processes whose command line is exactly `PROGRAM
-//! lock FILE`. With `--end`, kills them and waits until they have exited.
+//! `holders PROGRAM… [--end]`: counts the helpers on this node that hold etcd's database lock. Their command
+//! line is exactly `PROGRAM lock FILE`. With `--end`, kills them and waits until they have exited.
 
 use core::mem::MaybeUninit;
 
@@ -95,12 +95,8 @@ fn is_holder(proc_dir: &OwnedFd, pid: &[u8], args: Command) -> bool {
 pub fn command_line(proc_dir: &OwnedFd, pid: &[u8], chunk: &mut [u8]) -> Result<usize> {
     let mut path = Path::new(pid)?;
     path.push(b"cmdline")?;
-    let file = rustix::fs::openat(
-        proc_dir,
-        path.as_c_str(),
-        OFlags::RDONLY | OFlags::CLOEXEC,
-        Mode::empty(),
-    )?;
+    let flags = OFlags::RDONLY | OFlags::CLOEXEC;
+    let file = rustix::fs::openat(proc_dir, path.as_c_str(), flags, Mode::empty())?;
     files::read_at(&file, chunk, 0)
 }
 

@@ -45,11 +45,8 @@ fn copy_metadata(
     stat: &Stat,
     is_private: bool,
 ) -> Result<(), Errno> {
-    rustix::fs::fchown(
-        target,
-        Some(Uid::from_raw(stat.st_uid)),
-        Some(Gid::from_raw(stat.st_gid)),
-    )?;
+    let (user, group) = (Uid::from_raw(stat.st_uid), Gid::from_raw(stat.st_gid));
+    rustix::fs::fchown(target, Some(user), Some(group))?;
     copy_attributes(source, target, is_private)?;
     if is_private {
         let mode = match FileType::from_raw_mode(rustix::fs::fstat(target)?.st_mode) {
@@ -82,9 +79,8 @@ fn copy_attributes(source: &OwnedFd, target: &OwnedFd, only_label: bool) -> Resu
     };
     let mut rest = names.get(..length).unwrap_or_default();
     while let Ok(name) = CStr::from_bytes_until_nul(rest) {
-        rest = rest
-            .get(name.to_bytes_with_nul().len()..)
-            .unwrap_or_default();
+        // The names follow one another, each ending with a NUL.
+        rest = rest.get(name.count_bytes() + 1..).unwrap_or_default();
         if only_label && name != c"security.selinux" {
             continue;
         }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Tests the network path to a peer port. It only counts what the other kernel acknowledges, so the
-//! result depends neither on a certificate nor on how fast etcd is.
+//! Measures the round trip, packet loss and MTU on the way to another member's peer port. It only counts what
+//! the other kernel acknowledges, so the result depends neither on a certificate nor on etcd's speed.
 
 use core::ffi::CStr;
 use core::net::{IpAddr, SocketAddr};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The commands through which the workstation uses a node over ssh. They print raw bytes on
-//! stdout, and a failure as a JSON line on stderr.
+//! The commands behind the `Machine` trait for a remote node. They print raw bytes on stdout, and a failure
+//! as a JSON line on stderr. Each function receives its first argument and the whole command.
 
 use core::ffi::CStr;
 use core::mem::MaybeUninit;

@@ -16,29 +16,21 @@ pub fn run(args: Command) -> i32 {
     let Some(path) = args.get(1) else {
         return super::usage(b"read");
     };
-    let failed = |tried: &str, error: Errno| {
-        Line::new("read")
-            .text("path", path.to_bytes())
-            .fail(tried, error)
-    };
+    let line = Line::new("read").text("path", path.to_bytes());
     let file = match rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty()) {
         Ok(file) => file,
         Err(Errno::NOENT) if args.flag(c"--if-there") => {
-            return Line::new("read")
-                .text("path", path.to_bytes())
-                .flag("ok", true)
-                .number("bytes", 0)
-                .flag("absent", true)
-                .succeed();
+            let empty = line.flag("ok", true).number("bytes", 0);
+            return empty.flag("absent", true).succeed();
         }
-        Err(error) => return failed("open", error),
+        Err(error) => return line.fail("open", error),
     };
     let mut total = 0;
     let mut buffer = [0_u8; 1024];
     loop {
         let read = match rustix::io::retry_on_intr(|| rustix::io::read(&file, &mut buffer)) {
             Ok(read) => read,
-            Err(error) => return failed("read", error),
+            Err(error) => return line.fail("read", error),
         };
         let bytes = buffer.get(..read).unwrap_or_default();
         if bytes.is_empty() {
@@ -46,16 +38,14 @@ pub fn run(args: Command) -> i32 {
         }
         total += read;
         if total > MAX_BYTES {
-            return failed("read", Errno::FBIG);
+            return line.fail("read", Errno::FBIG);
         }
         Line::new("part")
             .text("path", path.to_bytes())
             .hex("hex", bytes)
             .print();
     }
-    Line::new("read")
-        .text("path", path.to_bytes())
-        .flag("ok", true)
+    line.flag("ok", true)
         .number("bytes", total as u64)
         .succeed()
 }

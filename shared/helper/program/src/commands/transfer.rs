@@ -27,17 +27,15 @@ pub fn append(path: &CStr, _: Command) -> Result<()> {
 pub fn data_end(path: &CStr, _: Command) -> Result<()> {
     let file = rustix::fs::open(path, OFlags::RDONLY | OFlags::NONBLOCK, Mode::empty())?;
     let mut end = rustix::fs::fstat(&file)?.st_size as u64;
-    let mut buffer = [0; 65536];
+    const BLOCK_BYTES: u64 = 65536;
+    let mut buffer = [0_u8; BLOCK_BYTES as usize];
     // Step back over blocks of zeros, comparing 16 bytes at a time for speed.
-    while end >= 65536
-        && files::read_at(&file, &mut buffer, end - 65536)? == buffer.len()
-        && buffer
-            .as_chunks()
-            .0
-            .iter()
-            .all(|word| u128::from_ne_bytes(*word) == 0)
+    let is_zero = |word: &[u8; 16]| u128::from_ne_bytes(*word) == 0;
+    while end >= BLOCK_BYTES
+        && files::read_at(&file, &mut buffer, end - BLOCK_BYTES)? == buffer.len()
+        && buffer.as_chunks::<16>().0.iter().all(is_zero)
     {
-        end -= 65536;
+        end -= BLOCK_BYTES;
     }
     files::print(&end.to_le_bytes())
 }

@@ -27,10 +27,7 @@ pub fn run(args: Command) -> i32 {
     let mut walk = Walk {
         totals_only: args.flag(c"--sum"),
         flat: args.flag(c"--flat"),
-        entries: 0,
-        size_bytes: 0,
-        disk_bytes: 0,
-        other_file_systems: 0,
+        ..Walk::default()
     };
     let walked = (|| {
         let mut path = Path::new(root.to_bytes())?;
@@ -54,6 +51,8 @@ pub fn run(args: Command) -> i32 {
     }
 }
 
+/// The options and the running totals of one `tree` command.
+#[derive(Default)]
 struct Walk {
     totals_only: bool,
     flat: bool,

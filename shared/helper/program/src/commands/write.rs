@@ -17,14 +17,10 @@ pub fn run(args: Command) -> i32 {
     let (Some(path), Some(source)) = (args.get(1), args.option(c"--from")) else {
         return super::usage(b"write");
     };
-    let mode = match args.option(c"--mode") {
-        None => None,
-        Some(text) => {
-            match files::parse_number(text, 8).and_then(|mode| u32::try_from(mode).ok()) {
-                Some(mode) => Some(mode),
-                None => return super::usage(b"write"),
-            }
-        }
+    let parse_octal = |text: &CStr| u32::try_from(files::parse_number(text, 8)?).ok();
+    let mode = match args.option(c"--mode").map(parse_octal) {
+        Some(None) => return super::usage(b"write"),
+        valid_or_absent => valid_or_absent.flatten(),
     };
     let like = args.option(c"--like").unwrap_or(path);
     let line = Line::new("write").text("path", path.to_bytes());
@@ -66,12 +62,9 @@ fn write(
     let finished = (|| {
         let bytes = files::copy_bytes(&from, &file).map_err(|error| ("write", error))?;
         if let Some(reference) = &reference {
-            rustix::fs::fchown(
-                &file,
-                Some(rustix::fs::Uid::from_raw(reference.st_uid)),
-                Some(rustix::fs::Gid::from_raw(reference.st_gid)),
-            )
-            .map_err(|error| ("chown", error))?;
+            let user = rustix::fs::Uid::from_raw(reference.st_uid);
+            let group = rustix::fs::Gid::from_raw(reference.st_gid);
+            rustix::fs::fchown(&file, Some(user), Some(group)).map_err(|error| ("chown", error))?;
         }
         let mode = mode.or_else(|| reference.as_ref().map(|stat| stat.st_mode & 0o7777));
         rustix::fs::fchmod(&file, Mode::from_raw_mode(mode.unwrap_or(0o600)))

@@ -196,6 +196,7 @@ impl DockerRunner<'_> {
         args: &[&str],
         lifetime: Lifetime,
     ) -> Result<String, NodeError> {
+        // An agent is attached to this process's connection. The lock holder is not, and reports in its log.
         let is_attached = lifetime == Lifetime::UntilDisconnected;
         let request = json!({
             "Image": &self.image,
