@@ -24,7 +24,7 @@ pub async fn recover_interrupted_run(
 ) -> Result<bool, ShownError> {
     let leftover_containers = leftovers(engine, name).await?;
     // The old container is listed first if it is left, so the first leftover decides what to do.
-    let Some(first) = leftover_containers.first() else {
+    let Some(main_leftover) = leftover_containers.first() else {
         return Ok(false);
     };
     let mut keeps_new_container = false;
@@ -32,7 +32,7 @@ pub async fn recover_interrupted_run(
         let (_, machine_id) = leftover.stamp_and_machine();
         machine_id != container_lock::local_machine_id()
     });
-    let (started_at, _) = first.stamp_and_machine();
+    let (started_at, _) = main_leftover.stamp_and_machine();
     if is_remote {
         require_take_over(name, started_at, cli)?;
     }
@@ -41,7 +41,7 @@ pub async fn recover_interrupted_run(
         "an earlier run for \"{name}\", started at {started_at}{machine_suffix}, did not finish"
     );
     let mut question = is_remote.then_some("Has the run on the other machine stopped?");
-    match first {
+    match main_leftover {
         Leftover::UnstartedNew(_) => {
             // If the original is gone, only this container still holds its volumes and must stay.
             refuse_last_copy(engine, name, &leftover_containers).await?;

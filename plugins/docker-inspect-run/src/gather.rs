@@ -53,11 +53,11 @@ pub async fn diff_target(
     if let Some(file) = cli.input.file.as_deref().filter(|file| !is_stdin(file)) {
         let source_id = source.container.get("Id");
         let all = from_file(file, &cli.input)?;
-        let found = all
+        let saved = all
             .into_iter()
             .find(|other| other.container.get("Id") != source_id && other.is_named(name));
-        if let Some(found) = found {
-            return Ok(found);
+        if let Some(saved) = saved {
+            return Ok(saved);
         }
     }
     Ok(InspectSource::fetch(&engine(&cli.engine)?, name).await?)
@@ -67,7 +67,7 @@ pub async fn diff_target(
 /// missing, or if `--image-file` holds the image of none of these containers.
 fn read_saved(input: &Input) -> Result<Vec<InspectSource>, ShownError> {
     let file = input.file.as_deref().unwrap_or(Path::new("-"));
-    let origin = origin(file);
+    let input_name = input_name(file);
     let mut sources = from_file(file, input)?;
     let names: Vec<&String> = input
         .containers
@@ -77,7 +77,7 @@ fn read_saved(input: &Input) -> Result<Vec<InspectSource>, ShownError> {
     for name in &names {
         if !sources.iter().any(|candidate| candidate.is_named(name)) {
             return Err(ShownError::unknown(format!(
-                "{origin} has no container \"{name}\""
+                "{input_name} has no container \"{name}\""
             )));
         }
     }
@@ -98,11 +98,11 @@ fn read_saved(input: &Input) -> Result<Vec<InspectSource>, ShownError> {
 /// Reads a file's containers, with the images in it and in `--image-file`.
 fn from_file(file: &Path, input: &Input) -> Result<Vec<InspectSource>, ShownError> {
     let images = match &input.image_file {
-        Some(file) => parse_images(&read_limited(file)?, &origin(file))?,
+        Some(file) => parse_images(&read_limited(file)?, &input_name(file))?,
         None => Vec::new(),
     };
     let bytes = read_limited(file)?;
-    Ok(parse_containers(&bytes, &origin(file), &images)?)
+    Ok(parse_containers(&bytes, &input_name(file), &images)?)
 }
 
 fn is_stdin(file: &Path) -> bool {
@@ -110,7 +110,7 @@ fn is_stdin(file: &Path) -> bool {
 }
 
 /// Names the input in messages: `stdin` or the quoted path.
-fn origin(file: &Path) -> String {
+fn input_name(file: &Path) -> String {
     if is_stdin(file) {
         "stdin".to_owned()
     } else {
@@ -130,7 +130,7 @@ fn read_limited(file: &Path) -> Result<Vec<u8>, ShownError> {
         (result, Kind::Usage)
     };
     result.map_err(|error| {
-        ShownError::new(kind, format!("cannot read {}", origin(file))).caused_by(error)
+        ShownError::new(kind, format!("cannot read {}", input_name(file))).caused_by(error)
     })?;
     Ok(bytes)
 }

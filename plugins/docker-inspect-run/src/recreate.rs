@@ -50,7 +50,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         return Ok(());
     }
     let inspected = engine.inspect_named(&name).await?;
-    let source = InspectSource::fetch(&engine, text(&inspected, "Id")).await?;
+    let source = InspectSource::fetch(&engine, string_field(&inspected, "Id")).await?;
     // An owner is a tool that manages the container: Swarm, Kubernetes, Compose or systemd.
     if let Some(warning) = check_owner(&source.container, cli.act.remove_old)? {
         printer.warning(&visible(&warning));
@@ -87,7 +87,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     Ok(())
 }
 
-fn text<'a>(object: &'a Value, key: &str) -> &'a str {
+fn string_field<'a>(object: &'a Value, key: &str) -> &'a str {
     object.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
@@ -95,7 +95,7 @@ fn text<'a>(object: &'a Value, key: &str) -> &'a str {
 /// (podman `compat/info.go`), so its address is used instead.
 fn engine_identity(info: &Value, host: &str) -> String {
     let is_podman = info.get("BuildahVersion").is_some();
-    match text(info, "ID") {
+    match string_field(info, "ID") {
         id if !id.is_empty() && !is_podman => id.to_owned(),
         _ => host.to_owned(),
     }

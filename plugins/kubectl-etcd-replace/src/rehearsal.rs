@@ -52,8 +52,8 @@ pub async fn run_and_clean_up(
         () = shutdown_signal() => None,
     };
     let code = match &ending {
-        Some(Ok(Ending::Finished(_))) => exit::DONE,
-        Some(Ok(Ending::Exited(code))) => *code,
+        Some(Ok(Ending::Replaced(_))) => exit::DONE,
+        Some(Ok(Ending::Printed(code))) => *code,
         Some(Err(error)) => exit::of_error(error.kind()),
         None => exit::STOPPED,
     };
@@ -77,7 +77,7 @@ pub async fn run_and_clean_up(
         }
     }
     match ending {
-        Some(Ok(Ending::Finished(mut report))) => {
+        Some(Ok(Ending::Replaced(mut report))) => {
             report.kept = setup.keep;
             show::print_rehearsal(printer, setup.output, &report)?;
             Ok(code)
@@ -88,9 +88,9 @@ pub async fn run_and_clean_up(
 }
 
 enum Ending {
-    Finished(Box<Report>),
+    Replaced(Box<Report>),
     /// The exit code of a rehearsal that has already printed its result.
-    Exited(u8),
+    Printed(u8),
 }
 
 /// Creates and corrupts the cluster, then replaces a member or, with `--lost-quorum`, recovers it.
@@ -108,16 +108,16 @@ async fn rehearse(
     if lost_quorum {
         return Box::pin(recover(setup, &rehearsal))
             .await
-            .map(Ending::Exited);
+            .map(Ending::Printed);
     }
     let began = Instant::now();
     let mut replacement =
         Replacement::open(rehearsal.environment(printer), &rehearsal.target_member()).await?;
     Ok(match run_operation(setup, &mut replacement).await {
-        Ok(_) => Ending::Finished(Box::new(
+        Ok(_) => Ending::Replaced(Box::new(
             rehearsal.report(&replacement.context.run(), began.elapsed())?,
         )),
-        Err(code) => Ending::Exited(code),
+        Err(code) => Ending::Printed(code),
     })
 }
 

@@ -38,9 +38,9 @@ pub fn print_rehearsal(
             step.seconds
         ));
     }
-    if let Some(real) = &report.stands_for {
+    if let Some(real_member) = &report.stands_for {
         text.push_str(&format!(
-            "  to plan the real replacement: `kubectl etcd-replace plan {real}`\n"
+            "  to plan the real replacement: `kubectl etcd-replace plan {real_member}`\n"
         ));
     }
     printer.text(text.trim_end());

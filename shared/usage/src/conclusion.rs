@@ -258,10 +258,10 @@ impl Report {
         };
         let command = "kubectl etcd-health";
         // If one object has most of the history, subtract it, so that its rewrites rank first.
-        let largest = most_history.first().and_then(|it| it.history_bytes);
-        let largest = largest.filter(|it| *it > history / 2);
+        let dominant_bytes = most_history.first().and_then(|it| it.history_bytes);
+        let dominant_bytes = dominant_bytes.filter(|it| *it > history / 2);
         Some((
-            history - largest.unwrap_or(0),
+            history - dominant_bytes.unwrap_or(0),
             conclusion(Cause::NoCompaction, &text, Some(command.to_owned())),
         ))
     }

@@ -53,14 +53,14 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let page_bytes = u64::from(meta.page_size);
     // bbolt extends the file in advance, but only the pages below this mark count towards the quota.
     let file_bytes = meta.high_water.saturating_mul(page_bytes).min(file.len());
-    let mut walk = TreeWalker {
-        window: ReadAheadBuffer::new(&file),
+    let mut walker = TreeWalker {
+        reader: ReadAheadBuffer::new(&file),
         page_bytes,
         // The two meta pages have been read.
         unread_bytes: file_bytes.saturating_sub(2 * page_bytes),
     };
     let mut buckets = Vec::new();
-    walk.visit_page(meta.root.root, 0, &mut |name, value, offset| {
+    walker.visit_page(meta.root.root, 0, &mut |name, value, offset| {
         buckets.push((name.to_vec(), value.to_vec(), offset));
         Some(())
     })?;
@@ -68,19 +68,20 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
         return Err(io::Error::other("it has no bucket named key"));
     }
     let mut tally = Tally::default();
-    let (mut newest, mut compacted) = (Revision::first_of(0), 0);
+    let (mut last_revision, mut compacted) = (Revision::first_of(0), 0);
     let keys = revisions::group_by_key(&mut |keys| {
         for (name, bucket, offset) in &buckets {
-            walk.visit_bucket(bucket, *offset, &mut |key, value, offset| {
+            walker.visit_bucket(bucket, *offset, &mut |key, value, offset| {
                 if name == b"key" {
                     // A revision that is out of order counts as damage.
-                    newest = Revision::parse(key).filter(|revision| *revision > newest)?;
+                    last_revision =
+                        Revision::parse(key).filter(|revision| *revision > last_revision)?;
                     let pair = KeyValue::parse(value, value.len() as u64)?;
                     // `etcdutl snapshot restore --bump-revision` writes a record without a key.
                     if !pair.key.is_empty() {
                         tally.roots.learn(pair.key, pair.value);
                         let record = offset..offset + value.len() as u64;
-                        keys.add(&pair, newest.is_tombstone, record);
+                        keys.add(&pair, last_revision.is_tombstone, record);
                     }
                 } else if name == b"meta" && key == b"finishedCompactRev" {
                     compacted = Revision::parse_main(value)?;
@@ -92,7 +93,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     })?;
     for key in &keys.list {
         let decode = || metadata_at(&file, &key.record).unwrap_or_default();
-        tally.add_lazily(&keys.names[key.name.clone()], key.stored, &decode);
+        tally.add_lazily(&keys.names[key.name.clone()], key.usage, &decode);
     }
     if file.has_changed()? {
         report
@@ -101,8 +102,8 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     }
     Ok(tally.finish(Report {
         file_bytes: Some(file_bytes),
-        free_bytes: Some(walk.unread_bytes),
-        revision: Some(newest.main.max(compacted)),
+        free_bytes: Some(walker.unread_bytes),
+        revision: Some(last_revision.main.max(compacted)),
         compact_revision: Some(compacted),
         ..report
     }))
@@ -122,7 +123,7 @@ type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8], u64) -> Option<()>;
 
 /// Walks the B+trees of a bbolt file.
 struct TreeWalker<'a> {
-    window: ReadAheadBuffer<'a>,
+    reader: ReadAheadBuffer<'a>,
     page_bytes: u64,
     /// The bytes not yet visited. Reading more would mean a cycle, and what remains at the end is free space.
     unread_bytes: u64,
@@ -147,7 +148,7 @@ impl TreeWalker<'_> {
     /// Visits the records below `page`, which lies `depth` levels under the bucket's root.
     fn visit_page(&mut self, page: u64, depth: usize, visit: Visit<'_>) -> io::Result<()> {
         let offset = page.saturating_mul(self.page_bytes);
-        let header = PageHeader::parse(self.window.read(offset, self.page_bytes as usize)?);
+        let header = PageHeader::parse(self.reader.read(offset, self.page_bytes as usize)?);
         let header = header
             .filter(|it| it.id == page && depth < MAX_DEPTH)
             .ok_or_else(|| damaged_page_error(page))?;
@@ -156,7 +157,7 @@ impl TreeWalker<'_> {
             return Err(damaged_page_error(page));
         }
         self.unread_bytes -= bytes;
-        let node = self.window.read(offset, bytes as usize)?;
+        let node = self.reader.read(offset, bytes as usize)?;
         if header.kind() != PageKind::Branch {
             return visit_leaf(node, offset, visit).ok_or_else(|| damaged_page_error(page));
         }

@@ -78,20 +78,20 @@ impl Pager {
             .is_some()
     }
 
-    /// Plans the next request. `keys` are the returned keys with their sizes, and `in_range` counts
+    /// Plans the next request. `keys` are the returned keys with their sizes, and `keys_in_range` counts
     /// all keys of the requested range. `resource` is the last key's Kubernetes resource prefix.
-    pub fn advance(&mut self, keys: &[(&[u8], u64)], in_range: u64, resource: &[u8]) {
+    pub fn advance(&mut self, keys: &[(&[u8], u64)], keys_in_range: u64, resource: &[u8]) {
         let Some(page) = self.next.take() else { return };
         let count = keys.len() as u64;
         if page.end.is_none() {
-            self.keys_left = in_range;
+            self.keys_left = keys_in_range;
         }
         self.keys_left = self.keys_left.saturating_sub(count);
         self.page_first_keys.extend(
             keys.first()
                 .map(|(key, _)| crate::keys::truncate_key(key).to_vec()),
         );
-        let last_key_if_more = keys.last().filter(|_| in_range > count);
+        let last_key_if_more = keys.last().filter(|_| keys_in_range > count);
         let (start, mut end) = match (last_key_if_more, page.end) {
             // The range has more keys. Appending a zero byte gives the first possible key after `last`.
             (Some((last, _)), end) => {
@@ -101,7 +101,7 @@ impl Pager {
                 // quarter.
                 let (recent_key, _) = keys[keys.len().saturating_sub(1) * 3 / 4];
                 let nearer_end =
-                    extrapolate_end(recent_key, &start, 16).filter(|_| in_range > FEW_KEYS);
+                    extrapolate_end(recent_key, &start, 16).filter(|_| keys_in_range > FEW_KEYS);
                 (start, end.into_iter().chain(nearer_end).min())
             }
             // The range is exhausted, so continue at its end with a wider one.

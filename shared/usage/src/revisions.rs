@@ -26,17 +26,17 @@ pub(crate) struct Key {
     pub name: Range<usize>,
     /// The position in the file of the newest record that has a value.
     pub record: Range<u64>,
-    pub stored: KeyUsage,
+    pub usage: KeyUsage,
 }
 
 impl Keys {
-    fn push(&mut self, name: &[u8], record: Range<u64>, stored: KeyUsage) -> usize {
+    fn push(&mut self, name: &[u8], record: Range<u64>, usage: KeyUsage) -> usize {
         let start = self.names.len();
         self.names.extend_from_slice(name);
         self.list.push(Key {
             name: start..self.names.len(),
             record,
-            stored,
+            usage,
         });
         self.list.len() - 1
     }
@@ -53,7 +53,7 @@ impl RevisionSender {
     /// Revisions must be added in ascending order.
     pub fn add(&mut self, pair: &KeyValue<'_>, is_deletion: bool, record: Range<u64>) {
         let bytes = pair.key.len() as u64 + pair.value_bytes;
-        let stored = match is_deletion {
+        let usage = match is_deletion {
             true => KeyUsage {
                 current_bytes: 0,
                 history_bytes: bytes,
@@ -64,7 +64,7 @@ impl RevisionSender {
                 ..KeyUsage::default()
             },
         };
-        self.batch.push(pair.key, record, stored);
+        self.batch.push(pair.key, record, usage);
         if self.batch.names.len() >= BATCH_BYTES {
             self.flush();
         }
@@ -103,13 +103,13 @@ fn group(batches: impl Iterator<Item = Keys>) -> Keys {
             let index = *by_digest
                 .entry(value_digest(name))
                 .or_insert_with(|| keys.push(truncate_key(name), 0..0, KeyUsage::default()));
-            let Key { stored, record, .. } = &mut keys.list[index];
+            let Key { usage, record, .. } = &mut keys.list[index];
             // The new revision turns the key's current value, if it has one, into history.
-            stored.old_revisions +=
-                u64::from(stored.current_bytes > 0) + revision.stored.old_revisions;
-            stored.history_bytes += stored.current_bytes + revision.stored.history_bytes;
-            stored.current_bytes = revision.stored.current_bytes;
-            if stored.current_bytes > 0 {
+            usage.old_revisions +=
+                u64::from(usage.current_bytes > 0) + revision.usage.old_revisions;
+            usage.history_bytes += usage.current_bytes + revision.usage.history_bytes;
+            usage.current_bytes = revision.usage.current_bytes;
+            if usage.current_bytes > 0 {
                 *record = revision.record;
             }
         }

@@ -6,8 +6,8 @@ use base::terminal::printable;
 use cli::output::Style;
 
 const GAP: &str = "  ";
-const MAX_COLUMNS: usize = 200;
-const MIN_NAME_COLUMNS: usize = 10;
+const MAX_CELL_WIDTH: usize = 200;
+const MIN_NAME_WIDTH: usize = 10;
 /// The symbols for current, history, other and free bytes. They differ, so that a bar can be read
 /// without colour.
 pub(crate) const BAR_SYMBOLS: [(&str, Style); 4] = [
@@ -57,7 +57,7 @@ pub(crate) fn table(
         match (kind, cell_widths.max()) {
             (_, None | Some(0)) => 0,
             (Column::Bar(width), _) => *width,
-            (_, Some(widest)) => widest.clamp(title.len(), MAX_COLUMNS),
+            (_, Some(widest)) => widest.clamp(title.len(), MAX_CELL_WIDTH),
         }
     }));
     let total_width = |widths: &[usize]| {
@@ -67,7 +67,7 @@ pub(crate) fn table(
     // Narrow the widest name until the table fits. `total_width` also counts a gap after the last column.
     while width.is_some_and(|width| total_width(&widths) > width + GAP.len()) {
         let names = (0..columns.len())
-            .filter(|index| columns[*index].1 == Column::Name && widths[*index] > MIN_NAME_COLUMNS);
+            .filter(|index| columns[*index].1 == Column::Name && widths[*index] > MIN_NAME_WIDTH);
         let Some(widest) = names.max_by_key(|index| widths[*index]) else {
             break;
         };

@@ -87,9 +87,9 @@ struct Ranking(Vec<(u64, Object)>);
 
 impl Tally {
     /// Counts a key once.
-    pub fn add(&mut self, key: &[u8], value: &[u8], stored: KeyUsage) {
+    pub fn add(&mut self, key: &[u8], value: &[u8], key_usage: KeyUsage) {
         self.roots.learn(key, value);
-        self.add_lazily(key, stored, &|| Metadata::from_stored_value(value));
+        self.add_lazily(key, key_usage, &|| Metadata::from_stored_value(value));
     }
 
     /// Like [`Self::add`], for a value that is not in memory. Calls `decode` only for a sample of
@@ -97,14 +97,14 @@ impl Tally {
     pub(crate) fn add_lazily(
         &mut self,
         key: &[u8],
-        stored: KeyUsage,
+        key_usage: KeyUsage,
         decode: &dyn Fn() -> Metadata,
     ) {
         let parts = self.roots.split_key(key);
         let metadata = LazyCell::new(decode);
         let mut is_encrypted = false;
         self.update_sums(&parts, &mut |sums| {
-            if let Some(weight) = sums.add(stored) {
+            if let Some(weight) = sums.add(key_usage) {
                 // A generated name such as `backup-x7k2p` votes for `backup-`.
                 let end = parts.name.iter().rposition(|byte| *byte == b'-');
                 let prefix = end.map(|end| lossy_string(&parts.name[..=end]));
@@ -117,17 +117,17 @@ impl Tally {
         });
         self.has_encrypted |= is_encrypted;
         let object = || Object {
-            current_bytes: Some(stored.current_bytes),
-            history_bytes: Some(stored.history_bytes),
-            old_revisions: Some(stored.old_revisions),
+            current_bytes: Some(key_usage.current_bytes),
+            history_bytes: Some(key_usage.history_bytes),
+            old_revisions: Some(key_usage.old_revisions),
             writer: metadata.writer.clone(),
             ..parts.object()
         };
-        self.largest.offer(stored.current_bytes, &object);
-        self.most_history.offer(stored.history_bytes, &object);
+        self.largest.offer(key_usage.current_bytes, &object);
+        self.most_history.offer(key_usage.history_bytes, &object);
         // These keys are rewritten at a fixed rate, so their old revisions show the history's age.
         if parts.prefix.ends_with(b"/masterleases/") {
-            let seconds = stored.old_revisions * MASTER_LEASE_SECONDS;
+            let seconds = key_usage.old_revisions * MASTER_LEASE_SECONDS;
             self.history_seconds = self.history_seconds.max(Some(seconds));
         }
     }
@@ -161,8 +161,8 @@ impl Tally {
         }
     }
 
-    /// Applies `change` to the sums of a key's resource and of its namespace.
-    fn update_sums(&mut self, parts: &KeyParts<'_>, change: &mut dyn FnMut(&mut Sums)) {
+    /// Applies `update` to the sums of a key's resource and of its namespace.
+    fn update_sums(&mut self, parts: &KeyParts<'_>, update: &mut dyn FnMut(&mut Sums)) {
         let existing_index = self.index.get(parts.prefix).copied();
         let is_over_limit = existing_index.is_none() && self.resources.len() >= MAX_RESOURCES;
         let index = existing_index.unwrap_or_else(|| {
@@ -177,16 +177,16 @@ impl Tally {
             })
         });
         let resource = &mut self.resources[index];
-        change(&mut resource.total);
+        update(&mut resource.total);
         let namespace = parts.namespace.strip_suffix(b"/");
         let Some(namespace) = namespace.filter(|_| !is_over_limit) else {
             return;
         };
         if let Some(sums) = resource.namespaces.get_mut(namespace) {
-            change(sums);
+            update(sums);
         } else if self.namespace_count < MAX_NAMESPACES {
             self.namespace_count += 1;
-            change(resource.namespaces.entry(namespace.to_vec()).or_default());
+            update(resource.namespaces.entry(namespace.to_vec()).or_default());
         }
     }
 
@@ -267,11 +267,11 @@ impl ResourceSums {
 impl Sums {
     /// Counts a key. If its value should be decoded, returns its weight in each `MajorityVote`: the
     /// bytes since the last decoded key. That happens when they reach a sixteenth of the total.
-    fn add(&mut self, stored: KeyUsage) -> Option<u64> {
-        self.objects += u64::from(stored.current_bytes > 0);
-        self.current_bytes += stored.current_bytes;
-        self.history_bytes += stored.history_bytes;
-        self.undecoded_bytes += stored.current_bytes + stored.history_bytes;
+    fn add(&mut self, key_usage: KeyUsage) -> Option<u64> {
+        self.objects += u64::from(key_usage.current_bytes > 0);
+        self.current_bytes += key_usage.current_bytes;
+        self.history_bytes += key_usage.history_bytes;
+        self.undecoded_bytes += key_usage.current_bytes + key_usage.history_bytes;
         let is_due = self.undecoded_bytes >= (self.current_bytes + self.history_bytes) / 16;
         is_due.then(|| std::mem::take(&mut self.undecoded_bytes))
     }

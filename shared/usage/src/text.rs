@@ -259,11 +259,11 @@ fn resource_rows(resource: &Resource) -> Vec<(String, KeyGroupUsage)> {
     };
     let (mut rows, mut rest) = (Vec::new(), total.clone());
     for group in &all[..shown_count] {
-        let minus = |all: Option<u64>, part: Option<u64>| Some(all? - part?);
+        let subtract = |all: Option<u64>, part: Option<u64>| Some(all? - part?);
         rest = KeyGroupUsage {
             objects: rest.objects - group.objects,
-            current_bytes: minus(rest.current_bytes, group.current_bytes),
-            history_bytes: minus(rest.history_bytes, group.history_bytes),
+            current_bytes: subtract(rest.current_bytes, group.current_bytes),
+            history_bytes: subtract(rest.history_bytes, group.history_bytes),
             ..KeyGroupUsage::default()
         };
         rows.push(match resource.is_kubernetes {

@@ -164,10 +164,10 @@ fn select_contexts(
 /// `eu:prod` map to the same settings file. Using it for both could report the health of one
 /// cluster under the name of the other.
 fn ambiguous_settings(all_contexts: &BTreeSet<String>) -> BTreeMap<&String, ShownError> {
-    let (mut owners, mut errors) = (BTreeMap::new(), BTreeMap::new());
+    let (mut context_by_path, mut errors) = (BTreeMap::new(), BTreeMap::new());
     for name in all_contexts {
         if let Some(path) = ContextFile::path(name).filter(|path| path.exists())
-            && let Some(other) = owners.insert(path.clone(), name)
+            && let Some(other) = context_by_path.insert(path.clone(), name)
         {
             let error = ShownError::usage(format!(
                 "the contexts {other:?} and {name:?} share the settings file {path:?}"

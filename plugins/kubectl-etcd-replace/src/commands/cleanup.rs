@@ -146,7 +146,7 @@ fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, 
 fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
     let name = &replacement.state.target.name;
     let health = replacement.state.target_health();
-    let healthy = health.is_some_and(|health| health.is_healthy());
+    let is_healthy = health.is_some_and(|health| health.is_healthy());
     let view = ClusterView::new(&replacement.state.observation);
     let runs = load_runs(&replacement.context.options.runs_dir).unwrap_or_default();
     let latest_run = runs
@@ -155,7 +155,7 @@ fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
     let is_removed = latest_run.is_some_and(|run| run.outcome == Some(Outcome::Removed))
         && replacement.state.entry().is_none()
         && view.quorum.healthy_voters == view.quorum.voters;
-    (!healthy && !is_removed).then(|| {
+    (!is_healthy && !is_removed).then(|| {
         Refusal::new(
             RefusalId::NotHealthy,
             format!("member \"{name}\" is not healthy: its old data may still be needed"),

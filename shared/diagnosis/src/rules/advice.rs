@@ -126,9 +126,12 @@ impl<'a> ClusterView<'a> {
                 }
                 (text, vec![command])
             }
-            Some(Err(it)) if it.id == RefusalId::NotOursToChange => (
-                format!("Only if the machine is permanently gone: {}", it.remedy),
-                it.commands,
+            Some(Err(blocker)) if blocker.id == RefusalId::NotOursToChange => (
+                format!(
+                    "Only if the machine is permanently gone: {}",
+                    blocker.remedy
+                ),
+                blocker.commands,
             ),
             _ => return finding,
         };

@@ -7,7 +7,7 @@ use crate::model::{
     Severity, Subject, Verdict,
 };
 
-use super::explain::merge_by_cause;
+use super::merge::merge_by_cause;
 use super::skipped::skipped_checks;
 use super::summary::summary;
 use super::{ClusterView, FAMILIES, member_health, outage};
@@ -98,6 +98,6 @@ fn add_caveats(remedy: &mut Remedy, observation: &Observation) {
     if remedy.all_commands().any(|it| it.contains("etcdctl ")) {
         remedy.text.extend(observation.procedures().etcdctl_note());
     }
-    let line = crate::evidence::caveat(&remedy.text, remedy.all_commands());
-    remedy.text.extend(line);
+    let untested_warning = crate::evidence::caveat(&remedy.text, remedy.all_commands());
+    remedy.text.extend(untested_warning);
 }

@@ -65,11 +65,11 @@ fn past_tense_text(id: &str) -> Option<&'static str> {
 pub(super) fn from_log(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
-    found: &LogFinding,
+    log_finding: &LogFinding,
 ) -> Option<Finding> {
-    let what = past_tense_text(&found.id)?;
-    let is_old = age_seconds(view, member, found) > Some(CURRENT_LINE_SECONDS);
-    let is_current = match found.id.as_str() {
+    let symptom = past_tense_text(&log_finding.id)?;
+    let is_old = age_seconds(view, member, log_finding) > Some(CURRENT_LINE_SECONDS);
+    let is_current = match log_finding.id.as_str() {
         // Measured syncs supersede the line. Without any, a recent line or a slow member counts.
         "slow-fsync" => {
             Latency::from_member(member).is_none_or(|latency| latency.fsync.is_none())
@@ -79,15 +79,16 @@ pub(super) fn from_log(
         // The other signatures name no cause. If they continue, a measurement reports the slowness.
         _ => false,
     };
-    let when = found
+    let when = log_finding
         .last
         .time
         .map(|time| format!(", most recently at {}", human_time(time)));
-    let cause = format!("{what}{}", when.unwrap_or_default());
-    let mut finding = SLOW_EARLIER
-        .finding(member.subject(), cause)
-        .with_evidence(member.log()?.evidence_source(found), &found.last.text);
-    finding.echoes.push(found.into());
+    let cause = format!("{symptom}{}", when.unwrap_or_default());
+    let mut finding = SLOW_EARLIER.finding(member.subject(), cause).with_evidence(
+        member.log()?.evidence_source(log_finding),
+        &log_finding.last.text,
+    );
+    finding.echoes.push(log_finding.into());
     (!is_current).then_some(finding)
 }
 
@@ -133,10 +134,14 @@ pub(super) fn check_each_period(
 
 /// Restates a finding as `slow-earlier`. `None` for info, or without a past-tense text or times.
 fn as_past_finding(finding: &Finding, period: &Metrics) -> Option<Finding> {
-    let what =
+    let symptom =
         past_tense_text(finding.id.as_str()).filter(|_| finding.severity > Severity::Info)?;
     let (from, to) = (period.before.as_ref()?.taken_at?, period.now.taken_at?);
-    let cause = format!("{what} between {} and {}", human_time(from), human_time(to));
+    let cause = format!(
+        "{symptom} between {} and {}",
+        human_time(from),
+        human_time(to)
+    );
     let evidence = finding.evidence.iter().map(|it| Evidence {
         text: it.text.replace("over the last", "in"),
         ..it.clone()

@@ -119,7 +119,7 @@ const FEWEST_OBSERVATIONS: f64 = 10.0;
 pub(super) fn p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> {
     buckets(metrics, name)
         .into_iter()
-        .filter_map(|(labels, buckets)| Some((labels, interpolate(buckets, 0.99)?)))
+        .filter_map(|(labels, buckets)| Some((labels, estimate_quantile(buckets, 0.99)?)))
         .collect()
 }
 
@@ -161,7 +161,7 @@ const STALL_SECONDS: f64 = 1.0;
 
 /// Estimates a quantile from cumulative `(upper bound, count)` buckets. In a small sample, the
 /// longest observation is ignored unless it is a stall.
-fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
+fn estimate_quantile(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
     buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
     let &(_, total) = buckets.last()?;
     if total <= FEWEST_OBSERVATIONS {
@@ -219,9 +219,9 @@ mod tests {
         ] {
             let all = fast + slow;
             let buckets = vec![(0.01, fast), (slow_bound, all), (f64::INFINITY, all)];
-            let value = interpolate(buckets, 0.99).unwrap();
+            let value = estimate_quantile(buckets, 0.99).unwrap();
             assert_eq!(value > 0.01, is_slow, "{fast} {slow} {slow_bound}: {value}");
         }
-        assert_eq!(interpolate(vec![(0.01, 10.0)], 0.99), None);
+        assert_eq!(estimate_quantile(vec![(0.01, 10.0)], 0.99), None);
     }
 }

@@ -88,11 +88,11 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
     let mut precautions = Vec::new();
     for member in &view.members {
         let subject = member.subject();
-        let is_own_storage_fault = |it: &Finding| it.subject == subject && is_storage_fault(it);
+        let is_member_fault = |it: &Finding| it.subject == subject && is_storage_fault(it);
         // A member whose data directory was not read may also be empty, so it gets a warning.
         let Some(precaution) = view.repair_precaution(member) else {
-            if findings.iter().any(is_own_storage_fault) {
-                let needs_warning = |it: &Finding| it.id == LOST.id || is_own_storage_fault(it);
+            if findings.iter().any(is_member_fault) {
+                let needs_warning = |it: &Finding| it.id == LOST.id || is_member_fault(it);
                 for finding in findings.iter_mut().filter(|it| needs_warning(it)) {
                     finding.remedy.text.extend(view.unread_data_warning(member));
                 }
@@ -293,8 +293,8 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
             continue;
         };
         // This finding only collects the evidence and commands, so its rule and cause do not matter.
-        let blank = LOST.finding(subject, "");
-        let repair = advise_ownership(view, member, blank, &storage.data_dir, ownership);
+        let placeholder = LOST.finding(subject, "");
+        let repair = advise_ownership(view, member, placeholder, &storage.data_dir, ownership);
         finding.evidence.extend(repair.evidence);
         let remedy = &mut finding.remedy;
         remedy.text += &format!(
@@ -316,13 +316,13 @@ fn postpone_recovery(view: &ClusterView<'_>, findings: &mut [Finding]) {
             && (findings.iter().any(is_denied)
                 || member.storage().is_some_and(StorageFacts::is_unwritable))
     }));
-    let lost = findings.iter_mut().find(|it| it.id == LOST.id);
-    if let Some(lost) = lost.filter(|_| !names.is_empty()) {
+    let quorum_loss = findings.iter_mut().find(|it| it.id == LOST.id);
+    if let Some(quorum_loss) = quorum_loss.filter(|_| !names.is_empty()) {
         let text = format!(
             "etcd keeps restarting on {names}. Once it has access to its data, wait for the next \
              restart and check again. Do not remove, replace or wipe any member."
         );
-        lost.remedy = Remedy::new(text, [view.commands().health_command()]);
+        quorum_loss.remedy = Remedy::new(text, [view.commands().health_command()]);
     }
 }
 

@@ -25,8 +25,9 @@ impl MemberView<'_> {
 
     pub(super) fn has_failed_to_join(&self) -> bool {
         self.log().is_some_and(|log| {
-            log.problems()
-                .any(|found| log.is_crash_cause(found) && JOIN_ERRORS.contains(&found.id.as_str()))
+            log.problems().any(|problem| {
+                log.is_crash_cause(problem) && JOIN_ERRORS.contains(&problem.id.as_str())
+            })
         })
     }
 
@@ -77,8 +78,8 @@ impl ClusterView<'_> {
             return Some(format!("initial-advertise-peer-urls={urls}"));
         }
         let peers = parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
-        let own_entry = peers.iter().find(|(_, urls)| **urls == entry.peer_urls);
-        let name = own_entry.map_or("NAME", |(name, _)| name);
+        let configured_peer = peers.iter().find(|(_, urls)| **urls == entry.peer_urls);
+        let name = configured_peer.map_or("NAME", |(name, _)| name);
         let has_unique_name = config
             .get("name")
             .is_some_and(|current| self.listed().all(|(other, _)| other.name != current));
@@ -105,8 +106,8 @@ impl ClusterView<'_> {
         let logged_cluster = member
             .log()
             .and_then(|log| log.diagnosis.identity.cluster_id.as_ref()?.parse().ok());
-        let own_cluster = logged_cluster.or_else(|| Some(bootstrap_ids(config)?.cluster));
-        (own_cluster == Some(cluster) && peers == InitialPeers::Listed).then_some(
+        let data_cluster = logged_cluster.or_else(|| Some(bootstrap_ids(config)?.cluster));
+        (data_cluster == Some(cluster) && peers == InitialPeers::Listed).then_some(
             "it was set up as a member of this cluster, and it is no longer in the member list",
         )
     }

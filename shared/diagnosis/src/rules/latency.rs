@@ -85,10 +85,10 @@ impl<'v, 'a> Latency<'v, 'a> {
     /// as an estimate of that time.
     fn read_delays(&self) -> impl Iterator<Item = f64> {
         let serializable = self.reads.iter().map(|read| read.serializable_seconds);
-        let transport = serializable.fold(f64::MAX, f64::min);
+        let network_seconds = serializable.fold(f64::MAX, f64::min);
         self.reads
             .iter()
-            .map(move |read| (read.linearizable_seconds - transport).max(0.0))
+            .map(move |read| (read.linearizable_seconds - network_seconds).max(0.0))
     }
 
     /// Whether the slow delays add up to half of the reading period, and to at least a second.
@@ -182,9 +182,12 @@ pub(super) fn logged_within<'v>(
 pub(super) fn age_seconds(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
-    found: &LogFinding,
+    log_finding: &LogFinding,
 ) -> Option<f64> {
-    let age = view.now().duration_since(found.last.time?).as_secs_f64();
+    let age = view
+        .now()
+        .duration_since(log_finding.last.time?)
+        .as_secs_f64();
     Some(age + member.observed.clock_offset_seconds.unwrap_or(0.0))
 }
 

@@ -21,15 +21,15 @@ const START_MARGIN: Duration = Duration::from_secs(15);
 /// elect a leader. A restarted member answers nothing until then, so its start time is used.
 pub fn election_wait(observation: &Observation) -> Option<Duration> {
     let view = ClusterView::new(observation);
-    let running = view.voters().filter(|it| {
+    let running_voters = view.voters().filter(|it| {
         it.answers_as_listed
             || (it.process_state() == ProcessState::Running && !it.has_lost_its_data())
     });
     // Waiting is pointless if there is a quorum (`may_start_members`), or too few voters run.
-    if view.may_start_members() || running.clone().count() < view.quorum.quorum {
+    if view.may_start_members() || running_voters.clone().count() < view.quorum.quorum {
         return None;
     }
-    let waits = running.filter_map(|member| {
+    let waits = running_voters.filter_map(|member| {
         let process = member.observed.process.as_ref()?;
         let flag = process.config.get("election-timeout");
         let configured_ms = flag.and_then(|it| it.parse::<u64>().ok());
@@ -46,11 +46,14 @@ pub fn election_wait(observation: &Observation) -> Option<Duration> {
 /// Whether a member may have stopped, started or lost its leader during the measurement.
 pub fn is_needed(observation: &Observation) -> bool {
     let view = ClusterView::new(observation);
-    let measured = Vec::from_iter(view.responding_members().filter_map(Latency::from_member));
-    let has_stalled = view.quorum_holds() && measured.iter().all(Latency::is_still_waiting);
-    measured
-        .iter()
-        .any(|it| has_stalled || it.metrics.is_none_or(|metrics| has_changed(&view, metrics)))
+    let latencies = Vec::from_iter(view.responding_members().filter_map(Latency::from_member));
+    let has_stalled = view.quorum_holds() && latencies.iter().all(Latency::is_still_waiting);
+    latencies.iter().any(|latency| {
+        has_stalled
+            || latency
+                .metrics
+                .is_none_or(|metrics| has_changed(&view, metrics))
+    })
 }
 
 /// Whether the metrics changed by an election, a lost or regained leader, or a returning peer.
@@ -70,7 +73,7 @@ fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
 /// Adds the measurement to a later observation, unless a stop or a restart has distorted it.
 pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
     let mut combined = later.clone();
-    let mut is_valid = !has_known_fault(&ClusterView::new(&later));
+    let mut is_undistorted = !has_known_fault(&ClusterView::new(&later));
     for member in &mut combined.members {
         let Some(old) = measured.members.iter().find(|it| it.id() == member.id()) else {
             continue;
@@ -88,7 +91,7 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
             };
             // `Lifetime` means that the two samples cannot be compared, as after a restart.
             let is_same_process = window(value) != Window::Lifetime;
-            is_valid &= is_same_process;
+            is_undistorted &= is_same_process;
             if let Some(measurement) = &mut member.measurement {
                 measurement.has_metrics = true;
             }
@@ -96,9 +99,9 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
         // A member that refused connections at first has started since, or is still down.
         let error = old.status.error();
         let was_listening = error.is_none_or(|it| it.kind != ProbeErrorKind::Refused);
-        is_valid &= was_listening;
+        is_undistorted &= was_listening;
     }
-    if is_valid {
+    if is_undistorted {
         return combined;
     }
     let note = "the measurement was discarded, because a member failed or restarted; this is the state after it";

@@ -3,13 +3,13 @@
 //! Decides whether the initial observation justifies measuring the cluster for a few seconds. A
 //! *sign* suggests slowness or growth, but is too weak to be a finding.
 
-use super::explain::merge_by_cause;
 use super::family::{consistency, disk, learners, links, load, quorum_loss};
 use super::histogram::{Window, counter_increase, p99, timing, window};
 use super::latency::{
     FSYNC_METRIC, Latency, ROUND_TRIP_METRIC, SLOW_FSYNC_SECONDS, SLOW_SECONDS, age_seconds,
     logged_within,
 };
+use super::merge::merge_by_cause;
 use super::{ClusterView, MemberView, rank};
 use crate::model::{MemberId, ProbeErrorKind, ProcessState, Severity, Via};
 use crate::view::process_state;
@@ -33,7 +33,7 @@ const SLOW_SIGNATURES: &[&str] = &[
 const RECENT_SECONDS: f64 = 15.0;
 /// The greatest age of a current `peer-unhealthy` line. etcd repeats it every five seconds, and observing
 /// the cluster takes a few more.
-const PROBE_SECONDS: f64 = 8.0;
+const PEER_LOG_SECONDS: f64 = 8.0;
 
 pub fn needs_measurement(view: &ClusterView<'_>) -> bool {
     SIGNS.iter().any(|sign| sign(view)) && !has_known_fault(view)
@@ -97,7 +97,7 @@ pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
         return true;
     }
     // A serious cause is a known fault, unless it is slowness or could result from slowness.
-    let needs_measuring = [
+    let slowness_rules = [
         disk::SLOW.id,
         disk::COMMIT_SLOW.id,
         load::SLOW_APPLIES.id,
@@ -115,7 +115,7 @@ pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
                 && !is_about_connection
                 && finding.severity >= Severity::Degraded
                 && id != quorum_loss::LOST.id
-                && !needs_measuring.contains(&id)
+                && !slowness_rules.contains(&id)
                 && !SLOW_SIGNATURES.contains(&id)
         })
 }
@@ -159,7 +159,7 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
         ended_problems.any(|log_finding| {
             log_finding.id == "peer-unhealthy"
                 && log_finding.count >= 3
-                && age_seconds(view, member, log_finding).is_some_and(|age| age <= PROBE_SECONDS)
+                && age_seconds(view, member, log_finding).is_some_and(|age| age <= PEER_LOG_SECONDS)
         })
     };
     findings
@@ -168,7 +168,7 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
         || view.listed().any(|(_, member)| {
             !member.health.is_healthy()
                 || (member.responds_slowly() && view.observation.access.via != Via::ApiExec)
-                || has_waited(view, member)
+                || has_delayed_answer(view, member)
                 || has_slow_round_trip(member)
                 || has_logged_slowness(member)
                 || is_flapping(member)
@@ -177,7 +177,7 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
 
 /// Whether a request that needs a quorum took much longer than one that does not, or the member
 /// answered at least 250 ms later than another.
-fn has_waited(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+fn has_delayed_answer(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     // Through `kubectl exec`, the time of a request is mostly that of starting a process.
     if view.observation.access.via == Via::ApiExec {
         return false;

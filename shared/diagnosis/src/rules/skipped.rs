@@ -48,9 +48,9 @@ fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
     let no_metrics = skip_reason(&observed.metrics, "/metrics");
     let no_health = skip_reason(&observed.http_health, "/health");
     // One cause usually affects every HTTP endpoint, so /health reuses the reason of /metrics.
-    let has_own_reason = matches!(observed.http_health, Probe::Skipped { .. });
-    let shared_reason = no_metrics.clone().filter(|_| !has_own_reason);
-    let no_health = no_health.map(|own_reason| shared_reason.unwrap_or(own_reason));
+    let was_health_skipped = matches!(observed.http_health, Probe::Skipped { .. });
+    let shared_reason = no_metrics.clone().filter(|_| !was_health_skipped);
+    let no_health = no_health.map(|health_reason| shared_reason.unwrap_or(health_reason));
     let is_process_hidden = observed.process.is_none();
     let no_process = is_process_hidden
         .then(|| "etcd's process is not visible without access to its node".to_owned());

@@ -95,17 +95,17 @@ fn cpu_limit(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Findin
         format_percent(limit.throttled_share)
     );
     let finding = CPU_LIMIT.finding(latency.member.subject(), cause);
-    let group = sanitize(limit.cgroup.rsplit('/').next().unwrap_or_default());
+    let unit = sanitize(limit.cgroup.rsplit('/').next().unwrap_or_default());
     Some(if limit.cgroup.contains("kubepods") {
         finding.with_remedy("Remove resources.limits.cpu from etcd's pod. That restarts it, so change one member at a time.")
-    } else if group.ends_with(".service") || group.ends_with(".slice") {
+    } else if unit.ends_with(".service") || unit.ends_with(".slice") {
         let show = format!(
             "systemctl show -p CPUQuotaPerSecUSec,FragmentPath,DropInPaths {}",
-            quote(&group)
+            quote(&unit)
         );
         finding
             .with_remedy(format!(
-                "Remove CPUQuota from {group}. This command lists the files that can set it."
+                "Remove CPUQuota from {unit}. This command lists the files that can set it."
             ))
             .with_command(view.commands().on_member(latency.member.observed, &show))
     } else if limit.cgroup.contains("docker") {
@@ -151,8 +151,8 @@ pub(super) fn cpu_starvation(latency: &Latency<'_, '_>) -> Option<Finding> {
 fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     // A very slow disk may complete no sync during the measurement, so only the log shows them.
     let recent = logged_within(view, latency.member, CURRENT_LINE_SECONDS);
-    let logs_slow_syncs = recent.iter().any(|found| found.id == "slow-fsync");
-    let (rule, what, timing) = match latency.slow_fsync() {
+    let logs_slow_syncs = recent.iter().any(|line| line.id == "slow-fsync");
+    let (rule, activity, timing) = match latency.slow_fsync() {
         Some(timing) => (&disk::SLOW, "syncing its log", timing),
         None if logs_slow_syncs => (&disk::SLOW, "writing its database", latency.slow_commit()?),
         None => (
@@ -188,7 +188,7 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     }
     // Otherwise blame the disk, and say which other causes were ruled out.
     let mut cause = format!(
-        "etcd spent {} of {} {what}",
+        "etcd spent {} of {} {activity}",
         format_duration(timing.seconds.min(latency.seconds)),
         format_duration(latency.seconds)
     );
@@ -227,12 +227,12 @@ fn heavy_writer(node: &NodeLoad) -> Option<&DiskWriter> {
         .top_writer
         .as_ref()
         .filter(|writer| writer.written_bytes_per_second >= min_rate)?;
-    let agrees = node.device.as_ref().is_none_or(|device| {
+    let is_confirmed = node.device.as_ref().is_none_or(|device| {
         (device.queued_writes >= 0.5 || node.io_pressure_share >= Some(0.3))
             && device.written_bytes_per_second >= min_rate
             && writer.written_bytes_per_second >= 0.3 * device.written_bytes_per_second
     });
-    agrees.then_some(writer)
+    is_confirmed.then_some(writer)
 }
 
 fn describe_writer(writer: &DiskWriter) -> String {

@@ -82,11 +82,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 /// Lists a member's certificates. Files come before ports, because they show what to renew.
 fn member_certificates<'a>(member: &MemberView<'a>) -> Vec<LocatedCertificate<'a>> {
-    let mut found: Vec<LocatedCertificate<'_>> = Vec::new();
+    let mut certificates: Vec<LocatedCertificate<'_>> = Vec::new();
     for file in member.host().into_iter().flat_map(|it| &it.certificates) {
-        let is_new = found.iter().all(|known| known.location != file.path);
+        let is_new = certificates.iter().all(|known| known.location != file.path);
         if is_new && file.role != CertificateRole::ApiServer {
-            found.push(LocatedCertificate {
+            certificates.push(LocatedCertificate {
                 location: file.path.clone(),
                 facts: &file.facts,
                 file: Some(file),
@@ -96,13 +96,13 @@ fn member_certificates<'a>(member: &MemberView<'a>) -> Vec<LocatedCertificate<'a
     let seen = member.observed;
     for (port, probe) in [("client", &seen.client_tls), ("peer", &seen.peer_tls)] {
         let chain = probe.value().into_iter().flat_map(|tls| &tls.chain);
-        found.extend(chain.map(|facts| LocatedCertificate {
+        certificates.extend(chain.map(|facts| LocatedCertificate {
             location: format!("the {port} port"),
             facts,
             file: None,
         }));
     }
-    found
+    certificates
 }
 
 /// The certificates that have expired or will soon. One that is on a port and in a file counts once.

@@ -177,11 +177,11 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     } else {
         format!("{name} runs as a separate cluster under the same id; the data is on {others}")
     };
-    let own_state = format!("revision {member_revision}, lists only itself");
+    let member_state = format!("revision {member_revision}, lists only itself");
     let cluster_state = format!("revision {cluster_revision}");
     let finding = SPLIT
         .finding(member.subject(), cause)
-        .with_evidence(format!("status of {name}"), own_state)
+        .with_evidence(format!("status of {name}"), member_state)
         .with_evidence(format!("status of {others}"), cluster_state);
     if !view.quorum_holds() {
         return finding;
@@ -192,7 +192,7 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
 /// Warns if only the member that bootstrapped the cluster is listed, while former members still exist. It
 /// may have restarted without its data, but the others may also have been removed on purpose.
 fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
-    let founder = view.sole_bootstrap_member()?.label();
+    let first_member = view.sole_bootstrap_member()?.label();
     let others = view
         .members
         .iter()
@@ -202,7 +202,7 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     }
     let names = labels(others.clone());
     let cause = format!(
-        "{founder} may have restarted with an empty data directory; in that case the data is on \
+        "{first_member} may have restarted with an empty data directory; in that case the data is on \
          {names}"
     );
     let evidence = format!("revision {}, does not list {names}", view.revision()?);
@@ -217,7 +217,7 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
         } else {
             SPLIT.severity
         })
-        .with_evidence(format!("status of {founder}"), evidence);
+        .with_evidence(format!("status of {first_member}"), evidence);
     Some(finding)
 }
 
@@ -328,18 +328,18 @@ fn flags_text(member: &MemberView<'_>) -> Option<String> {
     (!words.is_empty()).then(|| words.join(" "))
 }
 
-/// Explains whether the unexpected id `got` comes from the member's flags or from existing data.
+/// Explains whether the unexpected id `actual` comes from the member's flags or from existing data.
 pub(super) fn explain_cluster_id(
     member: &MemberView<'_>,
     expected: ClusterId,
-    got: ClusterId,
+    actual: ClusterId,
 ) -> Option<String> {
     let config = &member.observed.process.as_ref()?.config;
     let ids = bootstrap_ids(config)?;
     let state = config.get("initial-cluster-state").unwrap_or("new");
-    if ids.cluster == got {
+    if ids.cluster == actual {
         return Some(format!(
-            "{got} is the id that its flags produce with an empty data directory (token {:?}, {} \
+            "{actual} is the id that its flags produce with an empty data directory (token {:?}, {} \
              in --initial-cluster)",
             ids.token,
             pluralize(ids.members.len() as u64, "member")
@@ -347,11 +347,11 @@ pub(super) fn explain_cluster_id(
     }
     if ids.cluster == expected {
         return Some(format!(
-            "its flags would produce the correct id {expected}, so {got} comes from existing data"
+            "its flags would produce the correct id {expected}, so {actual} comes from existing data"
         ));
     }
     Some(format!(
-        "its flags (--initial-cluster-state={state}) would produce {}, so {got} comes from \
+        "its flags (--initial-cluster-state={state}) would produce {}, so {actual} comes from \
          existing data",
         ids.cluster
     ))
@@ -372,20 +372,20 @@ fn wrong_member(member: &MemberView<'_>, listed: &ListedMember, header: Response
 pub(super) fn explain_from_log(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
-    found: &LogFinding,
+    log_finding: &LogFinding,
 ) -> Option<String> {
     let expected = view.observation.cluster_id?;
     let log = member.log()?;
     let logged_ids = &log.diagnosis.identity;
     let captured = ["local_cluster", "remote_cluster"]
         .iter()
-        .filter_map(|name| found.captured.get(*name));
-    let got = logged_ids
+        .filter_map(|name| log_finding.captured.get(*name));
+    let actual = logged_ids
         .cluster_id
         .iter()
         .chain(captured)
         .chain(&logged_ids.foreign_cluster_ids)
         .filter_map(|text| text.parse::<ClusterId>().ok())
         .find(|id| *id != expected && id.0 != 0)?;
-    explain_cluster_id(member, expected, got)
+    explain_cluster_id(member, expected, actual)
 }

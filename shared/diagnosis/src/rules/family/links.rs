@@ -61,9 +61,9 @@ impl Link<'_, '_> {
         [self.from.id(), self.to.id()].contains(&member.id())
     }
 
-    fn breaks(&self, rule: &Rule) -> bool {
-        let (broken, _) = self.evaluate();
-        broken == Some(rule)
+    fn triggers(&self, rule: &Rule) -> bool {
+        let (triggered, _) = self.evaluate();
+        triggered == Some(rule)
     }
 
     fn name(&self) -> String {
@@ -155,7 +155,7 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
     let links = tested_links(view);
     let is_lossy_either_way = |link: &Link<'_, '_>| {
         links.iter().any(|other| {
-            other.involves(link.from) && other.involves(link.to) && other.breaks(&LOSS)
+            other.involves(link.from) && other.involves(link.to) && other.triggers(&LOSS)
         })
     };
     let kinds = [
@@ -165,19 +165,19 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
         (&LOSS, "packets are lost"),
         (&PEER_SLOW, "the round trip is long"),
     ];
-    let finding_for = |(rule, what): (&Rule, &str)| {
+    let finding_for = |(rule, fault): (&Rule, &str)| {
         // A lossy link is not reported as an MTU problem, because the large packet may have arrived and
         // only its acknowledgement been lost.
         let (faulty, others): (Vec<_>, Vec<_>) = links
             .iter()
-            .partition(|link| link.breaks(rule) && !(*rule == MTU && is_lossy_either_way(link)));
+            .partition(|link| link.triggers(rule) && !(*rule == MTU && is_lossy_either_way(link)));
         let ends = faulty.iter().flat_map(|link| [link.from, link.to]);
         let member = ends.max_by_key(|member| {
             let fault_count = faulty.iter().filter(|link| link.involves(member)).count();
             (fault_count, !member.health.is_healthy())
         })?;
         let names = Vec::from_iter(faulty.iter().map(|link| link.name()));
-        let cause = format!("{what} from {}", names.join(", "));
+        let cause = format!("{fault} from {}", names.join(", "));
         let finding = rule.finding(member.subject(), cause);
         let evidence_links = faulty
             .iter()

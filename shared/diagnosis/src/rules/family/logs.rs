@@ -217,18 +217,19 @@ fn quoting_finding(
     log: &LogReading,
     log_finding: &LogFinding,
 ) -> Finding {
-    let place = log.evidence_source(log_finding);
+    let source = log.evidence_source(log_finding);
     if let Some(rule) = equivalent_rule(member, log_finding) {
         let mut finding = rule
             .finding(member.subject(), log_finding.cause.clone())
-            .with_evidence(place, &log_finding.last.text);
+            .with_evidence(source, &log_finding.last.text);
         if rule.id != log_finding.id {
             finding.echoes.push(log_finding.into());
         }
         return finding;
     }
-    let title =
-        signature(log_finding).map_or("etcd stopped with an unknown message", |s| s.title.as_str());
+    let title = signature(log_finding).map_or("etcd stopped with an unknown message", |known| {
+        known.title.as_str()
+    });
     Finding {
         id: log_finding.into(),
         severity: Severity::Degraded,
@@ -241,7 +242,7 @@ fn quoting_finding(
         echoes: Vec::new(),
         rank: rank::INDEPENDENT,
     }
-    .with_evidence(place, &log_finding.last.text)
+    .with_evidence(source, &log_finding.last.text)
 }
 
 /// Returns the rule for the same problem. A certificate error may concern a peer, so it only counts if

@@ -303,8 +303,8 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
                  between this machine and its client port."
             ));
         }
-        let probe = host(member.endpoint()).map(|host| format!("ping -c 3 {}", quote(host)));
-        return view.advise_removal_if_gone(finding.with_commands(probe), member);
+        let ping = host(member.endpoint()).map(|host| format!("ping -c 3 {}", quote(host)));
+        return view.advise_removal_if_gone(finding.with_commands(ping), member);
     }
     // Repeating the check that was just run is useful only after another command.
     let next_check = view.commands().next_health_command();

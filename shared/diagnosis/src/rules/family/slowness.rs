@@ -44,9 +44,9 @@ const UNDETERMINED: Rule = Rule {
 
 /// The findings that a measured cause explains on the same member. On other members, it explains
 /// them only if their severity is `Info`. `overload` is a log signature.
-const OWN_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
+const SAME_MEMBER_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
 /// The findings that a measured cause explains on every member.
-const SYMPTOMS: &[&str] = &[
+const CLUSTER_SYMPTOMS: &[&str] = &[
     SLOW_EARLIER.id,
     load::SLOW_APPLIES.id,
     load::HEARTBEATS_MISSED.id,
@@ -96,10 +96,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
         let symptoms = findings.extract_if(.., |finding| {
             let id = finding.id.as_str();
-            SYMPTOMS.contains(&id)
+            CLUSTER_SYMPTOMS.contains(&id)
                 || (has_link_fault && LINK_SYMPTOMS.contains(&id))
                 || ((finding.subject == cause.subject || finding.severity == Severity::Info)
-                    && OWN_SYMPTOMS.contains(&id))
+                    && SAME_MEMBER_SYMPTOMS.contains(&id))
         });
         let ids = symptoms.map(|finding| finding.id);
         cause.echoes.extend(ids.filter(|id| *id != SLOW_EARLIER.id));
@@ -226,12 +226,12 @@ fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Fin
         ("the network", links::are_tested(view, latency.member)),
     ];
     checks.extend(bottlenecks::node_checks(latency));
-    let what = if latency.waits_for_raft() {
+    let symptom = if latency.waits_for_raft() {
         "its reads wait"
     } else {
         "it sends heartbeats late"
     };
-    let cause = format!("{what}{}", bottlenecks::describe_exclusions(&checks));
+    let cause = format!("{symptom}{}", bottlenecks::describe_exclusions(&checks));
     let finding = UNDETERMINED.finding(latency.member.subject(), cause);
     Some(match latency.node {
         Some(_) => finding,

@@ -72,18 +72,18 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     // Several steps take the first matching finding, so the list is sorted again between them.
     let mut findings = merge_duplicates(findings);
     sort(&mut findings);
-    let mut findings = fold_per_member(findings);
+    let mut findings = merge_per_member(findings);
     super::histories::merge_divergence_findings(view, &mut findings);
     outage::merge_outage_findings(view, &mut findings);
     expiry::advise_renewal(view, &mut findings);
-    fold_consequences(&mut findings);
-    fold_nodes(view, &mut findings);
+    merge_consequences(&mut findings);
+    merge_node_findings(view, &mut findings);
     sort(&mut findings);
     super::host_faults::correct_owners_first(view, &mut findings);
     super::host_faults::keep_empty_members_stopped(view, &mut findings);
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
-        deduplicate(finding);
+        trim_evidence_and_echoes(finding);
     }
     sort(&mut findings);
     findings
@@ -110,7 +110,7 @@ fn merge_duplicates(findings: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Merges each member's findings into the one that explains them best, except for independent findings.
-fn fold_per_member(findings: Vec<Finding>) -> Vec<Finding> {
+fn merge_per_member(findings: Vec<Finding>) -> Vec<Finding> {
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
     let (mut mergeable, independent): (Vec<_>, Vec<_>) = findings
         .into_iter()
@@ -128,7 +128,7 @@ fn fold_per_member(findings: Vec<Finding>) -> Vec<Finding> {
 
 /// Merges the consequences in [`CONSEQUENCES`] into their causes. A finding that is more severe than its
 /// supposed cause stays separate: a slightly slow disk does not explain lost leaders.
-fn fold_consequences(findings: &mut Vec<Finding>) {
+fn merge_consequences(findings: &mut Vec<Finding>) {
     for (cause, consequence) in CONSEQUENCES {
         let Some(cause_index) = findings.iter().position(|f| f.id == *cause) else {
             continue;
@@ -144,7 +144,7 @@ fn fold_consequences(findings: &mut Vec<Finding>) {
 }
 
 /// Merges a node's problems into the finding of a broken member on that node.
-fn fold_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+fn merge_node_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut index = 0;
     while let Some(finding) = findings.get(index) {
         let Subject::Node { name } = &finding.subject else {
@@ -185,7 +185,7 @@ fn absorb(cause: &mut Finding, consequence: Finding) {
 }
 
 /// Removes duplicate evidence, and the finding's own id from its consequences.
-fn deduplicate(finding: &mut Finding) {
+fn trim_evidence_and_echoes(finding: &mut Finding) {
     let mut seen = Vec::new();
     finding.evidence.retain(|e| {
         let is_new = !seen.contains(e);
