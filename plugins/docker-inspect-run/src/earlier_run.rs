@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Cleans up after an interrupted `--recreate`.
+//! Cleans up after an interrupted `--recreate`, before the next one begins. Its *leftovers* are the renamed
+//! old container, or a new one that was never started. Each records when and on which machine the run began.
 
 use base::error::ShownError;
 use cli::output::Printer;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads inspect data from an engine, a file or stdin.
+//! Reads `docker inspect` data from an engine, a file or stdin, as one `InspectSource` for each container.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -69,11 +69,7 @@ fn read_saved(input: &Input) -> Result<Vec<InspectSource>, ShownError> {
     let file = input.file.as_deref().unwrap_or(Path::new("-"));
     let input_name = input_name(file);
     let mut sources = from_file(file, input)?;
-    let names: Vec<&String> = input
-        .containers
-        .iter()
-        .filter(|name| *name != "-")
-        .collect();
+    let names = Vec::from_iter(input.containers.iter().filter(|name| *name != "-"));
     for name in &names {
         if !sources.iter().any(|candidate| candidate.is_named(name)) {
             return Err(ShownError::unknown(format!(

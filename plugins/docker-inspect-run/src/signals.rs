@@ -57,14 +57,11 @@ impl Signals {
     /// Waits for the next signal, or forever if signals are unavailable.
     async fn next(&mut self) {
         std::future::poll_fn(|context| {
-            let has_signal = self
-                .listeners
-                .iter_mut()
-                .any(|listener| listener.poll_recv(context).is_ready());
-            let has_docker_exited = self
-                .docker
-                .as_mut()
-                .is_some_and(|docker| docker.poll_ended(context).is_ready());
+            let mut listeners = self.listeners.iter_mut();
+            let has_signal = listeners.any(|listener| listener.poll_recv(context).is_ready());
+            let docker = self.docker.as_mut();
+            let has_docker_exited =
+                docker.is_some_and(|docker| docker.poll_ended(context).is_ready());
             if has_docker_exited {
                 // The docker client can exit only once.
                 self.docker = None;

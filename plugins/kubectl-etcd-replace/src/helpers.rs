@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Removes the helper containers and pods when a command ends.
+//! Removes the helpers when a command ends. They are the containers and pods through which it reached nodes.
 
 use std::time::Duration;
 

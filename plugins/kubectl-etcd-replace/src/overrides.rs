@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The flags that each override one refusal. There is no flag for all of them.
+//! Declares and parses the override flags. A refusal is a failed safety check that stops an operation. Each
+//! flag skips one of them, and there is no flag for all.
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
 use diagnosis::model::RefusalId::{self, *};

@@ -114,10 +114,8 @@ impl ContextReport {
     /// Returns the cells for the context, verdict, healthy members, top finding and command.
     pub(crate) fn row(&self, wide: bool) -> Vec<String> {
         let members = self.assessment().map(|report| {
-            let healthy = report
-                .members
-                .iter()
-                .filter(|member| member.health.is_healthy());
+            let members = report.members.iter();
+            let healthy = members.filter(|member| member.health.is_healthy());
             format!("{}/{}", healthy.count(), report.members.len())
         });
         // A managed control plane has no verdict, and no details that a command could show.

@@ -30,11 +30,9 @@ pub(crate) fn redacted(mut assessment: Assessment) -> Assessment {
         }
     }
     for folder in &mut assessment.observation.manifest_folders {
-        let configs = folder
-            .files
-            .iter_mut()
-            .filter_map(|file| file.config.as_mut());
-        configs.for_each(hide_secrets);
+        for file in &mut folder.files {
+            file.config.iter_mut().for_each(hide_secrets);
+        }
     }
     assessment
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The report: an assessment as text, table, JSON, metrics or names.
+//! Renders the assessment of one cluster ([`render`]) or of many ([`FleetReport`]) in each output format.
 
 mod columns;
 mod component_status;

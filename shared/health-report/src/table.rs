@@ -3,7 +3,6 @@
 //! Formats tables in the style of kubectl.
 
 use tabled::builder::Builder;
-use tabled::settings::object::{Columns, Object as _};
 use tabled::settings::{Padding, Style};
 
 /// A table as kubectl prints one: upper-case headers, three spaces, no borders, no trailing blanks.
@@ -21,10 +20,7 @@ pub fn table(headers: Option<&[&str]>, rows: &[Vec<String>]) -> String {
     let mut table = builder.build();
     // The order of the padding is left, right, top and bottom.
     table.with(Style::empty()).with(Padding::new(0, 3, 0, 0));
-    table.modify(
-        Columns::last().not(Columns::first()),
-        Padding::new(0, 0, 0, 0),
-    );
+
     let text = table.to_string();
     let mut out = String::with_capacity(text.len());
     for line in text.lines() {

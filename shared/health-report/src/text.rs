@@ -39,9 +39,7 @@ pub fn render_text(assessment: &Assessment, options: ReportOptions) -> String {
         out.push_str(&title(index + 1, &group.subject(), &finding, text_width));
         out.push_str(&finding_body(&finding, options));
     }
-    let skipped: Vec<_> = skipped_check_sentences(assessment)
-        .filter(|_| headers)
-        .collect();
+    let skipped = Vec::from_iter(skipped_check_sentences(assessment).filter(|_| headers));
     if !skipped.is_empty() || !assessment.findings.is_empty() {
         out.push('\n');
     }
@@ -264,10 +262,9 @@ fn evidence_lines(finding: &Finding, limit: usize, text_width: TextWidth) -> Vec
         };
         // Leaves space for the indentation and the ellipsis.
         let mut lines = text_width.wrap(&text, GUTTER.len() + 3);
-        lines
-            .iter_mut()
-            .skip(1)
-            .for_each(|line| line.insert_str(0, "  "));
+        for continuation in lines.iter_mut().skip(1) {
+            continuation.insert_str(0, "  ");
+        }
         if shown.is_empty() && lines.len() > limit {
             lines.truncate(limit);
             lines[limit - 1].push('…');

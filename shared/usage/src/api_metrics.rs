@@ -19,8 +19,7 @@ struct Scrape {
 }
 
 impl Scrape {
-    /// Parses Prometheus text. Some figures have several names, depending on the Kubernetes
-    /// release.
+    /// Parses Prometheus text. Some figures have several names, depending on the Kubernetes release.
     fn parse(page: &str) -> Self {
         let mut scrape = Self::default();
         for (series, value) in page.lines().filter_map(|line| line.rsplit_once(' ')) {

@@ -173,17 +173,18 @@ impl Report {
         Some((weight(&resource.total), result))
     }
 
-    /// Finds one object whose updates produce a large history.
+    /// Finds one object with a large history, either expected from its sampled writes or already stored.
     fn rewritten_object(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
-        let limit = (self.quota() / 10).clamp(1, 100 << 20);
+        let min_expected = (self.quota() / 10).clamp(1, 100 << 20);
         let rewritten_in_sample = self.most_written.iter().find(|candidate| {
             // A name that ends with `*` stands for many objects.
-            !candidate.name.ends_with('*') && self.expected_history_bytes(candidate.rates) >= limit
+            !candidate.name.ends_with('*')
+                && self.expected_history_bytes(candidate.rates) >= min_expected
         });
-        let limit = self.notable_bytes().max(self.used_bytes() / 4);
+        let min_stored = self.notable_bytes().max(self.used_bytes() / 4);
         let rewritten_earlier = most_history
             .first()
-            .filter(|candidate| candidate.history_bytes >= Some(limit));
+            .filter(|candidate| candidate.history_bytes >= Some(min_stored));
         let object = rewritten_in_sample.or(rewritten_earlier)?;
         let history = object.history_bytes.unwrap_or(0);
         let activity = match object.rates {
@@ -211,13 +212,12 @@ impl Report {
             let expected = self.expected_history_bytes(group.rates);
             group.history_bytes.unwrap_or(0).max(expected)
         };
-        let resource = self
-            .resources
-            .iter()
-            .max_by_key(|resource| weight(&resource.total))?;
+        let resources = self.resources.iter();
+        let resource = resources.max_by_key(|resource| weight(&resource.total))?;
         let bytes = weight(&resource.total);
         let dominates_database =
             bytes >= self.notable_bytes() && resource.total.history_bytes? >= self.used_bytes() / 2;
+        // A smaller history counts only if it reaches a tenth of the quota and the resource's current size.
         if !dominates_database && bytes < (self.quota() / 10).max(resource.total.current_bytes?) {
             return None;
         }
@@ -325,10 +325,8 @@ fn dominant_namespace<'a>(
     weight: &dyn Fn(&KeyGroupUsage) -> u64,
 ) -> (&'a KeyGroupUsage, Option<&'a str>) {
     let three_quarters = weight(&resource.total) / 4 * 3;
-    let namespace = resource
-        .namespaces
-        .iter()
-        .find(|it| weight(it) > three_quarters);
+    let mut namespaces = resource.namespaces.iter();
+    let namespace = namespaces.find(|group| weight(group) > three_quarters);
     namespace.map_or((&resource.total, None), |it| (it, Some(it.name.as_str())))
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The part of a report on which the advice for a full quota depends.
+//! Condenses a `top` report for the health check and `defrag`, whose advice for a full quota depends on how
+//! much is current data and how much is history.
 
 use diagnosis::model::Contents;
 
@@ -9,13 +10,13 @@ use crate::{Cause, Report, Source};
 impl Report {
     /// Summarizes the report. `flags`, with which the user reached the cluster, are added to the commands.
     pub fn contents(&self, flags: &[String]) -> Contents {
-        // Omit free pages if there is another cause, because the text is also shown after a
-        // defragmentation has removed them.
+        // The text is also shown after a defragmentation, so omit free pages if there is another cause.
         let conclusions = || {
             self.conclusions()
                 .filter(|it| it.kind != Cause::FreePages || self.other_conclusions.is_empty())
         };
-        // A running member does not show the history of deleted keys, which a compaction also discards.
+        // A running member does not show the history of deleted keys, which a compaction also discards. It
+        // counts as `other_bytes`, so if those are large, the size of the history is unknown.
         let may_hide_history = self.source != Source::File
             && self.other_bytes > self.current_bytes.map(|bytes| bytes / 2);
         Contents {

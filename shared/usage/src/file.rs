@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Counts the revisions in a database file or snapshot.
+//! Builds the report of `top FILE` by walking the bbolt pages of a database or snapshot.
 
 use std::io;
 use std::ops::Range;
@@ -59,6 +59,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
         // The two meta pages have been read.
         unread_bytes: file_bytes.saturating_sub(2 * page_bytes),
     };
+    // The records of the root bucket are the headers of etcd's buckets.
     let mut buckets = Vec::new();
     walker.visit_page(meta.root.root, 0, &mut |name, value, offset| {
         buckets.push((name.to_vec(), value.to_vec(), offset));
@@ -72,6 +73,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let keys = revisions::group_by_key(&mut |keys| {
         for (name, bucket, offset) in &buckets {
             walker.visit_bucket(bucket, *offset, &mut |key, value, offset| {
+                // In this bucket, the bbolt key is a revision, and the value holds etcd's key and value.
                 if name == b"key" {
                     // A revision that is out of order counts as damage.
                     last_revision =
@@ -96,9 +98,8 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
         tally.add_lazily(&keys.names[key.name.clone()], key.usage, &decode);
     }
     if file.has_changed()? {
-        report
-            .notes
-            .push("The file changed while it was read, so the figures may be wrong.".to_owned());
+        let note = "The file changed while it was read, so the figures may be wrong.";
+        report.notes.push(note.to_owned());
     }
     Ok(tally.finish(Report {
         file_bytes: Some(file_bytes),
@@ -113,9 +114,8 @@ fn metadata_at(file: &FileSource, record: &Range<u64>) -> Option<Metadata> {
     let length = record.end - record.start;
     let mut bytes = vec![0; length as usize];
     file.read_exact_at(record.start, &mut bytes).ok()?;
-    Some(Metadata::from_stored_value(
-        KeyValue::parse(&bytes, length)?.value,
-    ))
+    let pair = KeyValue::parse(&bytes, length)?;
+    Some(Metadata::from_stored_value(pair.value))
 }
 
 /// Receives a key, its value and the value's offset in the file. Returns `None` if they are invalid.

@@ -13,6 +13,7 @@ const DELETED_BY_NAME: [&str; 4] = [
     "jobs",
     "secrets",
 ];
+/// Joins the two kubectl calls of a deletion. `with_flags` splits the command here.
 const XARGS: &str = " | xargs -r ";
 
 /// Any etcd client can choose a key, so only valid Kubernetes names become arguments.
@@ -87,13 +88,13 @@ pub(crate) fn delete(
 
 /// Adds `flags` to each kubectl call. The `etcd-` plugins get all of them, and kubectl those that it knows.
 fn with_flags(commands: &[String], flags: &[String]) -> Vec<String> {
-    let part = |part: &str| match part.trim_start_matches("kubectl ") {
-        words if words.starts_with("etcd-") => [&[part.to_owned()], flags].concat().join(" "),
+    let add_flags = |call: &str| match call.trim_start_matches("kubectl ") {
+        words if words.starts_with("etcd-") => [&[call.to_owned()], flags].concat().join(" "),
         words => kubectl_with(flags, words),
     };
     commands
         .iter()
-        .map(|command| Vec::from_iter(command.split(XARGS).map(part)).join(XARGS))
+        .map(|command| Vec::from_iter(command.split(XARGS).map(add_flags)).join(XARGS))
         .collect()
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Plans the range requests that read every key once.
+//! Plans the range requests (*pages*) with which `top` reads every key of a running member once.
 //!
 //! etcd limits a response by keys and not by bytes, so the limit follows the sizes seen so far. etcd also
 //! visits every key of a range in its index, whatever the limit. Open ranges would therefore take quadratic
@@ -15,6 +15,7 @@ const FEW_KEYS: u64 = 5000;
 /// The most by which the limit is multiplied from one request to the next.
 const GROWTH_FACTOR: u8 = 4;
 
+/// The most keys that a page may have, and the size that it aims for.
 #[derive(Clone, Copy, Debug)]
 pub struct PageLimits {
     pub keys: u64,
@@ -30,15 +31,16 @@ pub struct Page {
     pub limit: u64,
 }
 
+/// The caller sends `next_page` and passes the response to `advance`, until there is no page left.
 pub struct Pager {
     limits: PageLimits,
     is_small_database: bool,
     next: Option<Page>,
     /// The first key of each page so far.
     page_first_keys: Vec<Vec<u8>>,
-    /// How many recent pages the next range's width is estimated from. It grows while ranges are too
-    /// narrow.
+    /// How many recent pages the next range's width is estimated from. It grows while ranges are too narrow.
     pages_back: usize,
+    /// The unread keys. The response to an open range, which has no end, gives their number.
     keys_left: u64,
 }
 
@@ -87,18 +89,15 @@ impl Pager {
             self.keys_left = keys_in_range;
         }
         self.keys_left = self.keys_left.saturating_sub(count);
-        self.page_first_keys.extend(
-            keys.first()
-                .map(|(key, _)| crate::keys::truncate_key(key).to_vec()),
-        );
+        let first_key = keys.first().map(|(key, _)| crate::keys::truncate_key(key));
+        self.page_first_keys.extend(first_key.map(<[u8]>::to_vec));
         let last_key_if_more = keys.last().filter(|_| keys_in_range > count);
         let (start, mut end) = match (last_key_if_more, page.end) {
             // The range has more keys. Appending a zero byte gives the first possible key after `last`.
             (Some((last, _)), end) => {
                 self.pages_back = 1;
                 let start = [last, &[0][..]].concat();
-                // End the range about four pages ahead: 16 times the span of this page's last
-                // quarter.
+                // End the range about four pages ahead: 16 times the span of this page's last quarter.
                 let (recent_key, _) = keys[keys.len().saturating_sub(1) * 3 / 4];
                 let nearer_end =
                     extrapolate_end(recent_key, &start, 16).filter(|_| keys_in_range > FEW_KEYS);
@@ -119,7 +118,7 @@ impl Pager {
         let mut limit = self.limits.keys;
         if !self.is_small_database {
             // Request as many keys as should fit in `limits.bytes`, but raise the limit gradually.
-            let mean_bytes = keys.iter().map(|it| it.1).sum::<u64>() / count.max(1);
+            let mean_bytes = keys.iter().map(|(_, bytes)| *bytes).sum::<u64>() / count.max(1);
             let expected_key_bytes = keys.last().map_or(0, |it| it.1).max(mean_bytes).max(1);
             let max_limit = limit.min(page.limit * u64::from(GROWTH_FACTOR));
             limit = (self.limits.bytes / expected_key_bytes).clamp(1, max_limit);

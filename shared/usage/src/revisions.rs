@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Groups a file's revisions by key. That takes as long as reading them, so it has its own thread.
+//! Groups the revisions that `file` reads by key, because etcd stores them in the order of their writes.
+//! Grouping takes as long as reading, so it has its own thread.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -44,7 +45,7 @@ impl Keys {
 
 /// Sends revisions to the grouping thread in batches.
 pub(crate) struct RevisionSender {
-    /// Has one entry for each revision.
+    /// The unsent revisions. Each has its own entry here, so a key can occur many times.
     batch: Keys,
     sender: SyncSender<Keys>,
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Adds up the sizes of keys and the sampled writes by resource and namespace, in bounded memory.
+//! Adds up the sizes of keys and the sampled writes by resource and namespace, in bounded memory. `top` feeds
+//! a [`Tally`] from a file or a running member, and `finish` turns it into the report. *Current* bytes belong
+//! to a key's latest revision, and *history* to older ones. A *writer* is a Kubernetes field manager.
 
 use std::cell::LazyCell;
 use std::cmp::Reverse;
@@ -37,6 +39,7 @@ pub enum Change {
 
 #[derive(Default)]
 pub struct Tally {
+    /// The API servers' key prefixes, such as `/registry/`, which are learned from the keys.
     pub(crate) roots: KeyRoots,
     /// The position in `resources` of each key prefix.
     index: BTreeMap<Vec<u8>, usize>,
@@ -57,6 +60,7 @@ struct ResourceSums {
     namespaces: BTreeMap<Vec<u8>, Sums>,
 }
 
+/// The running totals of one resource or namespace.
 #[derive(Default)]
 struct Sums {
     objects: u64,
@@ -71,6 +75,7 @@ struct Sums {
     writes: Writes,
 }
 
+/// The writes that a short watch (the *sample*) saw for a key or a group of keys.
 #[derive(Default)]
 struct Writes {
     count: u64,
@@ -194,10 +199,9 @@ impl Tally {
     pub fn finish(self, mut report: Report) -> Report {
         let seconds = report.sample_seconds;
         let resources = || self.resources.iter();
-        report.resources = resources().map(|it| it.resource(seconds)).collect();
-        report
-            .resources
-            .sort_by_key(|it| Reverse(it.total.total_bytes()));
+        let mut by_size = Vec::from_iter(resources().map(|sums| sums.resource(seconds)));
+        by_size.sort_by_key(|resource| Reverse(resource.total.total_bytes()));
+        report.resources = by_size;
         let totals = || resources().map(|it| &it.total);
         let current: u64 = totals().map(|it| it.current_bytes).sum();
         let history: u64 = totals().map(|it| it.history_bytes).sum();
@@ -283,6 +287,7 @@ impl Sums {
             current_bytes: Some(self.current_bytes),
             history_bytes: Some(self.history_bytes),
             rates: seconds.map(|seconds| self.writes.rates(seconds)),
+            // A group without stored objects may have no decoded value, so the sample names its writer.
             writer: match self.objects == 0 && self.writes.count > 0 {
                 true => self.writes.writers.majority(),
                 false => self.writers.majority(),
@@ -307,14 +312,13 @@ impl Writes {
     }
 
     fn rates(&self, seconds: f64) -> Rates {
+        let mean_object_bytes = (self.created_bytes / self.created.max(1)) as f64;
         let new_objects = (self.created as f64 - self.deleted as f64) / seconds;
         Rates {
             writes_per_second: self.count as f64 / seconds,
             bytes_per_second: Some(self.bytes as f64 / seconds),
             new_objects_per_second: Some(new_objects),
-            new_bytes_per_second: Some(
-                new_objects.max(0.0) * (self.created_bytes / self.created.max(1)) as f64,
-            ),
+            new_bytes_per_second: Some(new_objects.max(0.0) * mean_object_bytes),
         }
     }
 }

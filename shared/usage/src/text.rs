@@ -120,9 +120,8 @@ impl Screen<'_> {
             let parts = [group.current_bytes, group.history_bytes];
             let [current, history] = parts.map(|it| it.map(format_size).unwrap_or_default());
             // Name the creator if current values outweigh the history, else the last writer, else the owner.
-            let creator = group
-                .creator
-                .filter(|_| group.current_bytes > group.history_bytes);
+            let is_mostly_current = group.current_bytes > group.history_bytes;
+            let creator = group.creator.filter(|_| is_mostly_current);
             let writer = creator
                 .or(group.writer)
                 .or(group.owner.map(|it| format!("owner {it}")));
@@ -244,7 +243,8 @@ impl Screen<'_> {
     }
 }
 
-/// Returns a row for each namespace with over a fifth of the resource's size, and one for the rest.
+/// Returns a row for each namespace with over a fifth of the resource's size, and one for the rest. A row is
+/// the text of the resource column, and a group whose `name` fills the namespace column.
 fn resource_rows(resource: &Resource) -> Vec<(String, KeyGroupUsage)> {
     let (total, all) = (&resource.total, &resource.namespaces);
     let large_count = all

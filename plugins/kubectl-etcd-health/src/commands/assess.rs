@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Runs one health assessment, and maps its verdict to an exit code.
+//! Runs one health assessment and maps its verdict to an exit code. The single check, `--watch`,
+//! `--upgrade-to` and the check of many contexts share this code.
 
 use std::sync::Arc;
 
@@ -28,11 +29,10 @@ pub async fn assess_cluster(
     let printer = settings.progress;
     let start_spinner = |message: &str| printer.map(|it| it.progress(message, None));
     // A spinner would erase the password prompts of ssh and sudo. It is cleared when it is dropped.
-    let mut spinner = settings
-        .ssh
-        .is_empty()
-        .then(|| start_spinner("checking the members"))
-        .flatten();
+    let mut spinner = None;
+    if settings.ssh.is_empty() {
+        spinner = start_spinner("checking the members");
+    }
     // `observe` notifies this when it begins to sample the members' metrics over a period of time.
     let measuring = Arc::new(Notify::new());
     let access = open(settings.clone()).await?;
@@ -43,6 +43,7 @@ pub async fn assess_cluster(
         sample: args.sample,
         samples: SampleCache::in_home(),
         only_known: false,
+        // This lets signs of slowness start a measurement, which an upgrade check does not need.
         investigate: args.upgrade_to.is_none().then(|| Arc::clone(&measuring)),
     };
     let mut observing = std::pin::pin!(observe(access, &options));
@@ -65,6 +66,7 @@ pub async fn assess_cluster(
             ..ObserveOptions::default()
         };
         let second_observation = observe(open(settings).await?, &options).await?;
+        // Anything that was measured during an election is discarded.
         observation = match election_wait {
             Some(_) => second_observation,
             None => recheck::combine(&observation, second_observation),

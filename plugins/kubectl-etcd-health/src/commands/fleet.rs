@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `--all-contexts` and `--contexts`: checks many clusters in one run.
+//! `--all-contexts` and `--contexts`: checks the clusters of many kubeconfig contexts (a *fleet*) at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -71,12 +71,10 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let report = FleetReport::new(reports);
     printer.data(&report.render(report_options(args, printer)));
     // The verdicts are sorted worst first.
-    let mut codes = report
-        .verdicts()
-        .map(|verdict| exit_code(verdict, args.fail_on));
-    Ok(codes
-        .find(|code| *code != exit::HEALTHY)
-        .unwrap_or(exit::HEALTHY))
+    let verdicts = report.verdicts();
+    let mut codes = verdicts.map(|verdict| exit_code(verdict, args.fail_on));
+    let worst_failure = codes.find(|code| *code != exit::HEALTHY);
+    Ok(worst_failure.unwrap_or(exit::HEALTHY))
 }
 
 /// Classifies the result of one check.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One file per command.
+//! Each subcommand has one file. `check` is the default command, with the modes `watch`, `fleet` and
+//! `upgrade`.
 
 mod assess;
 mod check;

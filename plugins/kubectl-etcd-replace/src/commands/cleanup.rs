@@ -122,6 +122,7 @@ fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, 
         .into_iter()
         .filter(Run::is_unfinished);
     let uses_this_node = |run: &Run| {
+        // Opening the replacement adopts the id of the member's unfinished replacement, if there is one.
         let is_same_run = run.run == replacement.context.lock_holder.run;
         // A path that was set aside ends with the timestamp of its run.
         let mut set_aside = node.data.set_aside.iter();
@@ -149,6 +150,7 @@ fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
     let is_healthy = health.is_some_and(|health| health.is_healthy());
     let view = ClusterView::new(&replacement.state.observation);
     let runs = load_runs(&replacement.context.options.runs_dir).unwrap_or_default();
+    // The runs are sorted newest first. `entry` is the member's entry in the member list.
     let latest_run = runs
         .iter()
         .find(|run| run.member == *name && run.cluster == replacement.context.run().cluster);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-//! `salvage`: rebuilds a snapshot from damaged data directories on this machine, without a cluster.
+//! `salvage`: rebuilds a snapshot from damaged data directories on this machine, without a cluster. It reads
+//! the surviving records, has a local etcd replay the write-ahead log on them, and writes a *draft*. The
+//! draft becomes the snapshot only if it loses no data or the user accepts the loss.
 
 mod etcd;
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the unfinished run for `resume` and `rollback`.
+//! Finds and continues the run for `resume` and `rollback`. A run is one execution of an operation, and its
+//! journal is on the machine that started it.
 
 use base::error::ShownError;
 use clap::Parser;
@@ -11,7 +12,8 @@ use operations::{Continuation, Unfinished};
 
 use crate::args::environment;
 
-/// Continues a run with the flags that it was started with, unless others are given.
+/// Continues a run with its original flags, unless others are given. `name` is a member's name or a run id,
+/// and `destroyed` lists the members whose machines the user has declared gone.
 pub async fn continue_run(
     name: Option<&str>,
     destroyed: &[String],
@@ -47,10 +49,9 @@ pub async fn continue_run(
 
 /// Selects the unfinished run. Returns `None` if it may have been started on another machine.
 fn select_run(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, ShownError> {
-    runs.retain(|run| {
-        name.map_or(run.is_unfinished(), |name| {
-            run.is_unfinished_with_name(name)
-        })
+    runs.retain(|run| match name {
+        Some(name) => run.is_unfinished_with_name(name),
+        None => run.is_unfinished(),
     });
     if runs.len() > 1 {
         let names: Vec<_> = runs
@@ -81,11 +82,8 @@ struct Flags {
 
 /// Parses the access flags that the run's journal stores as shell-quoted text.
 fn stored_access_flags(run: &Run) -> Result<AccessArgs, ShownError> {
-    let words: Vec<String> = run
-        .access_flags
-        .iter()
-        .flat_map(|flag| shlex::split(flag).unwrap_or_default())
-        .collect();
+    let quoted_flags = run.access_flags.iter();
+    let words = quoted_flags.flat_map(|flag| shlex::split(flag).unwrap_or_default());
     Flags::try_parse_from(words)
         .map(|flags| flags.access)
         .map_err(|error| {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Advises replacing or removing a member, or explains a blocker: a reason for which that command
-//! would refuse. A member is `listed` if it is in the cluster's member list.
+//! Adds the advice to replace or remove a member to a finding of any family. If that command would refuse,
+//! the advice explains the reason (a *blocker*) instead. A member is `listed` if it is in the member list.
 
 use base::shell::quote;
 
@@ -35,6 +35,8 @@ impl<'a> ClusterView<'a> {
             return finding
                 .with_remedy("Do not replace it: nothing shows that it belonged to this cluster.");
         }
+        // An unreachable member may be working, unless its failure would explain the silence of its node, or
+        // its log shows that it has left this cluster.
         let may_be_running = member.listed().is_some()
             && member.health.is_unknown()
             && !self.node_fails_with(member)
@@ -49,6 +51,7 @@ impl<'a> ClusterView<'a> {
         let commands = match first_blocker(&candidate) {
             None => vec![self.replace_command(member, &[])],
             Some(blocker) => match self.replace_together(&candidate) {
+                // `managed_by` names a distribution that would undo these replacements.
                 Some((text, commands)) if candidate.managed_by().is_none() => {
                     finding.remedy.text = text;
                     commands
@@ -74,6 +77,7 @@ impl<'a> ClusterView<'a> {
         let mut finding = finding.with_commands(commands);
         let blockers = candidate.blockers();
         let blocked_by = |id| blockers.iter().find(|blocker| blocker.id == id);
+        // The member's data may be what the operator wants to keep: a restored backup, or newer writes.
         if self.may_be_restored(member) || blocked_by(RefusalId::MoreDataThanHere).is_some() {
             finding = self.offer_recovery_from_member(finding, member);
         }
@@ -149,19 +153,16 @@ impl<'a> ClusterView<'a> {
     fn may_be_gone(&self, member: &MemberView<'_>) -> bool {
         use ProbeErrorKind::{DialTimeout, Dns, NoRoute, Refused};
         let has_no_kubelet = match &member.observed.node {
+            // `ready` is `None` once the kubelet has stopped reporting.
             Some(node) => node.ready.is_none(),
             // If other members have a Node object, this member's may have been deleted.
-            None => self
-                .listed()
-                .any(|(_, other)| other.observed.node.is_some()),
+            None => self.listed().any(|(_, peer)| peer.observed.node.is_some()),
         };
         // A machine that was rebuilt at the same address refuses connections.
         let may_be_rebuilt = matches!(self.observation.access.via, Via::Ssh | Via::Docker)
             && member.no_response_error(&[Refused]).is_some();
-        let is_silent = member
-            .no_response_error(&[DialTimeout, NoRoute, Dns])
-            .is_some();
-        (is_silent || has_no_kubelet || may_be_rebuilt)
+        let connect_error = member.no_response_error(&[DialTimeout, NoRoute, Dns]);
+        (connect_error.is_some() || has_no_kubelet || may_be_rebuilt)
             && !member.is_seen_on_node()
             && self.running_evidence(member).is_none()
     }

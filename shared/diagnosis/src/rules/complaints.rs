@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Uses healthy members' log messages about an unhealthy member. They identify the member, while its
-//! own log shows the cause.
+//! Adds *complaints* to the merged findings: the lines that running members log about an unhealthy peer. They
+//! only identify that peer, whose own log shows the cause, so they become evidence and not findings.
 
 use etcd_logs::{Finding as LogFinding, RESTART_LOOP};
 
@@ -14,13 +14,11 @@ const MAX_LINES: usize = 2;
 
 /// Adds the healthy members' messages about an unhealthy member to its finding.
 pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]) {
-    let unhealthy: Vec<_> = view
-        .listed()
-        .filter(|(_, m)| !m.health.is_healthy())
-        .map(|(_, m)| m)
-        .collect();
+    let members = view.listed().map(|(_, member)| member);
+    let unhealthy = Vec::from_iter(members.filter(|member| !member.health.is_healthy()));
     for member in &unhealthy {
         let subject = member.subject();
+        // Merging has left the member one finding of such a rank, which is its main problem.
         let finding = findings
             .iter_mut()
             .find(|f| f.subject == subject && f.rank >= rank::SYMPTOM);
@@ -42,7 +40,7 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
     }
 }
 
-/// Collects the messages of the other running members.
+/// Returns each complaint about any peer, with the member that logged it. The log of `about` is skipped.
 fn peer_complaints<'a>(
     view: &'a ClusterView<'_>,
     about: &MemberView<'_>,

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Only current slowness is a warning. Earlier slowness is reported in the past tense, with its time.
-//!
-//! A *measurement* is the few seconds for which a check samples a member after a sign of slowness.
+//! Separates current slowness, which is a warning, from earlier slowness, which is reported in the past tense
+//! with its time. The `logs`, `disk` and `load` families pass their findings through here. A *measurement* is
+//! the few seconds for which a check samples a member after a sign of slowness.
 
 use base::human::human_time;
 use etcd_logs::Finding as LogFinding;
@@ -79,10 +79,8 @@ pub(super) fn from_log(
         // The other signatures name no cause. If they continue, a measurement reports the slowness.
         _ => false,
     };
-    let when = log_finding
-        .last
-        .time
-        .map(|time| format!(", most recently at {}", human_time(time)));
+    let logged_at = log_finding.last.time;
+    let when = logged_at.map(|time| format!(", most recently at {}", human_time(time)));
     let cause = format!("{symptom}{}", when.unwrap_or_default());
     let mut finding = SLOW_EARLIER.finding(member.subject(), cause).with_evidence(
         member.log()?.evidence_source(log_finding),
@@ -92,8 +90,8 @@ pub(super) fn from_log(
     (!is_current).then_some(finding)
 }
 
-/// Runs `rules` on the latest period of the metrics, and on the one before it. Findings from a very
-/// short period become info, and those from an old period are reported as past.
+/// Runs `rules` on both periods between the samples, which are `earlier`, `before` and `now` from oldest to
+/// newest. Findings from a very short period become info, and those from an old one are reported as past.
 pub(super) fn check_each_period(
     member: &MemberView<'_>,
     metrics: &Metrics,

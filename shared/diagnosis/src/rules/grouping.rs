@@ -12,10 +12,8 @@ pub struct Group<'a>(Vec<&'a Finding>);
 pub fn grouped<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Group<'a>> {
     let mut groups: Vec<Group<'_>> = Vec::new();
     for finding in findings {
-        match groups
-            .iter_mut()
-            .find(|group| is_same_problem(group.0[0], finding))
-        {
+        let mut candidates = groups.iter_mut();
+        match candidates.find(|group| is_same_problem(group.0[0], finding)) {
             Some(group) => group.0.push(finding),
             None => groups.push(Group(vec![finding])),
         }
@@ -59,12 +57,8 @@ impl Group<'_> {
         }
         for finding in &self.0[1..] {
             merge_commands(&mut merged.remedy.commands, &finding.remedy.commands);
-            for (choice, other) in merged
-                .remedy
-                .choices
-                .iter_mut()
-                .zip(&finding.remedy.choices)
-            {
+            let choices = merged.remedy.choices.iter_mut();
+            for (choice, other) in choices.zip(&finding.remedy.choices) {
                 merge_commands(&mut choice.commands, &other.commands);
             }
             add_new(&mut merged.echoes, finding.echoes.iter());

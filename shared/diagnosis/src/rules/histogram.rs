@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Quantiles and rates from Prometheus series as `/metrics` exposes them.
+//! Computes quantiles and rates from a member's `/metrics` for the rules about slowness. Prometheus series
+//! are cumulative, so each figure is the difference between the samples `before` and `now`, if both exist.
 
 use std::collections::BTreeMap;
 
@@ -78,8 +79,7 @@ pub(super) fn timing(metrics: &Metrics, name: &str, labels: &str) -> Option<Timi
         _ => counter_increase(metrics, &format!("{name}_{suffix}{{{labels}}}")),
     };
     let (count, seconds) = (total("count").filter(|it| *it > 0.0)?, total("sum")?);
-    let mut counts = buckets(metrics, name).remove(labels).unwrap_or_default();
-    counts.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let counts = buckets(metrics, name).remove(labels).unwrap_or_default();
     // The counts are cumulative, so `next_count - count` operations took longer than `bound`.
     let stalled_seconds = counts
         .iter()
@@ -96,8 +96,7 @@ pub(super) fn timing(metrics: &Metrics, name: &str, labels: &str) -> Option<Timi
 
 /// Like `p99`, but needs no minimum number of observations, because etcd has already averaged each one.
 pub(super) fn smoothed_p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> {
-    let percentile = |(labels, mut buckets): (String, Vec<(f64, f64)>)| {
-        buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let percentile = |(labels, buckets): (String, Vec<(f64, f64)>)| {
         let &(_, total) = buckets.last().filter(|(_, count)| *count > 0.0)?;
         Some((labels, value_at(&buckets, total * 0.99)?))
     };
@@ -107,15 +106,14 @@ pub(super) fn smoothed_p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> 
         .collect()
 }
 
-/// The `(upper bound, cumulative count)` pairs in the window, for each set of labels other than `le`.
+/// The ascending `(upper bound, cumulative count)` pairs in the window, for each set of labels except `le`.
 type Buckets = BTreeMap<String, Vec<(f64, f64)>>;
 
 /// With this many observations or fewer, a quantile is meaningless.
 const FEWEST_OBSERVATIONS: f64 = 10.0;
 
-/// The 99th percentile of a histogram for each set of its other labels, in the metric's unit.
-/// Sets with too few observations in the window are left out. Interpolated linearly within a
-/// bucket, as PromQL's histogram_quantile does.
+/// Returns the 99th percentile for each set of labels with enough observations in the window, in the metric's
+/// unit. It is interpolated linearly within a bucket, as PromQL's histogram_quantile does.
 pub(super) fn p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> {
     buckets(metrics, name)
         .into_iter()
@@ -135,6 +133,9 @@ fn buckets(metrics: &Metrics, name: &str) -> Buckets {
         let earlier = before.and_then(|b| b.values.get(series)).unwrap_or(&0.0);
         let count = (now - earlier).max(0.0);
         by_labels.entry(labels).or_default().push((bound, count));
+    }
+    for pairs in by_labels.values_mut() {
+        pairs.sort_by(|a, b| a.0.total_cmp(&b.0));
     }
     by_labels
 }
@@ -161,8 +162,7 @@ const STALL_SECONDS: f64 = 1.0;
 
 /// Estimates a quantile from cumulative `(upper bound, count)` buckets. In a small sample, the
 /// longest observation is ignored unless it is a stall.
-fn estimate_quantile(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
-    buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
+fn estimate_quantile(buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
     let &(_, total) = buckets.last()?;
     if total <= FEWEST_OBSERVATIONS {
         return None;

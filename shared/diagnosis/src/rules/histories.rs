@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Advice for members that hold different histories, which means that their data has diverged. Only
-//! the operator knows which one to keep, so each is a choice that says what it loses.
+//! Advises on members whose data has diverged. A `History` is a group of members that hold the same data.
+//! Only the operator knows which one to keep, so each becomes a choice that says what it loses.
 
 use base::human::pluralize;
 use base::shell::quote;
@@ -41,6 +41,7 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
         None => identity::SPLIT.finding(Subject::Cluster, ""),
     };
     let histories = view.histories();
+    // A divergence with one history means that only a separately restored member shows its data.
     if let [only] = &histories[..] {
         finding.cause = format!(
             "{} was restored as a cluster of its own, without the others",
@@ -92,9 +93,9 @@ impl ClusterView<'_> {
     pub(super) fn advise_histories(&self, mut finding: Finding) -> Finding {
         let histories = self.histories();
         let answering = self.members.iter().filter(|m| m.observed.answered());
-        if self.silent_related_members().next().is_some()
-            || self.members_to_reunite().len() > answering.count()
-        {
+        // Separately restored members list only themselves, so their configured peers are counted too.
+        let has_unseen_peer = self.members_to_reunite().len() > answering.count();
+        if self.silent_related_members().next().is_some() || has_unseen_peer {
             let text = format!(
                 "{CHOOSE_DATA_TEXT} A member that does not answer may have the newest data. The dry run reads \
                  the files of all members, and prints each choice with what it loses."
@@ -129,6 +130,7 @@ impl ClusterView<'_> {
                     self.recovery_from(member_history),
                 ],
             ),
+            // One side's data is unknown, so the losses can be described only in general.
             None => (
                 CHOOSE_DATA_TEXT.to_owned(),
                 [

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Adds the node's facts and a command to a finding about denied access or a full disk.
+//! Advises on two faults of a member's node: denied access to the data, and a full disk. The `logs` family
+//! calls `advise` and `full_disk_warning`. After the findings are merged, `correct_owners_first` and
+//! `keep_empty_members_stopped` prepend the steps that must come before any other repair.
 
 use base::human::human_bytes;
 use base::shell::join;
@@ -25,6 +27,7 @@ const SYSTEM_DIRECTORIES: &[&str] = &[
 ];
 
 impl<'a> MemberView<'a> {
+    /// Returns what the node shows about the data directory, or `None` if that was not read.
     pub(crate) fn storage(&self) -> Option<&'a StorageFacts> {
         self.host()?.storage.as_ref()
     }
@@ -44,6 +47,7 @@ impl ClusterView<'_> {
             return None;
         }
         let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
+        // There is no stop command for a pod, because the kubelet would start it again.
         let (action, command) = match self.commands().stop_command(process) {
             None => (
                 "Keep the kubelet from starting it before you change anything else.",
@@ -112,6 +116,7 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
             let text = "Correct this fault without starting etcd, and then check the members' files with the dry run.";
             finding.remedy = Remedy::new(text, [view.recover_dry_run_command()]);
         }
+        // `would_fail` finds other faults that keep etcd down, whose repair could also let it start.
         if !fault_ids.is_empty() || would_fail(view, member).is_some() {
             precautions.push((subject, precaution));
         }
@@ -146,8 +151,7 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
         }
         _ => return finding,
     };
-    // Move the log lines to the end. They repeat the title, and a short report shows only the first
-    // lines.
+    // The log lines go last, because they repeat the title and a short report shows only the first lines.
     finding.evidence.rotate_left(log_evidence_count);
 
     // Without a quorum, only the next check can tell whether a start is safe.
@@ -167,6 +171,7 @@ fn advise_ownership(
     ownership: &Ownership,
 ) -> Finding {
     let user = ownership.user.as_str();
+    // Access is denied by a parent that the user cannot enter, or else by a file in the data (`obstacle`).
     let parent = ownership.closed_parent.as_ref();
     let Some(file) = parent.or(ownership.obstacle.as_ref()) else {
         let facts = format!("etcd runs as user {user}, who owns {directory:?} and its data");
@@ -194,8 +199,7 @@ fn advise_ownership(
             "Other programs also use {shared}. Give etcd a directory of its own first."
         ));
     }
-    // Change the data directory itself, and recurse only into `trees`, which hold nothing but etcd's
-    // files.
+    // Change the data directory itself, and recurse only into `trees`, which hold only etcd's files.
     let changes = [["chown", user], ["chmod", "u+rwX"]].into_iter();
     let commands = changes.flat_map(|[program, value]| {
         let recursive =
@@ -246,14 +250,13 @@ fn advise_freeing_space(
             "The file system has free space now. If the member fails again, free more space.",
         );
     }
-    let entries = file_system
-        .largest
-        .iter()
-        .map(|it| format!("{:?} ({})", it.path, size(it.bytes)));
-    let mut entries: Vec<_> = entries.collect();
-    entries.extend(
-        (!file_system.is_fully_measured).then(|| "some entries were not measured".to_owned()),
-    );
+    let mut entries = Vec::new();
+    for entry in &file_system.largest {
+        entries.push(format!("{:?} ({})", entry.path, size(entry.bytes)));
+    }
+    if !file_system.is_fully_measured {
+        entries.push("some entries were not measured".to_owned());
+    }
     if !entries.is_empty() {
         finding = finding.with_evidence("largest entries beside the data", entries.join(", "));
     }
@@ -277,8 +280,8 @@ pub(super) fn full_disk_warning(
     is_full.then(|| advise_freeing_space(view, member, finding, system))
 }
 
-/// Prepends `chown` and `chmod` to the first remedy for each down member with unwritable data. Such
-/// a member logs no error until it runs again, but no other repair can start it.
+/// Prepends `chown` and `chmod` to the first remedy for each down member with unwritable data. Such a member
+/// logs no error until it runs again, but no other repair can start it.
 pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Finding]) {
     postpone_recovery(view, findings);
     for member in view.members.iter().filter(|it| it.is_down()) {
@@ -335,7 +338,7 @@ fn may_repair(finding: &Finding, member: &Subject) -> bool {
 }
 
 /// Inserts `commands` at the start of the remedy and of each alternative that it offers.
-fn prepend_commands(remedy: &mut Remedy, commands: &[String]) {
+pub(super) fn prepend_commands(remedy: &mut Remedy, commands: &[String]) {
     for choice in &mut remedy.choices {
         choice.commands.splice(..0, commands.iter().cloned());
     }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The advice for a replacement or a join that was started by hand and not finished.
+//! Advises on a replacement or a join that was started by hand and not finished. The `membership` and `logs`
+//! families call this for a member that was added but never started, for an etcd that is missing from the
+//! member list (*unlisted*), and for a cluster with too few voters.
 
 use base::shell::quote;
 
@@ -78,6 +80,7 @@ impl ClusterView<'_> {
             return Some(format!("initial-advertise-peer-urls={urls}"));
         }
         let peers = parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
+        // Suggest the name that `--initial-cluster` gives to this peer URL, or else a placeholder.
         let configured_peer = peers.iter().find(|(_, urls)| **urls == entry.peer_urls);
         let name = configured_peer.map_or("NAME", |(name, _)| name);
         let has_unique_name = config

@@ -29,6 +29,7 @@ pub(super) struct Latency<'v, 'a> {
     /// The time between those samples, which includes the initial observation.
     pub seconds: f64,
     pub fsync: Option<Timing>,
+    /// Each entry times one serializable and one linearizable read.
     reads: &'a [ReadTimes],
     /// The length of the period in which `reads` were sent.
     read_seconds: f64,
@@ -107,8 +108,7 @@ impl<'v, 'a> Latency<'v, 'a> {
         self.reads.last().map(raft_wait_seconds) >= Some(1.0)
     }
 
-    /// Whether the member was slow for so much of the time that this is a finding even without a
-    /// cause.
+    /// Whether the member was slow for so much of the time that this is a finding even without a cause.
     pub fn is_slow(&self) -> bool {
         // "Many" is three a second, and at least ten in a short measurement.
         let many_late_heartbeats = (self.seconds * 3.0).max(10.0);
@@ -152,11 +152,9 @@ impl<'v, 'a> Latency<'v, 'a> {
             self.slow_requests()
                 .map(|count| format!("slow requests {count:.0}")),
         ];
-        let known = figures
-            .into_iter()
-            .flatten()
-            .reduce(|a, b| format!("{a}, {b}"));
-        known.unwrap_or_else(|| "nothing could be measured".to_owned())
+        let known = figures.into_iter().flatten();
+        let line = known.reduce(|a, b| format!("{a}, {b}"));
+        line.unwrap_or_else(|| "nothing could be measured".to_owned())
     }
 }
 

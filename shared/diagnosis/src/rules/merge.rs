@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Groups the findings, so that each cause is listed once with its consequences.
-//! A finding's `rank` says how much it explains. Below `rank::SYMPTOM`, it is *independent*.
+//! Merges the findings of all rules for `assess`, so that each cause is listed once, with the ids of its
+//! consequences in `echoes`. A finding's `rank` says how much it explains. Below `rank::SYMPTOM`, it is
+//! *independent* of the member's other findings.
 
 use std::cmp::Reverse;
 
@@ -66,8 +67,8 @@ const CONSEQUENCES: &[(&str, &str)] = &[
     (disk::SLOW.id, load::PROPOSALS_FAILED.id),
 ];
 
-/// Groups the findings and sorts them by severity. The result does not depend on the order of the
-/// members.
+/// Merges the findings, adds the advice that depends on several of them, and sorts them by severity. The
+/// result does not depend on the order of the members.
 pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Finding> {
     // Several steps take the first matching finding, so the list is sorted again between them.
     let mut findings = merge_duplicates(findings);
@@ -163,15 +164,13 @@ fn merge_node_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .position(|f| f.subject == subject && f.rank >= rank::SYMPTOM)
         });
         match target {
-            Some(target) if target != index => {
+            Some(target) => {
                 let consequence = findings.remove(index);
                 // The removal has moved every later finding down by one.
                 let target = if target > index { target - 1 } else { target };
-                if let Some(cause) = findings.get_mut(target) {
-                    absorb(cause, consequence);
-                }
+                absorb(&mut findings[target], consequence);
             }
-            _ => index += 1,
+            None => index += 1,
         }
     }
 }
@@ -186,21 +185,18 @@ fn absorb(cause: &mut Finding, consequence: Finding) {
 
 /// Removes duplicate evidence, and the finding's own id from its consequences.
 fn trim_evidence_and_echoes(finding: &mut Finding) {
-    let mut seen = Vec::new();
-    finding.evidence.retain(|e| {
-        let is_new = !seen.contains(e);
-        if is_new {
-            seen.push(e.clone());
+    for evidence in std::mem::take(&mut finding.evidence) {
+        if !finding.evidence.contains(&evidence) {
+            finding.evidence.push(evidence);
         }
-        is_new
-    });
+    }
     finding.evidence.truncate(MAX_EVIDENCE);
     finding.echoes.sort();
     finding.echoes.dedup();
     finding.echoes.retain(|e| *e != finding.id);
 }
 
-/// Worst first; among equals the better explanation, then cluster before members before nodes.
+/// Sorts by severity and rank, highest first, and then by subject and id.
 fn sort(findings: &mut [Finding]) {
     findings.sort_by_key(|finding| {
         let subject_order = match finding.subject {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The rules, which turn a view of the cluster into findings. [`assess`] is the entry point.
+//! Turns a view of the cluster into findings. [`assess`] is the entry point. It runs the rules in `family`,
+//! and `merge` then folds each symptom into its cause. `signs` and `recheck` run before that, and tell a
+//! health check whether to observe more. The other modules hold shared advice and calculations.
 
 mod advice;
 mod assess;

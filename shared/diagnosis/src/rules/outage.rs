@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A cause that explains a whole outage hides the findings that follow from it, whose advice would
-//! lead away from the repair.
+//! Handles an outage whose cause is known, such as expired certificates on every member. When the findings
+//! are merged, that cause hides those that follow from it, whose advice would lead away from the repair.
 
 use super::family::{
     addresses, certificates, expiry, identity, kubelet, kubernetes, membership, process,
@@ -80,21 +80,19 @@ pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Opti
                 && !member.has_lost_its_data()
                 && !member.has_no_data())
     };
-    // Without a member list, every endpoint counts.
-    let mut members = view
-        .members
-        .iter()
-        .filter(|m| m.is_voter() || view.quorum.voters == 0);
-    let is_outage = !view.quorum_holds() && !view.is_slow() && members.all(is_explained);
+    let is_list_unknown = view.quorum.voters == 0;
+    let may_be_voter = |member: &&MemberView<'_>| member.is_voter() || is_list_unknown;
+    let mut voters = view.members.iter().filter(may_be_voter);
+    let is_outage = !view.quorum_holds() && !view.is_slow() && voters.all(is_explained);
     causes.clone().next().filter(|_| is_outage)
 }
 
+/// Whether the finding may cause an outage. Its rule lowers the rank if the fault does not stop the member.
 pub(super) fn is_outage_cause(finding: &Finding) -> bool {
     OUTAGE_CAUSES.contains(&finding.id.as_str()) && finding.rank >= rank::CAUSE
 }
 
-/// Removes the consequences, and lists their ids in the `echoes` of each cause. Does nothing if
-/// there is no cause.
+/// Removes the consequences if there is a cause, and lists their ids in the `echoes` of each cause.
 pub(super) fn hide_consequences(
     findings: &mut Vec<Finding>,
     is_cause: impl Fn(&Finding) -> bool,
@@ -107,8 +105,7 @@ pub(super) fn hide_consequences(
         .extract_if(.., |finding| is_consequence(finding))
         .collect();
     for cause in findings.iter_mut().filter(|finding| is_cause(finding)) {
-        cause
-            .echoes
-            .extend(hidden.iter().map(|finding| finding.id.clone()));
+        let hidden_ids = hidden.iter().map(|finding| finding.id.clone());
+        cause.echoes.extend(hidden_ids);
     }
 }

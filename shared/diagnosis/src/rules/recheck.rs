@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides whether to observe the cluster again. The members' states are read before a measurement
-//! (a few seconds of timed reads and metric samples), and can be out of date at its end.
+//! Tells the health check whether to observe the cluster a second time before it is assessed. An election may
+//! be in progress, or the members' states may be out of date, because they were read before a measurement (a
+//! few seconds of timed reads and metric samples).
 
 use std::time::Duration;
 
@@ -47,6 +48,8 @@ pub fn election_wait(observation: &Observation) -> Option<Duration> {
 pub fn is_needed(observation: &Observation) -> bool {
     let view = ClusterView::new(observation);
     let latencies = Vec::from_iter(view.responding_members().filter_map(Latency::from_member));
+    // If every member's last read hangs, the quorum that was seen at first may be gone. A member has no
+    // `metrics` here if its second sample is missing or comes from a new process.
     let has_stalled = view.quorum_holds() && latencies.iter().all(Latency::is_still_waiting);
     latencies.iter().any(|latency| {
         has_stalled

@@ -12,8 +12,7 @@ use crate::view::MemberView;
 /// A member's findings are merged into the one with the highest rank. Those below [`rank::SYMPTOM`]
 /// are independent and are never merged.
 pub mod rank {
-    /// An independent finding. For example, a certificate that expires soon does not explain a broken
-    /// database.
+    /// An independent finding. For example, a certificate that expires soon explains no broken database.
     pub const INDEPENDENT: u8 = 10;
     /// An external symptom, such as a refused connection.
     pub(crate) const SYMPTOM: u8 = 20;

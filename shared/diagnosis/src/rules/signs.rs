@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides whether the initial observation justifies measuring the cluster for a few seconds. A
-//! *sign* suggests slowness or growth, but is too weak to be a finding.
+//! Tells `cluster::observe` whether to follow its first observation with a *measurement*: a few seconds of
+//! timed reads and of samples of the metrics and nodes. That takes time, so it needs a *sign*, which suggests
+//! slowness or growth but is too weak to be a finding.
 
+use super::family::growth::may_be_growing;
 use super::family::{consistency, disk, learners, links, load, quorum_loss};
 use super::histogram::{Window, counter_increase, p99, timing, window};
 use super::latency::{
@@ -11,14 +13,8 @@ use super::latency::{
 };
 use super::merge::merge_by_cause;
 use super::{ClusterView, MemberView, rank};
-use crate::model::{MemberId, ProbeErrorKind, ProcessState, Severity, Via};
+use crate::model::{Finding, MemberId, ProbeErrorKind, ProcessState, Severity, Via};
 use crate::view::process_state;
-
-const SIGNS: &[fn(&ClusterView<'_>) -> bool] = &[
-    has_lagging_member,
-    has_slow_metrics,
-    super::family::growth::may_be_growing,
-];
 
 /// The log signatures of slowness.
 const SLOW_SIGNATURES: &[&str] = &[
@@ -30,13 +26,16 @@ const SLOW_SIGNATURES: &[&str] = &[
     "request-waited",
     "overload",
 ];
+/// The greatest age of a log line that counts as a sign.
 const RECENT_SECONDS: f64 = 15.0;
 /// The greatest age of a current `peer-unhealthy` line. etcd repeats it every five seconds, and observing
 /// the cluster takes a few more.
 const PEER_LOG_SECONDS: f64 = 8.0;
 
+/// Whether there is a sign, and no fault that already accounts for it.
 pub fn needs_measurement(view: &ClusterView<'_>) -> bool {
-    SIGNS.iter().any(|sign| sign(view)) && !has_known_fault(view)
+    let has_sign = has_lagging_member(view) || has_slow_metrics(view) || may_be_growing(view);
+    has_sign && !has_known_fault(view)
 }
 
 /// Whether a member is cut off or lagging. Links are tested only then, because a test adds to etcd's log.
@@ -44,7 +43,8 @@ pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
     has_lagging_member(view) && !has_known_fault(view)
 }
 
-/// The members that may be in the middle of a long sync, which their metrics do not show yet.
+/// Returns the members to keep sampling after the measurement. They may be in the middle of a long disk sync,
+/// which their metrics show only once it ends.
 pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
     let latencies = Vec::from_iter(view.responding_members().filter_map(Latency::from_member));
     let shows_cause = |latency: &Latency<'_, '_>| {
@@ -132,11 +132,9 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
     };
     let has_slow_round_trip = |member: &MemberView<'_>| {
         let mut trips = view.listed().filter_map(|(peer, _)| {
-            timing(
-                member.observed.metrics.value()?,
-                ROUND_TRIP_METRIC,
-                &format!("To=\"{}\"", peer.id),
-            )
+            let to_peer = format!("To=\"{}\"", peer.id);
+            let metrics = member.observed.metrics.value()?;
+            timing(metrics, ROUND_TRIP_METRIC, &to_peer)
         });
         trips.any(|trip| trip.mean() > load::SLOW_ROUND_TRIP_SECONDS)
     };
@@ -152,21 +150,19 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
     ];
     // A link that fails in one direction keeps losing and regaining its connection.
     let is_flapping = |member: &MemberView<'_>| {
-        let mut ended_problems = member
-            .log()
-            .into_iter()
-            .flat_map(|log| &log.diagnosis.earlier);
-        ended_problems.any(|log_finding| {
+        let log = member.log();
+        let mut resolved_problems = log.into_iter().flat_map(|log| &log.diagnosis.earlier);
+        resolved_problems.any(|log_finding| {
             log_finding.id == "peer-unhealthy"
                 && log_finding.count >= 3
                 && age_seconds(view, member, log_finding).is_some_and(|age| age <= PEER_LOG_SECONDS)
         })
     };
-    findings
-        .iter()
-        .any(|finding| lag_rules.contains(&finding.id.as_str()))
+    let is_lag = |finding: &Finding| lag_rules.contains(&finding.id.as_str());
+    findings.iter().any(is_lag)
         || view.listed().any(|(_, member)| {
             !member.health.is_healthy()
+                // `kubectl exec` starts a process for each request, so its times say little.
                 || (member.responds_slowly() && view.observation.access.via != Via::ApiExec)
                 || has_delayed_answer(view, member)
                 || has_slow_round_trip(member)
@@ -194,10 +190,8 @@ fn has_delayed_answer(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let mut others = view
         .responding_members()
         .filter_map(|other| other.observed.serializable_read.took_ms());
-    times
-        .into_iter()
-        .flatten()
-        .any(|quorum_ms| quorum_ms - local_ms >= SLOW_SECONDS * 1000.0)
+    let mut quorum_times = times.into_iter().flatten();
+    quorum_times.any(|quorum_ms| quorum_ms - local_ms >= SLOW_SECONDS * 1000.0)
         || others.any(|other_ms| local_ms - other_ms >= 250.0)
 }
 
@@ -233,12 +227,6 @@ fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
 }
 
 fn pending_proposals(member: &MemberView<'_>) -> Option<f64> {
-    member
-        .observed
-        .metrics
-        .value()?
-        .now
-        .values
-        .get("etcd_server_proposals_pending")
-        .copied()
+    let values = &member.observed.metrics.value()?.now.values;
+    values.get("etcd_server_proposals_pending").copied()
 }

@@ -11,10 +11,8 @@ use crate::model::{Probe, SkippedChecks};
 pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
     let mut entries: Vec<SkippedChecks> = Vec::new();
     for (_, member) in view.listed() {
-        let gaps = member
-            .observed
-            .answered()
-            .then(|| skipped_for_member(member));
+        let has_answered = member.observed.answered();
+        let gaps = has_answered.then(|| skipped_for_member(member));
         for skipped in gaps.into_iter().flatten().chain(unknown_address(member)) {
             let is_same = |other: &&mut SkippedChecks| {
                 other.checks == skipped.checks && other.reason == skipped.reason

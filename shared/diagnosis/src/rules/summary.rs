@@ -13,6 +13,7 @@ pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Find
     if let Some(split) = findings.first().filter(|f| f.id == identity::SPLIT.id) {
         return format!("{}: {}", split.title, split.cause);
     }
+    // After a divergence, the finding about it has the highest severity and rank, so it is first.
     if let Some(divergence) = findings.first().filter(|_| view.has_diverged()) {
         return divergence.title.clone();
     }
@@ -91,13 +92,13 @@ fn quorum_lost_summary(view: &ClusterView<'_>) -> String {
     let quorum = &view.quorum;
     let mut text = format!("{}; etcd rejects writes", view.quorum_shortfall());
     if quorum.unknown_voters > 0 {
-        let together = if quorum.unknown_voters >= quorum.quorum {
+        let quorum_caveat = if quorum.unknown_voters >= quorum.quorum {
             " with their own quorum"
         } else {
             ""
         };
         text.push_str(&format!(
-            " ({} unreachable, which may be running{together})",
+            " ({} unreachable, which may be running{quorum_caveat})",
             quorum.unknown_voters
         ));
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The etcd on this machine that replays a log.
+//! Runs an etcd binary on this machine for `salvage`, to apply the write-ahead log to a rebuilt database.
 
 use std::io;
 use std::path::Path;

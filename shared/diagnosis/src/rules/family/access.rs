@@ -172,18 +172,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 /// `None` unless a login failed. It is only a warning if the quorum could still be confirmed.
 fn rejected_user(view: &ClusterView<'_>) -> Option<Finding> {
     view.login_error()?;
-    let mut finding = match view.quorum_holds() {
-        true => AUTH
-            .finding(
-                Subject::Access,
-                "the members' sizes, versions and leader were not checked",
-            )
+    let mut finding = if view.quorum_holds() {
+        let cause = "the members' sizes, versions and leader were not checked";
+        AUTH.finding(Subject::Access, cause)
             .with_title("this user may not read the members' status")
-            .with_severity(Severity::Warning),
-        false => AUTH.finding(
-            Subject::Access,
-            "the user is missing or lacks permission, or the password is wrong",
-        ),
+            .with_severity(Severity::Warning)
+    } else {
+        let cause = "the user is missing or lacks permission, or the password is wrong";
+        AUTH.finding(Subject::Access, cause)
     };
     for member in &view.members {
         if let Some(error) = member.login_error() {

@@ -86,6 +86,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 fn nospace_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {
     let finding = NOSPACE.finding(subject, "its database reached the quota");
     match view.defrag_blockers().into_iter().next() {
+        // `live_data_remedy` applies if current values fill the quota, so that defragmenting is not enough.
         None => match view.live_data_remedy() {
             Some(remedy) => finding
                 .with_remedy(remedy.text)

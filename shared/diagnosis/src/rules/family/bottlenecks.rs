@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Relates one member's latency to the load on its node. `Latency` holds both, from a measurement
-//! of `latency.seconds`. The `slowness` module reports these findings. Each rule's `condition`
-//! states its main thresholds.
+//! Finds what slows one member down: a lack of CPU or memory, its disk, or a client's requests. The
+//! `slowness` family passes a `Latency`, which holds the member's timings and its node's load over
+//! `latency.seconds`. Each rule's `condition` states its main thresholds. A `*_share` of 1.0 is 100%.
 
 use base::human::pluralize;
 use base::shell::quote;
@@ -119,9 +119,8 @@ fn paging(latency: &Latency<'_, '_>) -> Option<Finding> {
     let node = latency.node.filter(|_| latency.may_be_slow())?;
     let faults = node.major_faults_per_second.filter(|rate| *rate >= 20.0)?;
     let cause = format!("etcd waited for a page from the disk or swap {faults:.0} times a second");
-    let lacks_memory = node
-        .memory_pressure_share
-        .is_none_or(|pressure| pressure >= 0.1);
+    let pressure = node.memory_pressure_share;
+    let lacks_memory = pressure.is_none_or(|share| share >= 0.1);
     lacks_memory.then(|| PAGING.finding(latency.member.subject(), cause))
 }
 
@@ -152,14 +151,11 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     // A very slow disk may complete no sync during the measurement, so only the log shows them.
     let recent = logged_within(view, latency.member, CURRENT_LINE_SECONDS);
     let logs_slow_syncs = recent.iter().any(|line| line.id == "slow-fsync");
+    let committing = "writing its database";
     let (rule, activity, timing) = match latency.slow_fsync() {
         Some(timing) => (&disk::SLOW, "syncing its log", timing),
-        None if logs_slow_syncs => (&disk::SLOW, "writing its database", latency.slow_commit()?),
-        None => (
-            &disk::COMMIT_SLOW,
-            "writing its database",
-            latency.slow_commit()?,
-        ),
+        None if logs_slow_syncs => (&disk::SLOW, committing, latency.slow_commit()?),
+        None => (&disk::COMMIT_SLOW, committing, latency.slow_commit()?),
     };
     let severity = if timing.mean() > 1.0 && *rule == disk::SLOW {
         Severity::Degraded
@@ -228,7 +224,8 @@ fn heavy_writer(node: &NodeLoad) -> Option<&DiskWriter> {
         .as_ref()
         .filter(|writer| writer.written_bytes_per_second >= min_rate)?;
     let is_confirmed = node.device.as_ref().is_none_or(|device| {
-        (device.queued_writes >= 0.5 || node.io_pressure_share >= Some(0.3))
+        let is_busy = device.queued_writes >= 0.5 || node.io_pressure_share >= Some(0.3);
+        is_busy
             && device.written_bytes_per_second >= min_rate
             && writer.written_bytes_per_second >= 0.3 * device.written_bytes_per_second
     });

@@ -263,8 +263,7 @@ fn says_unknown_ca(reason: &str) -> bool {
     .any(|words| reason.contains(words))
 }
 
-/// Whether the member's certificates were verified. If so, certificate errors in its log concern
-/// another party.
+/// Whether the member's certificates were verified, so that TLS errors in its log concern another party.
 pub(super) fn are_verified(member: &MemberView<'_>) -> bool {
     let seen = [&member.observed.client_tls, &member.observed.peer_tls];
     let mut observed = seen.iter().filter_map(|probe| probe.value()).peekable();

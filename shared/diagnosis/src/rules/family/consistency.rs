@@ -201,6 +201,7 @@ fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         finding = finding.with_member_evidence("status", compared, text);
     }
     let finding = finding.with_commands(view.commands().backup_commands(member.observed));
+    // A replacement is advised only if the voters ahead form a quorum that agrees on its data.
     Some(match view.has_lost_writes(member) {
         true => view.advise_replacement(finding, member),
         false => finding,
@@ -249,10 +250,9 @@ fn check_terms(view: &ClusterView<'_>) -> Option<Finding> {
 }
 
 fn raft_lag(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Option<Finding> {
-    let leader = view
-        .responding_members()
-        .filter_map(|m| m.observed.status.value())
-        .find(|s| s.header.member_id == status.leader)?;
+    let members = view.responding_members();
+    let mut statuses = members.filter_map(|other| other.observed.status.value());
+    let leader = statuses.find(|other| other.header.member_id == status.leader)?;
     let lag = leader.raft_index.saturating_sub(status.raft_index);
     if lag <= MAX_RAFT_LAG {
         return None;

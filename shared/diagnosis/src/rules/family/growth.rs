@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Predicts a full database, and notices when the history is no longer compacted.
+//! Predicts a full database, and notices when the history is no longer compacted. Both rules read the
+//! members' metrics, of which there are up to three samples: `earlier`, `before` and `now`, oldest first.
 
 use base::human::{human_bytes, pluralize};
 
@@ -83,11 +84,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let growing = forecasts
         .min_by(|(a, _), (b, _)| a.total_cmp(b))
         .map(|(_, finding)| finding);
-    let found = growing
-        .into_iter()
-        .chain(members().find_map(|it| not_compacted(view, it)));
-    findings
-        .extend(found.map(|it| it.with_command(view.commands().with_access_flags(TOP_COMMAND))));
+    let uncompacted = members().find_map(|member| not_compacted(view, member));
+    for finding in growing.into_iter().chain(uncompacted) {
+        findings.push(finding.with_command(view.commands().with_access_flags(TOP_COMMAND)));
+    }
 }
 
 fn value(sample: &MetricSample, name: &str) -> Option<f64> {
@@ -101,8 +101,7 @@ fn uptime(member: &MemberView<'_>, sample: &MetricSample) -> Option<f64> {
     (sample.process_start_seconds > 0.0).then_some(now - sample.process_start_seconds)
 }
 
-/// Returns the seconds until the quota is reached and the finding, if that is less than
-/// `FORECAST_SECONDS` away.
+/// Returns the seconds until the quota is reached, and the finding, if that is within `FORECAST_SECONDS`.
 fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Finding)> {
     let metrics = member.observed.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
@@ -111,9 +110,8 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     let quota = member.reported_quota_bytes()? as f64;
     let used = value(now, USED_BYTES)?;
     let puts = change(PUTS)?;
-    // Over a short time, compactions and long reads distort the size in use. So the growth is
-    // clamped: at least the bytes written, and at most 1.5 times that plus the overhead of each
-    // put.
+    // Over a short time, compactions and long reads distort the size in use. So the growth is clamped: at
+    // least the bytes written, and at most 1.5 times that plus the overhead of each put.
     let growth_bytes = match (change(USED_BYTES)?, change(PUT_BYTES)) {
         (growth_bytes, Some(written)) if seconds < HISTORY_SECONDS => growth_bytes
             .max(written)
@@ -141,9 +139,8 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
         let is_steady = new_keys >= 10.0 || (new_keys >= 3.0 && new_key_rate * HOUR > free_bytes);
         let oldest_sample = metrics.earlier.as_ref().unwrap_or(before);
         let trend = trend(oldest_sample, now).unwrap_or(0.0);
-        trend
-            .min(rate)
-            .max(if is_steady { new_key_rate } else { 0.0 })
+        let steady_key_rate = if is_steady { new_key_rate } else { 0.0 };
+        trend.min(rate).max(steady_key_rate)
     };
     let seconds_left = Some(free_bytes / sustained_rate)
         .filter(|seconds_left| *seconds_left < FORECAST_SECONDS)?;
@@ -165,9 +162,8 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     Some((seconds_left, finding))
 }
 
-/// The growth per second since `before`. The bytes written in the last `HISTORY_SECONDS` are
-/// subtracted, because a compaction may still remove them. `None` if the period is shorter or
-/// nothing is left.
+/// Returns the growth per second since `before`, minus the writes of the last `HISTORY_SECONDS`, which a
+/// compaction may still remove. Returns `None` if the period is shorter or nothing is left.
 fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let rate = |name| Some((value(now, name)? - value(before, name)?) / seconds);
@@ -220,9 +216,8 @@ pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
         let metrics = member.observed.metrics.value()?;
         let now = &metrics.now;
         let written_before = metrics.before.as_ref().and_then(|it| value(it, PUT_BYTES));
-        if value(now, PUT_BYTES)
-            .is_some_and(|it| it - written_before.unwrap_or(0.0) < MIN_GROWTH_BYTES)
-        {
+        let written_bytes = value(now, PUT_BYTES).map(|sum| sum - written_before.unwrap_or(0.0));
+        if written_bytes.is_some_and(|bytes| bytes < MIN_GROWTH_BYTES) {
             return Some(false);
         }
         let quota = member.reported_quota_bytes()? as f64;

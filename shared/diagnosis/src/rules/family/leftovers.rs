@@ -59,21 +59,17 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .finding(member.subject(), cause)
                 .with_evidence(&source, "force-new-cluster is true");
             // A sole voter has no other voter left to remove, but it may have removed them already.
-            let severity = if view.quorum.voters <= 1 {
-                findings.extend(forced_restart_finding(view, member, &source));
+            let is_sole_voter = view.quorum.voters <= 1;
+            let past_restart =
+                forced_restart_finding(view, member, &source).filter(|_| is_sole_voter);
+            let severity = if is_sole_voter {
                 Severity::Warning
             } else if member.health.is_healthy() {
                 Severity::Critical
             } else {
                 Severity::Degraded
             };
-            // `forced_restart_finding` may have just reported the same flag in more detail.
-            let is_reported = findings
-                .iter()
-                .any(|f| f.id == FORCE_NEW.id && f.subject == finding.subject);
-            if !is_reported {
-                findings.push(finding.with_severity(severity));
-            }
+            findings.push(past_restart.unwrap_or_else(|| finding.with_severity(severity)));
         }
         for flag in DISCOVERY_FLAGS {
             if etcd_process.config.get(flag).is_some_and(|v| !v.is_empty()) {

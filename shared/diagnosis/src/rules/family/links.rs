@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rules for the results of the network tests between members. The `slowness` module reports these
-//! findings.
+//! Rules for the tests of the peer connections (*links*), which a health check runs from each node if a
+//! member lags. The `slowness` family reports these findings.
 
 use super::load::{PEER_SLOW, SLOW_ROUND_TRIP_SECONDS};
 use crate::model::{Finding, LinkResult, PeerLink, Severity};
@@ -70,7 +70,7 @@ impl Link<'_, '_> {
         format!("{} to {}", self.from.label(), self.to.label())
     }
 
-    /// Returns the rule that the link breaks, if any, and what was measured.
+    /// Returns the rule that the link triggers, if any, and what was measured.
     fn evaluate(&self) -> (Option<&'static Rule>, String) {
         let address = &self.test.address;
         match self.test.result {
@@ -97,12 +97,8 @@ impl Link<'_, '_> {
                 text.extend(
                     packets.map(|(lost, sent)| format!(", {lost} of {sent} small packets lost")),
                 );
-                let either_end_waits = || {
-                    [self.from, self.to]
-                        .into_iter()
-                        .filter_map(Latency::from_member)
-                        .any(|it| it.waits_for_raft())
-                };
+                let ends = [self.from, self.to].map(Latency::from_member);
+                let either_end_waits = ends.iter().flatten().any(|end| end.waits_for_raft());
                 let loses_packets = packets.is_some_and(|(lost, sent)| {
                     lost >= 4 && f64::from(lost) >= 0.03 * f64::from(sent)
                 });
@@ -114,8 +110,8 @@ impl Link<'_, '_> {
                 } else {
                     // A follower's read needs two round trips, so half of `SLOW_SECONDS` makes it slow.
                     (seconds > SLOW_ROUND_TRIP_SECONDS
-                        || (seconds >= SLOW_SECONDS / 2.0 && either_end_waits()))
-                    .then_some(&PEER_SLOW)
+                        || (seconds >= SLOW_SECONDS / 2.0 && either_end_waits))
+                        .then_some(&PEER_SLOW)
                 };
                 (rule, text)
             }

@@ -195,8 +195,7 @@ fn slow_peers(
     }
 }
 
-/// Reports lost connections between healthy members. For an unhealthy peer, they are only a
-/// consequence.
+/// Reports lost connections between healthy members. For an unhealthy peer, they are only a consequence.
 fn disconnected_peers(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -214,9 +213,8 @@ fn disconnected_peers(
             break;
         };
         let remote = label_value(labels, "Remote").unwrap_or_default();
-        let peer = view
-            .listed()
-            .find(|(l, m)| l.id.to_string() == remote && m.health.is_healthy());
+        let mut members = view.listed();
+        let peer = members.find(|(l, m)| l.id.to_string() == remote && m.health.is_healthy());
         if let Some((_, peer)) = peer
             && *active <= 0.0
         {

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Turns the signatures (known messages) at the end of a member's log into findings.
-//!
-//! A finding uses the signature's id (docs/reference/log-signatures.md), unless a rule detects the
-//! same problem.
+//! Turns the signatures (known messages) at the end of a member's log into findings. `etcd_logs` has already
+//! matched the log against its catalogue (docs/reference/log-signatures.md), and each match is a
+//! `LogFinding`. A finding uses the signature's id, unless a rule detects the same problem.
 
 use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 
@@ -100,6 +99,7 @@ fn unhealthy_finding(
         && (view.waits_for_quorum(member)
             || member.process_state() == ProcessState::Exited
             || member.no_response_error(&out_of_reach).is_some());
+    // The offsets order these among the other rules' causes. The line that crashed etcd outranks most.
     let rank = if was_stopped || was_still_working || is_slowness_irrelevant {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, log_finding) {
@@ -273,6 +273,8 @@ fn add_catalogue_remedy(
     if is_unstarted && is_crash_cause && member.has_failed_to_join() && view.quorum_holds() {
         return view.advise_finishing_join(finding, member);
     }
+    // The signature's command shows whether a replacement cures the problem. If not, the node may be at
+    // fault.
     let command = log_finding.command.as_deref().unwrap_or_default();
     if !command.contains("etcd-replace node") {
         return host_faults::advise(view, member, finding);
@@ -285,12 +287,10 @@ fn applicable_remedy(view: &ClusterView<'_>, log_finding: &LogFinding) -> String
     use Distribution::{K3s, Kubeadm, Rke1, Rke2};
     let distribution = view.observation.distribution();
     let is_ruled_out = |sentence: &str| {
-        let named_distributions = [Kubeadm, Rke1, Rke2, K3s].into_iter();
-        let mut named_distributions = named_distributions
-            .filter(|it| sentence.contains(it.name()))
-            .peekable();
-        let is_for_others = named_distributions.peek().is_some()
-            && distribution.is_some_and(|in_use| named_distributions.all(|other| other != in_use));
+        let mut named = vec![Kubeadm, Rke1, Rke2, K3s];
+        named.retain(|candidate| sentence.contains(candidate.name()));
+        let is_for_others =
+            !named.is_empty() && distribution.is_some_and(|in_use| !named.contains(&in_use));
         is_for_others || (view.quorum_holds() && sentence.starts_with("If there is no quorum"))
     };
     let sentences = log_finding.remedy.split_inclusive(". ");

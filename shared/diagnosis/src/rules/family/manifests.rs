@@ -94,8 +94,7 @@ fn member_of<'a, 'b>(
     })
 }
 
-/// Whether two manifests conflict. A separate etcd for events does not, because it has its own data and
-/// ports.
+/// Whether two manifests share a data directory or a port. A separate etcd for events shares neither.
 fn manifests_conflict(one: &ManifestFile, other: &ManifestFile) -> bool {
     let (Some(one), Some(other)) = (&one.config, &other.config) else {
         return false;
@@ -122,6 +121,7 @@ fn extra_manifests(
     folder: &ManifestFolder,
     subject: Subject,
 ) -> Option<Finding> {
+    // A file has a `config` only if it defines an etcd pod.
     let etcd_manifests = || folder.files.iter().filter(|file| file.config.is_some());
     let names: Vec<&str> = etcd_manifests()
         .filter(|file| {

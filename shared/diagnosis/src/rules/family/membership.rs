@@ -241,6 +241,7 @@ fn with_unlisted_evidence(
 
 /// Whether the endpoint or process matches no entry in the list and no other rule reports that.
 fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    // The `logs` family reports a process that exited because its member was removed.
     let ended_by_removal = || {
         let log = member.log().filter(|_| member.was_removed());
         log.is_some_and(|log| log.diagnosis.cause.iter().any(|it| log.is_crash_cause(it)))
@@ -297,6 +298,7 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         if view.observation.distribution() == Some(Distribution::Kubeadm) {
             finding.cause += "; this entry makes the next `kubeadm join --control-plane` fail";
         }
+        // If the entry was added as the second voter, it has cost the cluster its quorum.
         if view.failed_join().is_some() {
             finding.remedy = view.quorum_remedy();
         }
@@ -374,10 +376,8 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
         n if n % 2 == 0 => &EVEN_VOTERS,
         _ => return None,
     };
-    let cause = format!(
-        "the member list has {}",
-        pluralize(voters as u64, "voting member")
-    );
+    let count = pluralize(voters as u64, "voting member");
+    let cause = format!("the member list has {count}");
     let finding = rule
         .finding(Subject::Cluster, cause)
         .with_evidence("member list", pluralize(voters as u64, "voter"));
@@ -482,9 +482,6 @@ fn node_of<'a>(
 }
 
 fn addresses(nodes: &[NodeObservation]) -> String {
-    let texts: Vec<_> = nodes
-        .iter()
-        .map(|n| format!("{}: {}", n.name, n.addresses.join(", ")))
-        .collect();
-    texts.join("; ")
+    let describe = |node: &NodeObservation| format!("{}: {}", node.name, node.addresses.join(", "));
+    Vec::from_iter(nodes.iter().map(describe)).join("; ")
 }

@@ -6,6 +6,7 @@ use base::human::pluralize;
 use base::shell::quote;
 
 use crate::model::{Finding, ProcessKind, ProcessObservation, ProcessState, Severity};
+use crate::rules::host_faults::prepend_commands;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
@@ -17,8 +18,7 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-/// Restarts that make a running process suspect; cozystack's etcd-operator replaces a member after
-/// 5.
+/// This many restarts suggest a crash loop. cozystack's etcd-operator replaces a member after as many.
 const MANY_RESTARTS: u64 = 5;
 /// Restarts are ignored once the process has run for this long.
 const SETTLED_SECONDS: i64 = 3600;
@@ -79,7 +79,7 @@ pub(crate) const OOM: Rule = Rule {
     remedy: "Raise the memory limit or free up memory, then check the database size.",
     reference: "https://etcd.io/docs/latest/op-guide/hardware/",
 };
-/// Only the log shows this. From outside, the port just does not respond.
+/// The `logs` family reports this rule, because from outside the port just does not respond.
 pub(super) const DB_LOCKED: Rule = Rule {
     id: "db-locked",
     title: "the database is locked by another process",
@@ -202,10 +202,7 @@ fn displaced_data(
     let urgent_advice = "Do not restart it. Save a snapshot now. etcd soon exits if its data directory is \
                  missing, so rename that back if you can, or else replace that member first. ";
     remedy.text.insert_str(0, urgent_advice);
-    let choices = remedy.choices.iter_mut().map(|choice| &mut choice.commands);
-    for commands in choices.chain([&mut remedy.commands]) {
-        commands.insert(0, view.commands().snapshot_command());
-    }
+    prepend_commands(remedy, &[view.commands().snapshot_command()]);
     Some(finding)
 }
 
@@ -323,8 +320,7 @@ fn advise_start(
     finding.with_commands(command)
 }
 
-/// Whether the member responds although its pod is reported as stopped. The kubelet's status lags by
-/// seconds.
+/// Whether the member of a supposedly stopped pod responds. The kubelet's status lags by seconds.
 fn has_stale_pod_status(member: &MemberView<'_>, process: &ProcessObservation) -> bool {
     process.kind == ProcessKind::Pod && member.health.is_healthy()
 }
@@ -453,9 +449,9 @@ fn unlisted_process(
     if view.quorum.voters == 0 || process.state != ProcessState::Running {
         return None;
     }
-    let revisions = view
-        .revision()
-        .zip(member.revision().filter(|revision| *revision > 0));
+    let unlisted_revision = member.revision().filter(|revision| *revision > 0);
+    let revisions = view.revision().zip(unlisted_revision);
+    // A recovery bumps the revision, so a process that it left out is far behind the cluster.
     let finding = if revisions.is_some_and(|(new, old)| crate::recovery::supersedes(new, old)) {
         let cause = "it serves much older data, as a member from before a recovery does";
         let remedy = "Stop it and keep it from restarting. Its clients see old data, and their writes never reach this cluster.";

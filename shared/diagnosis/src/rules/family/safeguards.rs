@@ -63,8 +63,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
         // An unknown policy is treated as "always", so that it is not reported.
         let policy = etcd_process.restart_policy.as_deref().unwrap_or("always");
-        // The kubelet's containers need no policy: it restarts them, and Docker would restart old ones
-        // too.
+        // The kubelet restarts its containers itself. With a policy, Docker would restart old ones too.
         if etcd_process.kind == ProcessKind::DockerContainer
             && !etcd_process.is_kubelet_managed()
             && etcd_process.state == ProcessState::Running

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Names the cause of the slowness that a measurement shows, in place of its symptoms. A measurement
-//! times reads and samples the members' metrics and nodes for a few seconds.
+//! Names the cause of the slowness that a measurement shows, in place of its symptoms. A measurement times
+//! reads and samples the metrics and nodes for a few seconds, which gives each member a `Latency`.
+//! `bottlenecks` finds the causes on a node, and `links` those in the network.
 
 use super::{bottlenecks, consistency, disk, health_pages, links, load, quorum_loss};
 use crate::model::{Finding, Severity};
@@ -86,6 +87,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let subject_latency = latencies
             .iter()
             .find(|it| it.member.subject() == cause.subject);
+        // Without a measured member and a known cause, the finding explains nothing and hides no symptom.
         let Some(subject_latency) = subject_latency.filter(|_| cause.id != UNDETERMINED.id) else {
             continue;
         };
@@ -210,8 +212,7 @@ fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<
 
 /// Reports a slow member for which no cause was found, and lists the causes that are ruled out.
 fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
-    // Reads wait during any election, so one that is in progress, or a single finished one, is no
-    // finding.
+    // Reads wait during any election, so one in progress, or a single finished one, is no finding.
     if !latency.is_slow()
         || latency.member.leader().is_none()
         || latency.counter_increase(ELECTIONS_METRIC) == Some(1.0)

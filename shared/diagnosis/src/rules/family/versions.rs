@@ -133,8 +133,7 @@ const DEFECTS: &[(&Rule, Releases, Severity, &str)] = &[
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (rule, releases, severity, cause) in DEFECTS {
         let affected = group_labels_by(view.responding_members(), |m| {
-            // Minor defects of an unmaintained release are omitted, because `END_OF_LIFE` advises an
-            // upgrade.
+            // An unmaintained release's minor defects are omitted, because `END_OF_LIFE` advises an upgrade.
             let is_covered = |v| {
                 *severity == Severity::Info
                     && rule.id != END_OF_LIFE.id
