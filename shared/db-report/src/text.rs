@@ -239,7 +239,7 @@ fn render_fault(out: &mut Output, fault: &Fault) {
     };
     out.spans(1, &[severity_span(fault.severity), (None, &position)]);
     out.detail(&fault.words);
-    if let Some(place) = describe_place(fault) {
+    if let Some(place) = describe_tree_position(fault) {
         out.detail(&place);
     }
     for message in &fault.etcd_says {
@@ -254,7 +254,7 @@ fn render_fault(out: &mut Output, fault: &Fault) {
 }
 
 /// Describes where in the database's tree a fault is: its bucket, the pages that lead to it, and its keys.
-fn describe_place(fault: &Fault) -> Option<String> {
+fn describe_tree_position(fault: &Fault) -> Option<String> {
     let place = &fault.place;
     let mut parts = Vec::new();
     if let Some(bucket) = &place.bucket {
@@ -373,17 +373,14 @@ fn render_raft_snapshots(out: &mut Output, snapshots: &[RaftSnapshot]) {
     }
 }
 
+/// Writes a fault of the WAL or a raft snapshot, or a disagreement between files.
 fn render_file_fault(out: &mut Output, fault: &FileFault) {
-    let mut place = fault.file.clone().unwrap_or_default();
+    let mut position = fault.file.clone().unwrap_or_default();
     if let Some(offset) = fault.offset {
-        let _ = write!(place, ", offset {offset}");
+        let _ = write!(position, ", offset {offset}");
     }
-    let place = if place.is_empty() {
-        ":".to_owned()
-    } else {
-        format!(": {place}")
-    };
-    out.spans(1, &[severity_span(fault.severity), (None, &place)]);
+    position.insert_str(0, if position.is_empty() { ":" } else { ": " });
+    out.spans(1, &[severity_span(fault.severity), (None, &position)]);
     out.detail(&fault.words);
     if !fault.etcd_says.is_empty() {
         out.detail(&format!("etcd reports: {}", fault.etcd_says.join(" / ")));

@@ -197,8 +197,7 @@ impl EtcdClient {
         Ok(response.members.into_iter().map(convert_member).collect())
     }
 
-    /// Promotes a learner. Call the leader: with auth enabled, followers refuse before 3.5.28 and
-    /// 3.6.6.
+    /// Promotes a learner. Call the leader: with auth enabled, followers refuse before 3.5.28 and 3.6.6.
     pub async fn member_promote(&self, id: MemberId) -> Result<Vec<ListedMember>, EtcdError> {
         let request = wire::MemberIdRequest { id: id.0 };
         let path = "/etcdserverpb.Cluster/MemberPromote";
@@ -430,12 +429,12 @@ impl EtcdClient {
 }
 
 fn convert_header(header: Option<wire::Header>) -> ResponseHeader {
-    let h = header.unwrap_or_default();
+    let header = header.unwrap_or_default();
     ResponseHeader {
-        cluster_id: ClusterId(h.cluster_id),
-        member_id: MemberId(h.member_id),
-        revision: h.revision,
-        raft_term: h.raft_term,
+        cluster_id: ClusterId(header.cluster_id),
+        member_id: MemberId(header.member_id),
+        revision: header.revision,
+        raft_term: header.raft_term,
     }
 }
 

@@ -33,7 +33,6 @@ pub(crate) struct Walk<'a> {
     pub(crate) state: DbState,
     pub(crate) faults: FaultLog,
     pub(crate) lost_ranges: Vec<LostRange>,
-    /// The bucket `key`.
     pub(crate) key_bucket: Option<BucketTree>,
 }
 
@@ -195,9 +194,9 @@ fn truncation_fault(context: &WalkContext<'_>) -> Fault {
 fn nested_bucket_fault(parent: &BucketTree, name: &[u8]) -> Fault {
     let name = format_key(&parent.name, name);
     // Only the bucket is known, so the location has no page path or key range.
-    let place = fault_location(&parent.name, &[], None, None);
+    let location = fault_location(&parent.name, &[], None, None);
     Fault::new(FaultKind::NestedBucket { name }, None, 0)
-        .with_location(place, vec![parent.order])
+        .with_location(location, vec![parent.order])
         .with_messages(EtcdMessage::for_all_versions("index out of range"))
 }
 
@@ -226,10 +225,8 @@ impl Walk<'_> {
             if has_old_bbolt_message || !self.context.visited.get(found) {
                 continue;
             }
-            let header = window
-                .read(fault.offset, PAGE_HEADER_BYTES)
-                .ok()
-                .and_then(PageHeader::parse);
+            let bytes = window.read(fault.offset, PAGE_HEADER_BYTES).ok();
+            let header = bytes.and_then(PageHeader::parse);
             let Some(header) = header else { continue };
             let (high_water, is_id_in_use) = (self.context.high_water, true);
             // The page stack is left empty, because only newer versions print it.

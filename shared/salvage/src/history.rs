@@ -176,6 +176,7 @@ impl<'a> History<'a> {
                 let writes = timeline.entries[timeline.anchors[index].entry]
                     .request
                     .writes();
+                // An entry writes at most one record for each of its writes, unless it deletes a range.
                 let is_range = |action: &Action| matches!(action, Action::DeleteUntil(_));
                 found.ends_revision |= sub + 1 == writes.len() as i64
                     && !writes.iter().any(|write| is_range(&write.action));
@@ -197,6 +198,7 @@ impl<'a> History<'a> {
                 let mut index = self.position(run[0].revision);
                 for pair in run.windows(2) {
                     let next = self.position_after(index, pair[1].revision);
+                    // The pair counts only if the history has the same keys at both revisions.
                     let is_chosen = [index, next].iter().zip(pair).all(|(index, record)| {
                         self.records.get(*index).is_some_and(|f| {
                             (f.record.revision, f.record.key) == (record.revision, record.key)
@@ -240,10 +242,10 @@ impl<'a> History<'a> {
                 main, is_tombstone, ..
             } = found.record.revision;
             // A deletion does not repeat its revision, so a flipped bit could have raised it.
-            let is_shown = found.evidence == RecordEvidence::Logged
+            let is_plausible = found.evidence == RecordEvidence::Logged
                 || (found.evidence != RecordEvidence::Fragment
                     && main - revision <= if is_tombstone { 1 } else { MAX_REVISION_GAP });
-            if !is_shown {
+            if !is_plausible {
                 return last;
             }
             revision = main;
@@ -258,6 +260,7 @@ impl<'a> History<'a> {
         let intact_until = self.primary.verified.tree.intact_until();
         let mut expected = intact_until.min(first_uncompacted);
         let start = self.position(expected);
+        // If the tree breaks off just after the last record of a transaction, expect the next transaction.
         let previous = start.checked_sub(1).map(|index| &self.records[index]);
         if previous
             .is_some_and(|p| p.ends_revision && next_sub_revision(p.record.revision) == expected)
@@ -361,8 +364,8 @@ fn last_compaction(inputs: &Inputs, timeline: &Timeline<'_>) -> i64 {
         Request::Compact { revision } if revision <= highest => Some(revision),
         _ => None,
     });
-    let stated = inputs
+    let stored = inputs
         .authoritative_databases()
         .map(|db| db.verified.compact_revision);
-    stated.chain(requested).fold(0, i64::max)
+    stored.chain(requested).fold(0, i64::max)
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Walks one version of the B+tree of the bucket `key`. A child that does not fit its parent is a gap.
+//! Walks one version of the B+tree of the bucket `key`, to learn which revisions it still covers. A child
+//! that does not fit its parent is a *gap*. Gaps up to the compact revision matter most, because there only
+//! the tree shows which records must exist. Later revisions are consecutive.
 
 use std::ops::Range;
 
@@ -27,7 +29,7 @@ pub(crate) struct Tree {
     pub root: u64,
     pub runs: Vec<RecordRun>,
     /// The first revision of each page on the way from the root to the compact revision.
-    path: Vec<Revision>,
+    path_to_compaction: Vec<Revision>,
     /// The first revision that the root names, if the page is known to be a root.
     pub first_revision: Option<Revision>,
     /// Whether the last run is the end of the last leaf.
@@ -81,7 +83,7 @@ impl Tree {
                     let ends_after_compaction =
                         next.is_none_or(|next| next.main > compact_revision);
                     if child_start.main <= compact_revision && ends_after_compaction {
-                        self.path.push(child_start);
+                        self.path_to_compaction.push(child_start);
                     }
                     match pages.fits_parent_range(child, child_start, next) {
                         true => self.descend(pages, child, next, compact_revision, depth + 1),
@@ -143,7 +145,7 @@ impl Tree {
         if self.first_revision.is_none() || intact.main > compact_revision {
             return self;
         }
-        let deepest_first = self.path.iter().rev();
+        let deepest_first = self.path_to_compaction.iter().rev();
         for &first in deepest_first.filter(|revision| !is_before(intact, **revision)) {
             let nodes = pages.nodes.iter();
             let versions = nodes.filter(|(page, node)| {

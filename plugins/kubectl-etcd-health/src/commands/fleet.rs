@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `--all-contexts` and `--contexts`: checks many clusters in one run.
+//! `--all-contexts` and `--contexts`: checks the clusters of many kubeconfig contexts (a *fleet*) at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -71,12 +71,10 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let report = FleetReport::new(reports);
     printer.data(&report.render(report_options(args, printer)));
     // The verdicts are sorted worst first.
-    let mut codes = report
-        .verdicts()
-        .map(|verdict| exit_code(verdict, args.fail_on));
-    Ok(codes
-        .find(|code| *code != exit::HEALTHY)
-        .unwrap_or(exit::HEALTHY))
+    let verdicts = report.verdicts();
+    let mut codes = verdicts.map(|verdict| exit_code(verdict, args.fail_on));
+    let worst_failure = codes.find(|code| *code != exit::HEALTHY);
+    Ok(worst_failure.unwrap_or(exit::HEALTHY))
 }
 
 /// Classifies the result of one check.
@@ -164,10 +162,10 @@ fn select_contexts(
 /// `eu:prod` map to the same settings file. Using it for both could report the health of one
 /// cluster under the name of the other.
 fn ambiguous_settings(all_contexts: &BTreeSet<String>) -> BTreeMap<&String, ShownError> {
-    let (mut owners, mut errors) = (BTreeMap::new(), BTreeMap::new());
+    let (mut context_by_path, mut errors) = (BTreeMap::new(), BTreeMap::new());
     for name in all_contexts {
         if let Some(path) = ContextFile::path(name).filter(|path| path.exists())
-            && let Some(other) = owners.insert(path.clone(), name)
+            && let Some(other) = context_by_path.insert(path.clone(), name)
         {
             let error = ShownError::usage(format!(
                 "the contexts {other:?} and {name:?} share the settings file {path:?}"

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the unfinished run for `resume` and `rollback`.
+//! Finds and continues the run for `resume` and `rollback`. A run is one execution of an operation, and its
+//! journal is on the machine that started it.
 
 use base::error::{Kind, ShownError};
 use clap::Parser;
@@ -12,7 +13,8 @@ use operations::{Continuation, Unfinished};
 use crate::args::environment;
 use crate::exit;
 
-/// Continues a run with the flags that it was started with, unless others are given.
+/// Continues a run with its original flags, unless others are given. `name` is a member's name or a run id,
+/// and `destroyed` lists the members whose machines the user has declared gone.
 pub async fn continue_run(
     name: Option<&str>,
     destroyed: &[String],
@@ -121,11 +123,8 @@ struct Flags {
 
 /// Parses the access flags that the run's journal stores as shell-quoted text.
 fn stored_access_flags(run: &Run) -> Result<AccessArgs, ShownError> {
-    let words: Vec<String> = run
-        .access_flags
-        .iter()
-        .flat_map(|flag| shlex::split(flag).unwrap_or_default())
-        .collect();
+    let quoted_flags = run.access_flags.iter();
+    let words = quoted_flags.flat_map(|flag| shlex::split(flag).unwrap_or_default());
     Flags::try_parse_from(words)
         .map(|flags| flags.access)
         .map_err(|error| {

@@ -21,13 +21,13 @@ use tokio::time::Instant;
 
 use super::assign::{PeerTls, assign, endpoints_by_member};
 use super::http_listener::HttpListeners;
-use super::owners::peer_endpoints;
+use super::process_match::peer_endpoints;
 use super::recheck::{self, RecheckReason};
 use super::{
     EndpointProbes, FirstResponse, Prober, SampleCache, named, neighbours, peer_traffic,
     reference_list,
 };
-use crate::access::nodes::message_with_place;
+use crate::access::nodes::message_with_source;
 use crate::access::{Access, SourceResult};
 
 /// How long to wait for more answers after the first before choosing the revision for HashKV. A
@@ -100,7 +100,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         &list,
         collector.probes,
         collector.processes,
-        &collector.peers,
+        &collector.peer_handshakes,
         collector.kubernetes.as_ref(),
         &expected.named.endpoints,
     );
@@ -124,12 +124,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         via: report.via,
         distribution: report.distribution.or_else(distribution_from_api),
     };
-    join_all(
-        members
-            .iter_mut()
-            .map(|member| listeners.retry_on_other_listeners(member)),
-    )
-    .await;
+    let each_member = members.iter_mut();
+    join_all(each_member.map(|member| listeners.retry_on_other_listeners(member))).await;
     peer_traffic::measure(&listeners, &mut members).await;
     for member in &mut members {
         let mut hashes = collector.hashes.iter();
@@ -174,13 +170,14 @@ struct Collector {
     wants_hashes: bool,
     tasks: JoinSet<TaskResult>,
     /// The client and peer endpoints whose probes have started.
-    started: HashSet<String>,
+    probed_addresses: HashSet<String>,
     /// The number of endpoints whose gRPC calls have not finished.
     pending: usize,
-    /// The endpoints whose gRPC calls have succeeded or failed.
+    /// Each endpoint's gRPC results. They arrive before its HTTP results, so further probes start early.
     responses: Vec<Arc<FirstResponse>>,
     response_sender: mpsc::UnboundedSender<FirstResponse>,
     response_receiver: mpsc::UnboundedReceiver<FirstResponse>,
+    /// Each endpoint's complete results.
     probes: Vec<EndpointProbes>,
     hashes: Vec<(Endpoint, Probe<HashKv>)>,
     /// The latest time at which `hash_revisions` is chosen. The first answer sets it.
@@ -189,7 +186,7 @@ struct Collector {
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
     /// Whether the endpoints come from processes, so that a late process can add more.
     probes_process_endpoints: bool,
-    peers: Vec<PeerTls>,
+    peer_handshakes: Vec<PeerTls>,
     processes: Vec<ProcessObservation>,
     kubernetes: Option<KubernetesObservation>,
     notes: Vec<String>,
@@ -204,7 +201,7 @@ impl Collector {
             prober: Prober::new(access)?,
             wants_hashes: !options.without_hash,
             tasks: JoinSet::new(),
-            started: HashSet::new(),
+            probed_addresses: HashSet::new(),
             pending: 0,
             responses: Vec::new(),
             response_sender,
@@ -215,7 +212,7 @@ impl Collector {
             hash_revisions: None,
             probes_process_endpoints: matches!(access.report.via, Via::Docker | Via::Ssh)
                 && !options.only_known,
-            peers: Vec::new(),
+            peer_handshakes: Vec::new(),
             processes: Vec::new(),
             kubernetes: None,
             notes: access.report.notes.clone(),
@@ -267,10 +264,10 @@ impl Collector {
                 }
             };
             tokio::select! {
-                Some(done) = self.tasks.join_next() => {
+                Some(finished) = self.tasks.join_next() => {
                     // Tasks are never aborted, and a panic ends the program (`error::report_panics`).
-                    if let Ok(done) = done {
-                        self.record_result(done);
+                    if let Ok(finished) = finished {
+                        self.record_result(finished);
                     }
                 }
                 Some(response) = self.response_receiver.recv() => self.record_response(response),
@@ -288,16 +285,15 @@ impl Collector {
     }
 
     fn probe(&mut self, endpoint: Endpoint) {
-        if self.started.insert(endpoint.authority()) {
+        if self.probed_addresses.insert(endpoint.authority()) {
             let prober = self.prober.clone();
             self.pending += 1;
             let response_sender = self.response_sender.clone();
             self.tasks.spawn(async move {
                 // The receiver is only dropped after the observation has ended.
                 let notify = |response| drop(response_sender.send(response));
-                TaskResult::EndpointProbes(Box::new(
-                    prober.probe_and_notify(endpoint, notify).await,
-                ))
+                let probes = prober.probe_and_notify(endpoint, notify).await;
+                TaskResult::EndpointProbes(Box::new(probes))
             });
         }
     }
@@ -313,7 +309,7 @@ impl Collector {
     fn probe_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
         let is_started = endpoints
             .iter()
-            .any(|e| self.started.contains(&e.authority()));
+            .any(|e| self.probed_addresses.contains(&e.authority()));
         if !is_started && let Some(first) = endpoints.into_iter().next() {
             self.probe(first);
         }
@@ -321,7 +317,8 @@ impl Collector {
             if !self.prober.reaches_peers {
                 break;
             }
-            if peer.tls && self.started.insert(format!("peer {}", peer.authority())) {
+            let key = format!("peer {}", peer.authority());
+            if peer.tls && self.probed_addresses.insert(key) {
                 let prober = self.prober.clone();
                 self.tasks.spawn(async move {
                     let probe = prober.probe_tls(&peer).await;
@@ -348,16 +345,15 @@ impl Collector {
         self.responses.push(response);
     }
 
-    fn record_result(&mut self, done: TaskResult) {
-        match done {
+    fn record_result(&mut self, finished: TaskResult) {
+        match finished {
             TaskResult::EndpointProbes(probes) => self.probes.push(*probes),
-            TaskResult::Peer(peer) => self.peers.push(peer),
+            TaskResult::Peer(peer) => self.peer_handshakes.push(peer),
             TaskResult::Hash(endpoint, hash) => self.hashes.push((endpoint, hash)),
         }
     }
 
-    /// Returns the unresponsive hosts, but only if another member's response shows that the network
-    /// works.
+    /// Returns the unresponsive hosts, but only if another member's response shows that the network works.
     fn silent_hosts(&self) -> BTreeSet<String> {
         if self.probes.iter().all(|probes| probes.header().is_none()) {
             return BTreeSet::new();
@@ -389,13 +385,13 @@ impl Collector {
 
     fn record_kubernetes(&mut self, result: Option<SourceResult<KubernetesObservation>>) {
         match result {
-            Some(SourceResult::Found(found)) => {
-                self.notes.extend(found.notes.iter().cloned());
-                self.kubernetes = Some(found);
+            Some(SourceResult::Found(observed)) => {
+                self.notes.extend(observed.notes.iter().cloned());
+                self.kubernetes = Some(observed);
             }
-            Some(SourceResult::Missing { place, error }) => {
+            Some(SourceResult::Missing { source_url, error }) => {
                 self.kubernetes = Some(KubernetesObservation {
-                    server: place,
+                    server: source_url,
                     reachable: Some(Err(error.message().to_owned())),
                     ..KubernetesObservation::default()
                 });
@@ -416,16 +412,15 @@ impl Collector {
                 }
                 self.processes.push(process);
             }
-            SourceResult::Missing { place, error } => {
-                let note = message_with_place(&place, &error);
+            SourceResult::Missing { source_url, error } => {
+                let note = message_with_source(&source_url, &error);
                 self.notes.push(note.clone());
-                self.without_process.push((place, note));
+                self.without_process.push((source_url, note));
             }
         }
     }
 
-    /// Chooses a revision that all responding members of a cluster have reached, and requests their
-    /// hashes.
+    /// Chooses a revision that all responding members of a cluster have reached, and requests their hashes.
     fn choose_revisions_and_hash(&mut self) {
         let headers = |is_alone: bool| {
             let members = self
@@ -434,9 +429,8 @@ impl Collector {
                 .filter(move |response| (response.members.len() == 1) == is_alone);
             members.filter_map(|response| response.header)
         };
-        // A member that started over alone can have the cluster's id, and a revision that the
-        // others have compacted. So its revision is used only if no other member of that cluster
-        // answers.
+        // A member that started over alone can have the cluster's id, and a revision that the others have
+        // compacted. So its revision is used only if no other member of that cluster answers.
         let mut revisions = common_revisions(headers(/* is_alone */ true));
         revisions.extend(common_revisions(headers(/* is_alone */ false)));
         for response in self.responses.clone() {

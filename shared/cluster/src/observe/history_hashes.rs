@@ -10,24 +10,25 @@ use diagnosis::view::ClusterView;
 
 use super::{FirstResponse, Prober};
 
-/// Requests the hashes one at a time, because each call reads a whole database.
+/// Fills the members' `history_hashes`, one call at a time, because each reads a whole database. `responses`
+/// hold the connections that the probes opened.
 pub(super) async fn add(
     observation: &mut Observation,
     prober: &Prober,
     responses: &[Arc<FirstResponse>],
 ) {
     for (endpoint, revision) in ClusterView::new(observation).hashes_to_request() {
-        let connection = responses
+        let response = responses
             .iter()
             .find(|response| response.endpoint.to_string() == endpoint);
         let mut members = observation.members.iter_mut();
         let member = members.find(|member| member.endpoint.as_ref() == Some(&endpoint));
-        let Some((connection, member)) = connection.zip(member) else {
+        let Some((response, member)) = response.zip(member) else {
             continue;
         };
         let hash = match member.hash_kv.value() {
             Some(known) if known.revision == revision => Some(*known),
-            _ => prober.hash(connection, revision).await.value().copied(),
+            _ => prober.hash(response, revision).await.value().copied(),
         };
         member.history_hashes.extend(hash);
     }

@@ -44,7 +44,7 @@ pub struct EndpointProbes {
     pub client_tls: Probe<TlsObservation>,
     /// The server's clock minus the local clock.
     pub clock_offset_seconds: Option<f64>,
-    /// The open connection, for a recheck.
+    /// The open connection, which `recheck` uses to query the member again.
     pub client: Option<EtcdClient>,
 }
 
@@ -110,6 +110,7 @@ pub struct FirstResponse {
     pub client: Option<EtcdClient>,
 }
 
+/// The means of reaching the members, which all probes of one observation share.
 #[derive(Clone)]
 pub struct Prober {
     pub dialer: Dialer,
@@ -185,7 +186,7 @@ impl Prober {
             notify(answers.first_response());
             answers
         };
-        let (grpc, http) = tokio::join!(grpc, self.http_until(&endpoint, no_quorum));
+        let (grpc, http) = tokio::join!(grpc, self.read_http_pages(&endpoint, no_quorum));
         let mut probes = EndpointProbes {
             http_health: http.health,
             http_readyz: http.readyz,
@@ -201,12 +202,12 @@ impl Prober {
     /// Reads `/metrics`, `/health` and `/readyz`.
     pub(super) async fn probe_http(&self, endpoint: &Endpoint) -> HttpAnswers {
         let (_sender, never_sent) = oneshot::channel();
-        self.http_until(endpoint, never_sent).await
+        self.read_http_pages(endpoint, never_sent).await
     }
 
     /// Reads the HTTP pages. If the gRPC probes find no quorum, they send the reason on
     /// `no_quorum`. `/readyz` needs a quorum, so it then fails at once instead of timing out.
-    async fn http_until(
+    async fn read_http_pages(
         &self,
         endpoint: &Endpoint,
         no_quorum: oneshot::Receiver<String>,
@@ -483,17 +484,16 @@ pub(super) fn metrics_probe(
     sample: Result<MetricSample, EtcdError>,
     listener: &Endpoint,
 ) -> Probe<Metrics> {
-    let url = format!("{listener}/metrics");
     match sample {
-        Ok(now) => Probe::answered(
-            Metrics {
-                url,
+        Ok(now) => {
+            let metrics = Metrics {
+                url: format!("{listener}/metrics"),
                 now,
                 before: None,
                 earlier: None,
-            },
-            Duration::ZERO,
-        ),
+            };
+            Probe::answered(metrics, Duration::ZERO)
+        }
         Err(error) => failed(&error),
     }
 }

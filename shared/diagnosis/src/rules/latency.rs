@@ -29,6 +29,7 @@ pub(super) struct Latency<'v, 'a> {
     /// The time between those samples, which includes the initial observation.
     pub seconds: f64,
     pub fsync: Option<Timing>,
+    /// Each entry times one serializable and one linearizable read.
     reads: &'a [ReadTimes],
     /// The length of the period in which `reads` were sent.
     read_seconds: f64,
@@ -85,10 +86,10 @@ impl<'v, 'a> Latency<'v, 'a> {
     /// as an estimate of that time.
     fn read_delays(&self) -> impl Iterator<Item = f64> {
         let serializable = self.reads.iter().map(|read| read.serializable_seconds);
-        let transport = serializable.fold(f64::MAX, f64::min);
+        let network_seconds = serializable.fold(f64::MAX, f64::min);
         self.reads
             .iter()
-            .map(move |read| (read.linearizable_seconds - transport).max(0.0))
+            .map(move |read| (read.linearizable_seconds - network_seconds).max(0.0))
     }
 
     /// Whether the slow delays add up to half of the reading period, and to at least a second.
@@ -107,8 +108,7 @@ impl<'v, 'a> Latency<'v, 'a> {
         self.reads.last().map(raft_wait_seconds) >= Some(1.0)
     }
 
-    /// Whether the member was slow for so much of the time that this is a finding even without a
-    /// cause.
+    /// Whether the member was slow for so much of the time that this is a finding even without a cause.
     pub fn is_slow(&self) -> bool {
         // "Many" is three a second, and at least ten in a short measurement.
         let many_late_heartbeats = (self.seconds * 3.0).max(10.0);
@@ -152,11 +152,9 @@ impl<'v, 'a> Latency<'v, 'a> {
             self.slow_requests()
                 .map(|count| format!("slow requests {count:.0}")),
         ];
-        let known = figures
-            .into_iter()
-            .flatten()
-            .reduce(|a, b| format!("{a}, {b}"));
-        known.unwrap_or_else(|| "nothing could be measured".to_owned())
+        let known = figures.into_iter().flatten();
+        let line = known.reduce(|a, b| format!("{a}, {b}"));
+        line.unwrap_or_else(|| "nothing could be measured".to_owned())
     }
 }
 
@@ -182,9 +180,12 @@ pub(super) fn logged_within<'v>(
 pub(super) fn age_seconds(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
-    found: &LogFinding,
+    log_finding: &LogFinding,
 ) -> Option<f64> {
-    let age = view.now().duration_since(found.last.time?).as_secs_f64();
+    let age = view
+        .now()
+        .duration_since(log_finding.last.time?)
+        .as_secs_f64();
     Some(age + member.observed.clock_offset_seconds.unwrap_or(0.0))
 }
 

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The rules, which turn a view of the cluster into findings. [`assess`] is the entry point.
+//! Turns a view of the cluster into findings. [`assess`] is the entry point. It runs the rules in `family`,
+//! and `merge` then folds each symptom into its cause. `signs` and `recheck` run before that, and tell a
+//! health check whether to observe more. The other modules hold shared advice and calculations.
 
 mod advice;
 mod assess;
 mod complaints;
 mod earlier;
-mod explain;
 mod family;
 mod grouping;
 mod histogram;
@@ -14,6 +15,7 @@ mod histories;
 mod host_faults;
 mod joins;
 mod latency;
+mod merge;
 mod outage;
 pub mod recheck;
 mod rule;

@@ -11,10 +11,8 @@ use crate::model::{Probe, SkippedChecks};
 pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
     let mut entries: Vec<SkippedChecks> = Vec::new();
     for (_, member) in view.listed() {
-        let gaps = member
-            .observed
-            .answered()
-            .then(|| skipped_for_member(member));
+        let has_answered = member.observed.answered();
+        let gaps = has_answered.then(|| skipped_for_member(member));
         for skipped in gaps.into_iter().flatten().chain(unknown_address(member)) {
             let is_same = |other: &&mut SkippedChecks| {
                 other.checks == skipped.checks && other.reason == skipped.reason
@@ -48,9 +46,9 @@ fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
     let no_metrics = skip_reason(&observed.metrics, "/metrics");
     let no_health = skip_reason(&observed.http_health, "/health");
     // One cause usually affects every HTTP endpoint, so /health reuses the reason of /metrics.
-    let has_own_reason = matches!(observed.http_health, Probe::Skipped { .. });
-    let shared_reason = no_metrics.clone().filter(|_| !has_own_reason);
-    let no_health = no_health.map(|own_reason| shared_reason.unwrap_or(own_reason));
+    let was_health_skipped = matches!(observed.http_health, Probe::Skipped { .. });
+    let shared_reason = no_metrics.clone().filter(|_| !was_health_skipped);
+    let no_health = no_health.map(|health_reason| shared_reason.unwrap_or(health_reason));
     let is_process_hidden = observed.process.is_none();
     let no_process = is_process_hidden
         .then(|| "etcd's process is not visible without access to its node".to_owned());

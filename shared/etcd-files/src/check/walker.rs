@@ -109,7 +109,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         (units.unwrap_or_default(), tally)
     }
 
-    /// Walks one unit of the bucket with this name and [`order`](super::BucketTree::order).
+    /// Walks one unit of the bucket `name`. `order` is its position among the buckets, for sorting faults.
     pub(crate) fn walk(
         &mut self,
         name: &str,
@@ -160,7 +160,6 @@ impl<'g, 'a> Walker<'g, 'a> {
         let Some(open_page) = self.open(site) else {
             return;
         };
-        self.tally.depth = self.tally.depth.max(depth as u64);
         self.tally.overflow_pages += (open_page.bytes / self.context.page_bytes).saturating_sub(1);
         if open_page.header.kind() == PageKind::Branch {
             self.tally.branch_pages += 1;
@@ -560,9 +559,9 @@ impl<'g, 'a> Walker<'g, 'a> {
         let mut order = vec![self.bucket_order];
         order.extend(path.iter().skip(self.root_steps).map(|step| step.element));
         order.extend(element.map(u32::from));
-        let place = fault_location(&self.bucket, path, range.from, range.to);
+        let location = fault_location(&self.bucket, path, range.from, range.to);
         let fault = Fault::new(kind, Some(id), self.context.page_offset(id));
         self.faults
-            .push(fault.with_location(place, order).with_messages(messages));
+            .push(fault.with_location(location, order).with_messages(messages));
     }
 }

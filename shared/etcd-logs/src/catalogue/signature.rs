@@ -104,10 +104,9 @@ pub struct MessagePattern {
     #[serde(
         rename = "text",
         deserialize_with = "pattern",
-        serialize_with = "pattern_text"
+        serialize_with = "serialize_pattern"
     )]
     pub pattern: Pattern,
-    /// Decides where the pattern is searched for.
     pub kind: TextKind,
     /// The releases in whose source it was found. It is matched in the log of any release.
     #[serde(rename = "in")]
@@ -190,6 +189,7 @@ impl Signature {
 
     /// Whether the signature reports an alarm. Alarms are stored in the database, so they survive a restart.
     pub(crate) fn is_alarm(&self) -> bool {
+        // Disarming also resolves `hash-divergence`, which is a fault in the data and not itself an alarm.
         self.over_when.contains(&ResolvingEvent::Disarm) && self.origin != Origin::Data
     }
 }
@@ -201,7 +201,6 @@ pub struct Group {
     /// `A` to `L`.
     #[serde(rename = "group")]
     pub letter: char,
-    /// The topic of the signatures.
     pub title: String,
     pub signatures: Vec<Signature>,
 }
@@ -220,6 +219,6 @@ pub(super) fn pattern<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Patt
         .map_err(serde::de::Error::custom)
 }
 
-fn pattern_text<S: Serializer>(pattern: &Pattern, serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_pattern<S: Serializer>(pattern: &Pattern, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&pattern.readable())
 }

@@ -2,6 +2,9 @@
 
 //! Counts the signatures (known problems) in each log line, and records the line with which a
 //! process exits. A *run* is the part of the log from one start of etcd to the next.
+//!
+//! A line's *producer* is the program that wrote it. `Client` is a Kubernetes component, `Supervisor` is
+//! systemd, and `Rancher` stands for k3s and RKE2. A signature's *texts* are the patterns of its messages.
 
 use std::borrow::Cow;
 
@@ -19,8 +22,12 @@ use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
 
-/// A fatal signature ends the process if its `rank` is at most this, at any log level.
+/// The catalogue gives the problems that always end etcd a `rank` up to this, whatever their log level.
 const LAST_FATAL_RANK: u8 = 20;
+/// The catalogue's group of signatures about member and cluster IDs.
+const IDENTITY_GROUP: char = 'E';
+/// The catalogue's group of signatures about TLS, the network and the operating system.
+const NETWORK_GROUP: char = 'I';
 /// The number of panics that are kept for each run.
 const MAX_PANICS: usize = 4;
 /// How long after one defragmentation the NOSPACE alarm may stay active without being a problem.
@@ -29,8 +36,8 @@ const DISARM_DELAY: SignedDuration = SignedDuration::from_mins(5);
 impl Scanner<'_> {
     /// Counts the signatures in a line, and returns whether there are any.
     pub(super) fn match_signatures(&mut self, line: &Line<'_>, record: &Record<'_>) -> bool {
-        let mut found = std::mem::take(&mut self.line_matches);
-        found.clear();
+        let mut matches = std::mem::take(&mut self.line_matches);
+        matches.clear();
         let mut peer = None;
         let producer = line.meta.producer;
         // An old API server panics like this when etcd does not answer.
@@ -59,9 +66,9 @@ impl Scanner<'_> {
                     peer = Some(Cow::Owned(value.to_owned()));
                 }
             };
-            let is_found = matches_record(&entry.texts[text_index], record, &mut capture)
+            let is_match = matches_record(&entry.texts[text_index], record, &mut capture)
                 || matches_fragment(&entry.texts[text_index], record);
-            if is_not_about_etcd || !is_found {
+            if is_not_about_etcd || !is_match {
                 continue;
             }
             if self.is_pending_disarm(entry, record) {
@@ -70,9 +77,12 @@ impl Scanner<'_> {
             }
             ends_process |= entry.severity == Severity::Fatal && entry.rank <= LAST_FATAL_RANK;
             let wrapper = entry.texts[text_index].wrapper;
-            match found.iter_mut().find(|known| known.signature == signature) {
+            match matches
+                .iter_mut()
+                .find(|known| known.signature == signature)
+            {
                 Some(known) => known.wrapper &= wrapper,
-                None => found.push(SignatureMatch {
+                None => matches.push(SignatureMatch {
                     signature,
                     text: text_index,
                     wrapper,
@@ -80,8 +90,8 @@ impl Scanner<'_> {
             }
         }
         // Drop the generic messages (wrappers) if the line also matched a specific reason.
-        if found.len() > 1 && found.iter().any(|matched| !matched.wrapper) {
-            found.retain(|matched| !matched.wrapper);
+        if matches.len() > 1 && matches.iter().any(|matched| !matched.wrapper) {
+            matches.retain(|matched| !matched.wrapper);
         }
 
         // Record the exit and count the matches, except for the errors that are expected during a shutdown.
@@ -92,16 +102,16 @@ impl Scanner<'_> {
                     _ if producer.is_other_program_about_etcd() => ExitReporter::Host,
                     _ => ExitReporter::Etcd,
                 };
-                self.record_failure(line.number, record, &found, writer);
+                self.record_failure(line.number, record, &matches, writer);
             } else {
                 self.run.continued_after_failure |= record.header.format.is_structured();
             }
             if peer.is_none() && record.header.format.is_zap() {
                 peer = PEER_FIELDS.iter().find_map(|name| record.field(name));
             }
-            self.count_matches(line, record, &found, peer.as_deref());
+            self.count_matches(line, record, &matches, peer.as_deref());
         }
-        self.line_matches = found;
+        self.line_matches = matches;
         is_expected || !self.line_matches.is_empty()
     }
 
@@ -126,13 +136,13 @@ impl Scanner<'_> {
         }
     }
 
-    /// Records a line after which the process exits. `found` holds the signatures in that line.
+    /// Records a line after which the process exits. `matches` holds the signatures in that line.
     /// Consecutive fatal lines form one failure, whose evidence is the first of them.
     pub(super) fn record_failure(
         &mut self,
         line_number: u64,
         record: &Record<'_>,
-        found: &[SignatureMatch],
+        matches: &[SignatureMatch],
         writer: ExitReporter,
     ) {
         let header = record.header;
@@ -152,11 +162,12 @@ impl Scanner<'_> {
                 });
             }
         }
+        // The process outlived any earlier fatal line, so this line begins a new failure.
         if self.run.continued_after_failure {
             self.run.continued_after_failure = false;
             // etcd 3.5.30 logs "listener failed" after it learns that it was removed. Within a run, an
             // unexplained failure does not replace an explained one.
-            let explained = |existing: &Failure| !existing.ids.is_empty() && found.is_empty();
+            let explained = |existing: &Failure| !existing.ids.is_empty() && matches.is_empty();
             if !self.run.summary.failure.as_ref().is_some_and(explained) {
                 self.run.summary.failure = None;
             }
@@ -166,12 +177,10 @@ impl Scanner<'_> {
         let follows_message =
             writer == ExitReporter::Supervisor && line_count + 1 == self.stats.lines;
         let last_message = Some(message.into()).filter(|_| follows_message && !message.is_empty());
+        let error = record.field("error").or(last_message);
         let failure = self.run.summary.failure.get_or_insert_with(|| Failure {
             evidence: evidence.clone(),
-            error: record
-                .field("error")
-                .or(last_message)
-                .map(|error| sanitize(&error)),
+            error: error.map(|error| sanitize(&error)),
             writer,
             panicked: false,
             fatal: false,
@@ -179,31 +188,28 @@ impl Scanner<'_> {
         });
         failure.panicked |= header.format == Format::GoPanic;
         failure.fatal |= header.level == Some(Level::Fatal);
-        for matched in found {
-            let signature = self.catalogue.signatures().get(matched.signature);
-            let id = signature.map(|signature| signature.id.clone());
-            if let Some(id) = id.filter(|id| !failure.ids.contains(id)) {
-                failure.ids.push(id);
+        for matched in matches {
+            let id = &self.catalogue.signatures()[matched.signature].id;
+            if !failure.ids.contains(id) {
+                failure.ids.push(id.clone());
             }
         }
     }
 
-    /// Adds a line to the tally of each signature that it matched. Groups E (identity), H (performance
-    /// and peers) and I (TLS, network and OS) also update the known IDs, connected peers and rejected
-    /// clients.
+    /// Counts a line for each signature that it matched, and notes the IDs, peers and clients that it names.
     fn count_matches(
         &mut self,
         line: &Line<'_>,
         record: &Record<'_>,
-        found: &[SignatureMatch],
+        matches: &[SignatureMatch],
         peer: Option<&str>,
     ) {
         let all_signatures = self.catalogue.signatures();
-        let signatures = || found.iter().map(|it| &all_signatures[it.signature]);
+        let signatures = || matches.iter().map(|it| &all_signatures[it.signature]);
         // etcd probes its peers periodically. A failed probe is stale, and counts as resolved, if
         // it may have run before the peer reconnected.
         let is_stale_for =
-            |peer: &str| signatures().any(|s| self.run.is_stale_probe(s, Some(peer), self.time));
+            |peer: &str| signatures().any(|s| self.run.is_stale_probe(s, peer, self.time));
         let is_stale_probe = match peer {
             Some(peer) => is_stale_for(peer),
             // The peer's ID may have been cut off, so any peer that just connected counts.
@@ -215,11 +221,11 @@ impl Scanner<'_> {
         {
             self.run.connected.remove(peer);
         }
-        for (matched, signature) in found.iter().zip(signatures()) {
+        for (matched, signature) in matches.iter().zip(signatures()) {
             if signature.id == NO_LEADER {
                 self.run.leadership.mark_leaderless(self.time);
             }
-            if signature.group == 'E' {
+            if signature.group == IDENTITY_GROUP {
                 self.record_member_and_cluster_ids(signature, record);
             }
             let tallies = if is_stale_probe {
@@ -232,19 +238,19 @@ impl Scanner<'_> {
                 .entry(matched.signature)
                 .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
             tally.add(line, self.time, matched.text, peer);
-            if signature.group == 'I'
+            if signature.group == NETWORK_GROUP
                 && let Some(host) = rejected_host(record)
             {
                 tally.note_client(&host);
             }
-            // klog writes no year, so this line has no time. Use the last known time instead.
+            // Kubernetes components log no year, so their lines have no time. Use the last known time.
             if line.meta.producer == Producer::Client
                 && self.time.is_none()
                 && let Some(time) = self.stats.last_time
             {
                 tally.note_time(time);
             }
-            let indexes = found.iter().map(|other| other.signature);
+            let indexes = matches.iter().map(|other| other.signature);
             let others = indexes.filter(|other| *other != matched.signature);
             tally.co_occurring.extend(others);
         }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Removes the wrappers of a line: the prefixes and envelopes that runtimes, journals and log viewers
-//! add.
+//! Removes the wrappers of a line: the prefixes and envelopes that runtimes, journals and log viewers add.
 
 use std::borrow::Cow;
 
@@ -32,6 +31,7 @@ const WRAPPERS: &[fn(&str) -> Option<Unwrapped<'_>>] = &[
 /// Which program wrote a line, according to its wrapper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Producer {
+    /// No wrapper rules out etcd, so the line is judged by its text alone.
     Unknown,
     Etcd,
     /// k3s or RKE2, about etcd.
@@ -78,19 +78,20 @@ impl LineMetadata {
     /// is used only to supply the zone that etcd's text formats lack.
     #[inline]
     pub(crate) fn time(&self) -> Option<Timestamp> {
-        const ZONE_STEP: u64 = 15 * 60;
+        const ZONE_STEP_SECONDS: u64 = 15 * 60;
         match (self.header.time, self.wrapper_time) {
             (Some(line_time), Some(outer)) => {
                 let seconds_apart = line_time.as_second().abs_diff(outer.as_second());
                 // A zone offset is a multiple of 15 minutes below 15 hours. The times may be 5 s off.
                 let is_zone_offset =
-                    seconds_apart < 15 * 3600 && (seconds_apart + 5) % ZONE_STEP <= 10;
+                    seconds_apart < 15 * 3600 && (seconds_apart + 5) % ZONE_STEP_SECONDS <= 10;
                 Some(if is_zone_offset { outer } else { line_time })
             }
             (line_time, outer) => line_time.or(outer),
         }
     }
 
+    /// Whether the line has nothing to do with etcd, and is therefore dropped.
     pub(crate) fn is_foreign(&self) -> bool {
         match self.producer {
             Producer::Foreign => true,
@@ -215,8 +216,8 @@ impl SplitLineJoiner {
     pub(crate) fn join<'l>(&mut self, raw: &str, part: Unwrapped<'l>) -> Option<Unwrapped<'l>> {
         // The last part starts mid-record, where text can resemble a further wrapper. Start again from
         // `raw`, and remove only the runtime's wrapper.
-        let exact = runtime::strip_docker_json(raw).or_else(|| runtime::strip_cri(raw));
-        let part = exact.map_or(part, |exact| exact.into_owned());
+        let reparsed = runtime::strip_docker_json(raw).or_else(|| runtime::strip_cri(raw));
+        let part = reparsed.map_or(part, |reparsed| reparsed.into_owned());
         let room = MAX_SEARCHED_BYTES.saturating_sub(self.buffered.len());
         self.buffered.push_str(truncate(&part.text, room));
         if part.partial {

@@ -15,7 +15,7 @@ use crate::model::{ApiObjects, EtcdDeployment, node_observation};
 type Finder = fn(&ApiObjects) -> Option<EtcdDeployment>;
 
 /// Each source's name, default distribution and finder, in the order in which they are tried.
-/// The last one always matches.
+/// The last one, "none", is the fallback for a cluster without a visible etcd, and always matches.
 pub const SOURCES: &[(&str, Option<Distribution>, Finder)] = &[
     ("rke2", Some(Distribution::Rke2), rke2::find),
     ("kubeadm", Some(Distribution::Kubeadm), kubeadm::find),
@@ -44,18 +44,18 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
     let mut sources = SOURCES
         .iter()
         .filter(|(name, ..)| !objects.of_one_namespace || !is_node_source(name));
-    let (source, found) = sources.find_map(|(name, default_distribution, find)| {
-        let mut found = find(objects)?;
-        found.distribution = found.distribution.or(*default_distribution);
-        if found.distribution.is_none() && *name == "none" {
-            found.distribution = node_distribution(objects);
+    let (source, deployment) = sources.find_map(|(name, default_distribution, find)| {
+        let mut deployment = find(objects)?;
+        deployment.distribution = deployment.distribution.or(*default_distribution);
+        if deployment.distribution.is_none() && *name == "none" {
+            deployment.distribution = node_distribution(objects);
         }
-        Some((*name, found))
+        Some((*name, deployment))
     })?;
-    let nodes = etcd_nodes(objects, &found);
+    let nodes = etcd_nodes(objects, &deployment);
     Some(Discovery {
         source,
-        deployment: found,
+        deployment,
         nodes,
     })
 }

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Parses etcd's own certificates from the files that the node helper has read.
+//! Parses the member's server and peer certificates, which `inspect` has had the node helper read.
 
 use etcd_api::certificate_facts;
 use node_helper::Outcome;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::places::DataPaths;
+use super::layout::DataPaths;
 use crate::view::OwnCertificate;
 
 /// The certificates in the helper's output. Unreadable ones are skipped.

@@ -7,8 +7,8 @@ use diagnosis::model::{Refusal, RefusalId};
 use machine::HELPER_INPUT;
 use node_helper::Outcome;
 
+use super::layout::DataPaths;
 use super::names;
-use super::places::DataPaths;
 use crate::transport::{HelperRunner, ensure_success};
 use crate::view::LockHolder;
 use crate::{NodeError, RunRecord};
@@ -92,6 +92,7 @@ pub async fn remove_run_files(
 ) -> Result<(), NodeError> {
     let lock = paths.in_data_dir(names::LOCK_FILE);
     let record = paths.in_data_dir(names::RECORD_FILE);
+    // The helper's `release` deletes a file if it exists.
     let args = ["release", &lock, "--", "release", &record];
     runner.execute(&args).await
 }

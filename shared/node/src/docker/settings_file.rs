@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! etcd's settings in a `--config-file` of the container.
+//! Reads the `--config-file` of etcd in a container, and checks that a replacement could edit it. The node
+//! helper makes that edit from another container, so the file must be on a bind mount or a volume.
 
 use diagnosis::model::{EtcdConfig, RefusalId};
 use docker_client::{Engine, EntryKind};
@@ -90,11 +91,11 @@ pub(super) fn edit_obstacle(
     file: &Result<SettingsFile, String>,
     config_file: &str,
     data_in_layer: bool,
-    place: &str,
+    member_label: &str,
 ) -> Option<Obstacle> {
     let obstacle_with = |why: &str, remedy: &str| Obstacle {
         refusal: RefusalId::ConfigFile,
-        sentence: format!("{place}: its settings are in \"{config_file}\", and {why}"),
+        sentence: format!("{member_label}: its settings are in \"{config_file}\", and {why}"),
         remedy: remedy.to_owned(),
     };
     let move_settings_remedy = "move `initial-cluster` and `initial-cluster-state` into a file on a mount of the node, or all settings into flags, first";

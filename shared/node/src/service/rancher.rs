@@ -25,6 +25,7 @@ use crate::{NodeError, data};
 pub(super) const PERMANENT_CONFIG: &str = "99-kubectl-etcd.yaml";
 const RESET_WARNING: &str = "While `server` is set, `--cluster-reset` fails on this node. To reset \
                             the cluster or restore a snapshot here, add `--server=` to that command.";
+/// The static pod manifest of RKE2's etcd, relative to RKE2's data directory.
 pub(super) const MANIFEST: &str = "agent/pod-manifests/etcd.yaml";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -38,14 +39,14 @@ impl ServiceManager {
         &self,
         server: &RancherServer,
     ) -> Result<Option<NewFile>, Obstacle> {
-        let place = &self.control.runner.description;
+        let member_label = &self.control.runner.description;
         let obstacle = |problem: String, remedy: String| Obstacle {
             refusal: RefusalId::JoinServer,
-            sentence: format!("{place} could not rejoin the cluster: {problem}"),
+            sentence: format!("{member_label} could not rejoin the cluster: {problem}"),
             remedy,
         };
         let temporary_path = format!("{}/{JOIN_CONFIG}", server.drop_in_directory);
-        let mut text = String::new();
+        let mut added_yaml = String::new();
         let configured_url = server.get("server").unwrap_or_default();
         if self.resolve_healthy_peers(configured_url).await.is_none() {
             let (url, _) = self.find_peer(server).await.ok_or_else(|| {
@@ -65,7 +66,7 @@ impl ServiceManager {
                     ),
                 ));
             }
-            text += &format!("server: {}\n", json!(url));
+            added_yaml += &format!("server: {}\n", json!(url));
         }
         if server.get("token").is_none() {
             let file = server
@@ -80,18 +81,18 @@ impl ServiceManager {
                 ));
             }
             // The new file may overwrite the one that set `token-file`, so it repeats the setting.
-            if server.get("token-file").is_none() || !text.is_empty() {
-                text += &format!("token-file: {}\n", json!(file));
+            if server.get("token-file").is_none() || !added_yaml.is_empty() {
+                added_yaml += &format!("token-file: {}\n", json!(file));
             }
         }
         let file = match needs_permanent_config(server) {
             true => NewFile::new(
                 permanent_path(server),
-                &format!("# {RESET_WARNING}\n{text}"),
+                &format!("# {RESET_WARNING}\n{added_yaml}"),
             ),
-            false => NewFile::new(temporary_path, &text),
+            false => NewFile::new(temporary_path, &added_yaml),
         };
-        Ok((!text.is_empty()).then_some(file))
+        Ok((!added_yaml.is_empty()).then_some(file))
     }
 
     /// The hosts of the servers through which this one would join.
@@ -151,9 +152,8 @@ impl ServiceManager {
         let began = Instant::now();
         while let Some(process) = self.etcd_process(service).await? {
             if began.elapsed() > 2 * GRACE_PERIOD {
-                return Err(self
-                    .control
-                    .error(format!("etcd (pid {}) does not exit", process.pid)));
+                let why = format!("etcd (pid {}) does not exit", process.pid);
+                return Err(self.control.error(why));
             }
             let needs_force = process.is_suspended || began.elapsed() > GRACE_PERIOD;
             let signal = if needs_force { "KILL" } else { "TERM" };

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The kubelet and the API server next to the member, managed over ssh or on the node itself.
+//! Stops etcd's static pod and revives the API server next to it, on a node reached over ssh or locally.
 //!
-//! Since 1.33, kubeadm points the kubelet at its own node's API server, whose requests hang while the
-//! member is down. The kubelet deletes and creates the mirror pod before it acts on a changed manifest,
-//! and waits for each of those requests to time out. A restarted kubelet that has never reached an API
-//! server skips them. This module therefore restarts such a kubelet, which also makes it forget the old pod
-//! and the API server's crash-loop back-off.
+//! Since 1.33, kubeadm points the kubelet at its own node's API server, whose requests hang while the member
+//! is down. Before the kubelet acts on a changed manifest, it deletes and creates the mirror pod (the pod's
+//! copy in the API), and waits for each request to time out. A restarted kubelet that has never reached an
+//! API server skips them. This module therefore restarts such a kubelet, which also makes it forget the old
+//! pod and the API server's crash-loop back-off.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +32,7 @@ const API_SERVER: &str = "kube-apiserver";
 pub struct ControlPlane<'a> {
     pub machine: &'a Arc<dyn Machine>,
     pub node: &'a str,
+    /// The API server that runs on this node, and the one that its kubelet uses.
     pub servers: &'a ApiServers,
 }
 
@@ -41,12 +42,12 @@ impl ControlPlane<'_> {
     pub async fn stop_etcd(&self) {
         let restarts_kubelet = self.servers.kubelet_depends_on_member(self.node).await;
         // etcd waits for its clients to disconnect, which the API server never does.
-        let disconnect = async {
+        let stop_api_server = async {
             if restarts_kubelet {
                 self.stop(API_SERVER, Duration::ZERO).await;
             }
         };
-        let (has_stopped, ()) = tokio::join!(self.stop("etcd", ETCD_GRACE), disconnect);
+        let (has_stopped, ()) = tokio::join!(self.stop("etcd", ETCD_GRACE), stop_api_server);
         // If no container runtime confirmed the stop, keep the kubelet, because only it can stop the pod.
         if has_stopped && restarts_kubelet {
             // If the API server has started again, it would serve the new kubelet from its cache.
@@ -158,6 +159,7 @@ pub fn container_labels<'a>(pod: &'a str, container: &'a str) -> [(&'a str, &'a 
     ]
 }
 
+/// Opens connections from the node instead of the workstation.
 struct MachineStreams(Arc<dyn Machine>);
 
 #[async_trait]

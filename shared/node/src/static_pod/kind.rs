@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Recognizes a member in a kubeadm static pod, and opens its node either directly (over ssh or
-//! locally) or through helper pods that the Kubernetes API creates.
+//! Recognizes a member in a kubeadm static pod. It opens the node of that member, the *target*, either
+//! directly (over ssh or locally) or through privileged helper pods that the Kubernetes API creates.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
@@ -90,10 +90,8 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     let advertised_urls = installation.config.get("initial-advertise-peer-urls")?;
     // A target that was already removed has no URLs to compare.
     let urls = &request.target.peer_urls;
-    let is_target = urls.is_empty()
-        || advertised_urls
-            .split(',')
-            .any(|advertised| urls.iter().any(|url| url == advertised.trim()));
+    let is_target_url = |advertised: &str| urls.iter().any(|url| url == advertised.trim());
+    let is_target = urls.is_empty() || advertised_urls.split(',').any(is_target_url);
     if installation.distribution != Some(Distribution::Kubeadm) || is_plain_container || !is_target
     {
         return None;
@@ -180,7 +178,7 @@ async fn open_through_api(
     let architecture = status.node_info.map(|info| info.architecture);
     let architecture = architecture.unwrap_or_else(|| "amd64".to_owned());
     let settings = request.settings;
-    let program = settings.helper.load_binary(&architecture).map_err(|why| {
+    let helper_binary = settings.helper.load_binary(&architecture).map_err(|why| {
         ShownError::refused(why)
             .with_hint("pass a helper for that architecture with `--helper-binary FILE`")
     })?;
@@ -216,7 +214,7 @@ async fn open_through_api(
         run_id: request.run_id.to_owned(),
         image,
         may_pull: settings.helper_image.is_some(),
-        helper_binary: program,
+        helper_binary,
         dirs_to_create: vec![names::BACKUP_DIR.to_owned()],
         files: vec![names::KUBELET_CONFIG.to_owned()],
         created: jiff::Timestamp::now(),
@@ -224,12 +222,9 @@ async fn open_through_api(
         connections: Connections::new(),
         target: api,
     };
-    Ok(StaticPodNode::new(
-        &node.name,
-        Box::new(runner),
-        Box::new(observer),
-        request.aside_dir,
-    ))
+    let (runner, observer) = (Box::new(runner), Box::new(observer));
+    let opened = StaticPodNode::new(&node.name, runner, observer, request.aside_dir);
+    Ok(opened)
 }
 
 /// Chooses the image of the helper pods: the user's, or else one that the node already has.

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Detects a dependency on the API server that stops with the target, the member to replace. If
-//! this tool or the node's kubelet uses that server, a replacement could neither finish nor roll
-//! back.
+//! Detects whether this tool or a kubelet depends on the API server next to the *target*, the member to
+//! replace. That server fails when the member stops, so a replacement could neither finish nor roll back.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -48,6 +47,7 @@ impl ApiServers {
             .is_some()
     }
 
+    /// Describes the node by its name and its API server's address, which is all that `is_node` compares.
     fn node_observation(&self, name: &str) -> NodeObservation {
         NodeObservation {
             name: name.to_owned(),
@@ -137,13 +137,13 @@ pub fn kubeconfig_server(kubeconfig: &str) -> Option<String> {
     cluster.cluster.as_ref()?.server.clone()
 }
 
-/// The obstacle to working through the API server at `server`, if there is one.
+/// Returns the reason why helper pods cannot be used. `tool_server` is the URL in the user's kubeconfig.
 ///
 /// The API server on the target's node stops responding when its etcd stops. Since 1.33, kubeadm points
 /// the kubelet at that server (feature gate `ControlPlaneKubeletLocalMode`). That kubelet then starts no
 /// helper pod and reports no exit, whichever API server the tool uses.
 pub async fn obstacle(
-    server: &str,
+    tool_server: &str,
     target: &NodeObservation,
     nodes: &[NodeObservation],
     node_servers: &ApiServers,
@@ -155,10 +155,10 @@ pub async fn obstacle(
     if let Some(kubelet_server) = node_servers.kubelet_server_if_dependent(target).await {
         return Some(kubelet_obstacle(kubelet_server, target));
     }
-    let resolved = resolve_host(server, /* hosts */ "").await;
+    let resolved = resolve_host(tool_server, /* hosts */ "").await;
     let is_client_on_node = machine_name().eq_ignore_ascii_case(&target.name);
-    leads_only_to_node(server, &resolved, target, port, is_client_on_node)
-        .then(|| kubeconfig_obstacle(server, port, target, nodes))
+    leads_only_to_node(tool_server, &resolved, target, port, is_client_on_node)
+        .then(|| kubeconfig_obstacle(tool_server, port, target, nodes))
 }
 
 /// Whether `url` leads only to `port` of `node`, when it is used on another machine with this hosts file.

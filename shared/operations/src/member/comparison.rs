@@ -14,7 +14,9 @@ use super::state::ReplacementState;
 use crate::member_files::forced::{DivergedFileSummary, read_file_summary, unreplicated_writes};
 
 impl ReplacementState {
-    /// Looks for writes that only this member has. Call it before its data is set aside.
+    /// Looks for writes that only this member has, before its data is set aside. The refusals read the
+    /// result from `file_summary` if its data may have diverged, or from `unreplicated_writes` if it was
+    /// removed.
     pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {
         // Only its files show whether a stopped member was restored from a later backup.
         let is_stopped_member =
@@ -37,12 +39,12 @@ impl ReplacementState {
             process: None,
         };
         if may_differ || is_of_other_cluster {
-            let data =
+            let summary =
                 read_file_summary(context, &self.observation, &resolved, Rc::clone(node)).await;
             self.file_summary = Some(DivergedFileSummary {
                 // An empty database is at revision 1.
                 has_answered_empty: self.live_revision() == Some(1),
-                ..data.unwrap_or_default()
+                ..summary.unwrap_or_default()
             });
             return;
         }

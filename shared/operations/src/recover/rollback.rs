@@ -45,7 +45,7 @@ impl Recovery {
     /// Stops the first member and returns to the step before its start, unless it has taken a write.
     async fn undo_start(&mut self) -> Result<(), Failure> {
         let (node, workspace) = self.first_member().node_and_workspace()?;
-        let is_unused = async || {
+        let has_no_writes = async || {
             let history = read_history(&self.context, workspace, &self.copy_directory).await?;
             // Only a log that still begins at its first entry can prove that nothing was written.
             let complete_history = history.filter(|history| history.offset() == 0);
@@ -53,18 +53,19 @@ impl Recovery {
         };
         // Checking before the stop avoids stopping a cluster that is in use. The check is repeated
         // afterwards, because a write may have arrived in between.
-        if !self.has_new_data(node) || !is_unused().await? {
+        if !self.has_new_data(node) || !has_no_writes().await? {
             return Ok(());
         }
         node.manager.stop().await?;
-        if is_unused().await? {
+        if has_no_writes().await? {
             self.record.step = StepId::Swap;
             self.save_record()?;
         }
         Ok(())
     }
 
-    /// Whether the first member is unreachable while all others still have their old data in place.
+    /// Whether the new cluster has only its first member, and that is unreachable. All other members that
+    /// this run has locked (those with a recorded `address`) must still have their old data in place.
     pub(crate) fn is_only_member_unreachable(&self) -> bool {
         let mut others = self.members.iter().filter(|member| {
             member.record.address.is_some() && member.name() != self.first_member().name()
@@ -97,12 +98,10 @@ impl Recovery {
             "{name}, the first member of the new cluster, is unreachable"
         ))
         .with_hint("Bring its node back, then resume.");
+        let context = &self.context;
         let (action, command) = match self.is_only_member_unreachable() {
-            true => (
-                "roll back and recover again",
-                self.context.rollback_command(),
-            ),
-            false => ("run", self.context.resume_command()),
+            true => ("roll back and recover again", context.rollback_command()),
+            false => ("run", context.resume_command()),
         };
         Err(error.with_hint(format!(
             "If that machine is permanently lost, {action}:\n  {command} --destroyed {}",
@@ -200,6 +199,7 @@ impl Recovery {
         if let Some(workspace) = &self.first_member().workspace {
             workspace.remove_scratch().await?;
         }
+        // Return to the first step, from which a resumed run starts over.
         self.record.step = StepId::Lock;
         self.save_record()?;
         Ok(self.refresh_nodes().await?)

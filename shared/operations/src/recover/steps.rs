@@ -34,7 +34,7 @@ impl Recovery {
             return self.prepare(&mut Plan::default()).await;
         }
         self.stop_old_members_again().await?;
-        // A removal needs a member of the new cluster that can be reached.
+        // Destroyed members can only be removed through a reachable member of the new cluster.
         if !self.is_only_member_unreachable() {
             self.remove_destroyed().await?;
         }
@@ -49,11 +49,11 @@ impl Recovery {
             let journal = Journal::open(&runs_dir, &self.context.lock_holder.run)?;
             // A resumed run keeps the saved definition, because stopping the member may have changed it.
             if self.saved_definition(position)?.is_none() {
-                let mut definition = node.manager.definition(&self.new_start(node)).await?;
+                let mut definition = node.manager.definition(&self.start_settings(node)).await?;
                 let view = ClusterView::new(&self.observation);
                 let member = view.member_of(&self.members[position].record.target);
                 definition.had_displaced_data =
-                    member.is_some_and(|it| it.displaced_database().is_some());
+                    member.is_some_and(|m| m.displaced_database().is_some());
                 journal.save_definition(&definition)?;
             }
         }
@@ -114,8 +114,7 @@ impl Recovery {
         self.choose_source(&self.evidence()?).map(drop)
     }
 
-    /// Replays, salvages or copies the source. Refuses if the loss is worse than the user has
-    /// accepted.
+    /// Replays, salvages or copies the source. Refuses if the loss is worse than the user has accepted.
     pub(super) async fn recover_data(&mut self) -> Result<(), Failure> {
         let mut evidence = self.evidence()?;
         let source = self.choose_source(&evidence)?;
@@ -246,7 +245,7 @@ impl Recovery {
     }
 
     /// The settings with which the first member starts the new cluster.
-    pub(crate) fn new_start(&self, node: &Node) -> JoinSettings {
+    pub(crate) fn start_settings(&self, node: &Node) -> JoinSettings {
         JoinSettings {
             initial_cluster: self.first_member().initial_cluster_entries(),
             removed: node.view.forbidden_flags.clone(),

@@ -16,20 +16,22 @@ use crate::steps::{ClusterOperation as _, MemberOperation as _};
 impl Replacement {
     /// Builds the plan's summary, with the member failures tolerated before, during and afterwards.
     pub(super) fn describe_plan(&self) -> Summary {
-        let (state, candidate, join_settings) = (&self.state, self.candidate(), self.new_start());
-        let (view, name) = (&state.node, &state.target.name);
+        let (state, candidate, join_settings) =
+            (&self.state, self.candidate(), self.join_settings());
+        let (node, name) = (&state.node, &state.target.name);
         let healthy = candidate.survivors().count();
-        let others = candidate.other_voters().count();
+        let other_voters = candidate.other_voters().count();
         let now = candidate.view.quorum.tolerance;
         // A new voter counts towards the quorum before it has started. A learner does not.
-        let during = tolerance(healthy, others + usize::from(!candidate.adds_learner()));
-        let after = tolerance(healthy + 1, others + 1);
+        let voters_during = other_voters + usize::from(!candidate.adds_learner());
+        let during = tolerance(healthy, voters_during);
+        let after = tolerance(healthy + 1, other_voters + 1);
         let format_tolerance = |tolerance: i64| match tolerance {
             0.. => tolerance.to_string(),
             _ => "no quorum".to_owned(),
         };
-        let mut facts = vec![("process", format!("{}: {}", view.place, view.runtime_text))];
-        let message = view.exit_log_line.as_deref().map(node::log_message);
+        let mut facts = vec![("process", format!("{}: {}", node.place, node.runtime_text))];
+        let message = node.exit_log_line.as_deref().map(node::log_message);
         facts.extend(message.map(|message| ("last log message", message)));
         facts.push((
             "failures tolerated",
@@ -40,18 +42,17 @@ impl Replacement {
                 format_tolerance(after)
             ),
         ));
-        let id = candidate
-            .removes
-            .map_or_else(String::new, |id| format!(" ({id})"));
-        if candidate
-            .removes
-            .is_some_and(|id| candidate.view.has_wrong_data(id))
-        {
+        let old_id = candidate.removes;
+        let id = old_id.map_or_else(String::new, |id| format!(" ({id})"));
+        if old_id.is_some_and(|id| candidate.view.has_wrong_data(id)) {
             let loss =
                 format!("any writes that only {name} has; its old data is set aside, not deleted");
             facts.push(("loses", loss));
         }
-        let cluster_api = state.observation.has_cluster_api();
+        let mut notes = node.notes.clone();
+        if state.observation.has_cluster_api() {
+            notes.push(CLUSTER_API_WARNING.to_owned());
+        }
         let (entry, process) = (state.entry_state(), state.process_state());
         Summary {
             schema: "kubectl-etcd/replace-plan/v1",
@@ -64,23 +65,18 @@ impl Replacement {
             facts,
             details: json!({
                 "target": state.target,
-                "old_id": candidate.removes,
-                "place": view.place,
+                "old_id": old_id,
+                "place": node.place,
                 "entry": entry,
                 "process": process,
-                "process_text": view.runtime_text,
-                "last_words": view.exit_log_line,
+                "process_text": node.runtime_text,
+                "last_words": node.exit_log_line,
                 "start": start(entry, process),
                 "initial_cluster": join_settings.initial_cluster,
                 "removed_settings": join_settings.removed,
                 "tolerance": { "now": now, "meanwhile": during, "after": after },
             }),
-            notes: view
-                .notes
-                .iter()
-                .cloned()
-                .chain(cluster_api.then(|| CLUSTER_API_WARNING.to_owned()))
-                .collect(),
+            notes,
             refusals: self.refusals(),
             ..Summary::default()
         }
@@ -109,11 +105,8 @@ impl Replacement {
     /// Reports the new member, the place of the old data, and the members that still need repair.
     pub(super) fn describe_result(&self) -> Report {
         let (state, options, run) = (&self.state, &self.context.options, self.context.run());
-        let mut report = Report::new(
-            &self.context,
-            "kubectl-etcd/replace-report/v1",
-            Outcome::Replaced,
-        );
+        let schema = "kubectl-etcd/replace-report/v1";
+        let mut report = Report::new(&self.context, schema, Outcome::Replaced);
         // A member is broken if it is unhealthy, lost its files, or was removed by `--also-remove`.
         let mut healthy = state.survivors();
         healthy.retain(|member| member.displaced_database().is_none());

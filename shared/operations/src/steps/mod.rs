@@ -73,7 +73,7 @@ pub(crate) trait ClusterOperation: Operation {
 /// An operation that takes one member out of the cluster.
 pub(crate) trait MemberOperation: ClusterOperation {
     /// The member's node as last observed.
-    fn view(&self) -> &NodeView;
+    fn node_view(&self) -> &NodeView;
 
     /// The members that are still to be removed from etcd's list, the target first.
     fn removals(&self) -> Vec<MemberId>;
@@ -84,10 +84,10 @@ pub(crate) trait MemberOperation: ClusterOperation {
     fn set_definition(&mut self, definition: MemberDefinition);
 
     /// The settings with which the member would join again.
-    fn new_start(&self) -> JoinSettings;
+    fn join_settings(&self) -> JoinSettings;
 
     /// The record to leave on the node, if any, so that another machine can resume the operation.
-    fn record(&self, _: &MemberDefinition) -> Option<RunRecord> {
+    fn node_record(&self, _: &MemberDefinition) -> Option<RunRecord> {
         None
     }
 
@@ -99,11 +99,8 @@ pub(crate) trait MemberOperation: ClusterOperation {
 
     /// Why a rollback must leave the member stopped, if it must.
     fn restart_hazard(&self) -> Option<String> {
-        restart_hazard(
-            self.context(),
-            &self.context().run().member,
-            self.definition()?,
-        )
+        let context = self.context();
+        restart_hazard(context, &context.run().member, self.definition()?)
     }
 }
 

@@ -8,12 +8,12 @@ use tokio::sync::mpsc;
 use super::Access;
 use super::kube_task::receiver_with;
 use super::opener::{Opener, ProcessReceiver};
-use crate::access::nodes::{SourceResult, message_with_place};
+use crate::access::nodes::{SourceResult, message_with_source};
 use crate::access::settings::{Origin, endpoints, override_tls};
 use crate::access::source::docker;
 
 impl Opener {
-    /// Uses the endpoints that the user gave.
+    /// Uses the endpoints that the user gave as the `seeds`, which are the ones to probe first.
     pub(super) fn open_endpoints(mut self) -> Result<Access, ShownError> {
         let seeds = endpoints::seeds(&self.settings)?;
         if seeds.is_empty() {
@@ -88,8 +88,12 @@ impl Opener {
         mut processes: ProcessReceiver,
     ) -> ShownError {
         while let Some(result) = processes.recv().await {
-            if let SourceResult::Missing { place, error: why } = result {
-                error = error.caused_by(message_with_place(&place, &why));
+            if let SourceResult::Missing {
+                source_url,
+                error: why,
+            } = result
+            {
+                error = error.caused_by(message_with_source(&source_url, &why));
             }
         }
         let explicit_host = self.settings.docker_hosts.iter().find(|h| !h.is_pattern());

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rules for the results of the network tests between members. The `slowness` module reports these
-//! findings.
+//! Rules for the tests of the peer connections (*links*), which a health check runs from each node if a
+//! member lags. The `slowness` family reports these findings.
 
 use super::load::{PEER_SLOW, SLOW_ROUND_TRIP_SECONDS};
 use crate::model::{Finding, LinkResult, PeerLink, Severity};
@@ -61,16 +61,16 @@ impl Link<'_, '_> {
         [self.from.id(), self.to.id()].contains(&member.id())
     }
 
-    fn breaks(&self, rule: &Rule) -> bool {
-        let (broken, _) = self.evaluate();
-        broken == Some(rule)
+    fn triggers(&self, rule: &Rule) -> bool {
+        let (triggered, _) = self.evaluate();
+        triggered == Some(rule)
     }
 
     fn name(&self) -> String {
         format!("{} to {}", self.from.label(), self.to.label())
     }
 
-    /// Returns the rule that the link breaks, if any, and what was measured.
+    /// Returns the rule that the link triggers, if any, and what was measured.
     fn evaluate(&self) -> (Option<&'static Rule>, String) {
         let address = &self.test.address;
         match self.test.result {
@@ -97,12 +97,8 @@ impl Link<'_, '_> {
                 text.extend(
                     packets.map(|(lost, sent)| format!(", {lost} of {sent} small packets lost")),
                 );
-                let either_end_waits = || {
-                    [self.from, self.to]
-                        .into_iter()
-                        .filter_map(Latency::from_member)
-                        .any(|it| it.waits_for_raft())
-                };
+                let ends = [self.from, self.to].map(Latency::from_member);
+                let either_end_waits = ends.iter().flatten().any(|end| end.waits_for_raft());
                 let loses_packets = packets.is_some_and(|(lost, sent)| {
                     lost >= 4 && f64::from(lost) >= 0.03 * f64::from(sent)
                 });
@@ -114,8 +110,8 @@ impl Link<'_, '_> {
                 } else {
                     // A follower's read needs two round trips, so half of `SLOW_SECONDS` makes it slow.
                     (seconds > SLOW_ROUND_TRIP_SECONDS
-                        || (seconds >= SLOW_SECONDS / 2.0 && either_end_waits()))
-                    .then_some(&PEER_SLOW)
+                        || (seconds >= SLOW_SECONDS / 2.0 && either_end_waits))
+                        .then_some(&PEER_SLOW)
                 };
                 (rule, text)
             }
@@ -155,7 +151,7 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
     let links = tested_links(view);
     let is_lossy_either_way = |link: &Link<'_, '_>| {
         links.iter().any(|other| {
-            other.involves(link.from) && other.involves(link.to) && other.breaks(&LOSS)
+            other.involves(link.from) && other.involves(link.to) && other.triggers(&LOSS)
         })
     };
     let kinds = [
@@ -165,19 +161,19 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
         (&LOSS, "packets are lost"),
         (&PEER_SLOW, "the round trip is long"),
     ];
-    let finding_for = |(rule, what): (&Rule, &str)| {
+    let finding_for = |(rule, fault): (&Rule, &str)| {
         // A lossy link is not reported as an MTU problem, because the large packet may have arrived and
         // only its acknowledgement been lost.
         let (faulty, others): (Vec<_>, Vec<_>) = links
             .iter()
-            .partition(|link| link.breaks(rule) && !(*rule == MTU && is_lossy_either_way(link)));
+            .partition(|link| link.triggers(rule) && !(*rule == MTU && is_lossy_either_way(link)));
         let ends = faulty.iter().flat_map(|link| [link.from, link.to]);
         let member = ends.max_by_key(|member| {
             let fault_count = faulty.iter().filter(|link| link.involves(member)).count();
             (fault_count, !member.health.is_healthy())
         })?;
         let names = Vec::from_iter(faulty.iter().map(|link| link.name()));
-        let cause = format!("{what} from {}", names.join(", "));
+        let cause = format!("{fault} from {}", names.join(", "));
         let finding = rule.finding(member.subject(), cause);
         let evidence_links = faulty
             .iter()

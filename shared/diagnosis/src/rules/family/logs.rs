@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Turns the signatures (known messages) at the end of a member's log into findings.
-//!
-//! A finding uses the signature's id (docs/reference/log-signatures.md), unless a rule detects the
-//! same problem.
+//! Turns the signatures (known messages) at the end of a member's log into findings. `etcd_logs` has already
+//! matched the log against its catalogue (docs/reference/log-signatures.md), and each match is a
+//! `LogFinding`. A finding uses the signature's id, unless a rule detects the same problem.
 
 use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 
@@ -100,6 +99,7 @@ fn unhealthy_finding(
         && (view.waits_for_quorum(member)
             || member.process_state() == ProcessState::Exited
             || member.no_response_error(&out_of_reach).is_some());
+    // The offsets order these among the other rules' causes. The line that crashed etcd outranks most.
     let rank = if was_stopped || was_still_working || is_slowness_irrelevant {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, log_finding) {
@@ -217,18 +217,19 @@ fn quoting_finding(
     log: &LogReading,
     log_finding: &LogFinding,
 ) -> Finding {
-    let place = log.evidence_source(log_finding);
+    let source = log.evidence_source(log_finding);
     if let Some(rule) = equivalent_rule(member, log_finding) {
         let mut finding = rule
             .finding(member.subject(), log_finding.cause.clone())
-            .with_evidence(place, &log_finding.last.text);
+            .with_evidence(source, &log_finding.last.text);
         if rule.id != log_finding.id {
             finding.echoes.push(log_finding.into());
         }
         return finding;
     }
-    let title =
-        signature(log_finding).map_or("etcd stopped with an unknown message", |s| s.title.as_str());
+    let title = signature(log_finding).map_or("etcd stopped with an unknown message", |known| {
+        known.title.as_str()
+    });
     Finding {
         id: log_finding.into(),
         severity: Severity::Degraded,
@@ -241,7 +242,7 @@ fn quoting_finding(
         echoes: Vec::new(),
         rank: rank::INDEPENDENT,
     }
-    .with_evidence(place, &log_finding.last.text)
+    .with_evidence(source, &log_finding.last.text)
 }
 
 /// Returns the rule for the same problem. A certificate error may concern a peer, so it only counts if
@@ -272,6 +273,8 @@ fn add_catalogue_remedy(
     if is_unstarted && is_crash_cause && member.has_failed_to_join() && view.quorum_holds() {
         return view.advise_finishing_join(finding, member);
     }
+    // The signature's command shows whether a replacement cures the problem. If not, the node may be at
+    // fault.
     let command = log_finding.command.as_deref().unwrap_or_default();
     if !command.contains("etcd-replace node") {
         return host_faults::advise(view, member, finding);
@@ -284,12 +287,10 @@ fn applicable_remedy(view: &ClusterView<'_>, log_finding: &LogFinding) -> String
     use Distribution::{K3s, Kubeadm, Rke1, Rke2};
     let distribution = view.observation.distribution();
     let is_ruled_out = |sentence: &str| {
-        let named_distributions = [Kubeadm, Rke1, Rke2, K3s].into_iter();
-        let mut named_distributions = named_distributions
-            .filter(|it| sentence.contains(it.name()))
-            .peekable();
-        let is_for_others = named_distributions.peek().is_some()
-            && distribution.is_some_and(|in_use| named_distributions.all(|other| other != in_use));
+        let mut named = vec![Kubeadm, Rke1, Rke2, K3s];
+        named.retain(|candidate| sentence.contains(candidate.name()));
+        let is_for_others =
+            !named.is_empty() && distribution.is_some_and(|in_use| !named.contains(&in_use));
         is_for_others || (view.quorum_holds() && sentence.starts_with("If there is no quorum"))
     };
     let sentences = log_finding.remedy.split_inclusive(". ");

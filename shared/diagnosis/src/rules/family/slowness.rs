@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Names the cause of the slowness that a measurement shows, in place of its symptoms. A measurement
-//! times reads and samples the members' metrics and nodes for a few seconds.
+//! Names the cause of the slowness that a measurement shows, in place of its symptoms. A measurement times
+//! reads and samples the metrics and nodes for a few seconds, which gives each member a `Latency`.
+//! `bottlenecks` finds the causes on a node, and `links` those in the network.
 
 use super::{bottlenecks, consistency, disk, health_pages, links, load, quorum_loss};
 use crate::model::{Finding, Severity};
@@ -44,9 +45,9 @@ const UNDETERMINED: Rule = Rule {
 
 /// The findings that a measured cause explains on the same member. On other members, it explains
 /// them only if their severity is `Info`. `overload` is a log signature.
-const OWN_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
+const SAME_MEMBER_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
 /// The findings that a measured cause explains on every member.
-const SYMPTOMS: &[&str] = &[
+const CLUSTER_SYMPTOMS: &[&str] = &[
     SLOW_EARLIER.id,
     load::SLOW_APPLIES.id,
     load::HEARTBEATS_MISSED.id,
@@ -86,6 +87,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let subject_latency = latencies
             .iter()
             .find(|it| it.member.subject() == cause.subject);
+        // Without a measured member and a known cause, the finding explains nothing and hides no symptom.
         let Some(subject_latency) = subject_latency.filter(|_| cause.id != UNDETERMINED.id) else {
             continue;
         };
@@ -96,10 +98,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
         let symptoms = findings.extract_if(.., |finding| {
             let id = finding.id.as_str();
-            SYMPTOMS.contains(&id)
+            CLUSTER_SYMPTOMS.contains(&id)
                 || (has_link_fault && LINK_SYMPTOMS.contains(&id))
                 || ((finding.subject == cause.subject || finding.severity == Severity::Info)
-                    && OWN_SYMPTOMS.contains(&id))
+                    && SAME_MEMBER_SYMPTOMS.contains(&id))
         });
         let ids = symptoms.map(|finding| finding.id);
         cause.echoes.extend(ids.filter(|id| *id != SLOW_EARLIER.id));
@@ -210,8 +212,7 @@ fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<
 
 /// Reports a slow member for which no cause was found, and lists the causes that are ruled out.
 fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
-    // Reads wait during any election, so one that is in progress, or a single finished one, is no
-    // finding.
+    // Reads wait during any election, so one in progress, or a single finished one, is no finding.
     if !latency.is_slow()
         || latency.member.leader().is_none()
         || latency.counter_increase(ELECTIONS_METRIC) == Some(1.0)
@@ -226,12 +227,12 @@ fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Fin
         ("the network", links::are_tested(view, latency.member)),
     ];
     checks.extend(bottlenecks::node_checks(latency));
-    let what = if latency.waits_for_raft() {
+    let symptom = if latency.waits_for_raft() {
         "its reads wait"
     } else {
         "it sends heartbeats late"
     };
-    let cause = format!("{what}{}", bottlenecks::describe_exclusions(&checks));
+    let cause = format!("{symptom}{}", bottlenecks::describe_exclusions(&checks));
     let finding = UNDETERMINED.finding(latency.member.subject(), cause);
     Some(match latency.node {
         Some(_) => finding,

@@ -171,7 +171,7 @@ impl DockerRunner<'_> {
         let created = self
             .create(&helper.name, args, Lifetime::UntilDisconnected)
             .await;
-        cleanup::mark_created(&helper.name);
+        cleanup::mark_create_returned(&helper.name);
         let connect = async {
             let id = created?;
             let (stdout, stdin) = self.engine.attach(&id).await?;
@@ -196,6 +196,7 @@ impl DockerRunner<'_> {
         args: &[&str],
         lifetime: Lifetime,
     ) -> Result<String, NodeError> {
+        // An agent is attached to this process's connection. The lock holder is not, and reports in its log.
         let is_attached = lifetime == Lifetime::UntilDisconnected;
         let request = json!({
             "Image": &self.image,

@@ -14,7 +14,7 @@ use machine::Machine;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use super::{evidence, host, kubelet, manifest_folder, open_database, storage};
+use super::{host, kubelet, manifest_folder, open_database, process_state, storage};
 use crate::access::nodes::{Installation, SourceResult};
 use crate::access::source::docker;
 use crate::access::source::docker::{DiscoveryOptions, EngineTarget};
@@ -52,7 +52,7 @@ pub async fn survey(
     }
     let displaced = displaced.unwrap_or_default();
     for process in &mut survey.processes {
-        if let Some(database) = displaced.iter().find(|it| it.belongs_to(process)) {
+        if let Some(database) = displaced.iter().find(|db| db.belongs_to(process)) {
             let host = process.host.get_or_insert_default();
             host.displaced_database = Some(database.path.clone());
             host.data_directory_missing = database.is_directory_missing;
@@ -145,12 +145,10 @@ async fn find_processes(
     if processes.is_empty()
         && let Some(installation) = installation
     {
-        processes = evidence::processes(machine.as_ref(), installation).await;
+        processes = process_state::processes(machine.as_ref(), installation).await;
         // Docker can be installed on a node whose etcd does not use it.
-        if processes
-            .iter()
-            .any(|process| process.kind != ProcessKind::DockerContainer)
-        {
+        let mut kinds = processes.iter().map(|process| &process.kind);
+        if kinds.any(|kind| *kind != ProcessKind::DockerContainer) {
             engine_failure = None;
         }
     }

@@ -49,8 +49,8 @@ impl ReachedNode {
         address.parse::<IpAddr>().is_ok().then_some(address)
     }
 
-    /// Stores a sample of the metrics of `host`. Seeing whether peers still hear from a silent
-    /// member takes two samples, seconds apart. Taking the first during the dial saves that time.
+    /// Stores the metrics of the member at `host`. `observe::peer_traffic` needs two samples, seconds apart,
+    /// to see whether an unreachable member still sends to its peers. Sampling now saves that wait.
     async fn sample(&self, settings: &Settings, host: String) -> Option<()> {
         let tunnel = DiscoveredNodes::default();
         tunnel.set(vec![self.node.clone()]);
@@ -61,10 +61,8 @@ impl ReachedNode {
             ..self.client_endpoint.clone()
         };
         let mut connection = HttpConnection::open(&dialer, &endpoint).await.ok()?;
-        let page = connection
-            .get("/metrics", settings.command_timeout)
-            .await
-            .ok()?;
+        let request = connection.get("/metrics", settings.command_timeout);
+        let page = request.await.ok()?;
         settings.nodes.early_samples().push(MetricSample {
             taken_at: Some(Timestamp::now()),
             values: parse_metrics(&page.body),
@@ -77,6 +75,7 @@ impl ReachedNode {
 /// Dials other machines from the first node that was reached.
 #[derive(Default)]
 pub(super) struct PortProbe {
+    /// The node to dial from. Dials wait until it is set.
     first: watch::Sender<Option<ReachedNode>>,
     /// Every host to which an ssh login has been attempted.
     hosts: watch::Sender<Vec<String>>,
@@ -114,8 +113,8 @@ impl PortProbe {
         pending().await
     }
 
-    /// Dials `host` on the reached node's etcd port numbers. If both dials time out, this records the
-    /// failures and returns a message.
+    /// Dials `host` from `origin`, the first node that was reached, assuming that both use the same etcd
+    /// ports. If both dials time out, this records the failures and returns a message.
     async fn dial(&self, settings: &Settings, host: &str) -> Option<String> {
         let mut first = self.first.subscribe();
         let origin = first.wait_for(Option::is_some).await.ok()?.clone()?;

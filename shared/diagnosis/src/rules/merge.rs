@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Groups the findings, so that each cause is listed once with its consequences.
-//! A finding's `rank` says how much it explains. Below `rank::SYMPTOM`, it is *independent*.
+//! Merges the findings of all rules for `assess`, so that each cause is listed once, with the ids of its
+//! consequences in `echoes`. A finding's `rank` says how much it explains. Below `rank::SYMPTOM`, it is
+//! *independent* of the member's other findings.
 
 use std::cmp::Reverse;
 
@@ -66,24 +67,24 @@ const CONSEQUENCES: &[(&str, &str)] = &[
     (disk::SLOW.id, load::PROPOSALS_FAILED.id),
 ];
 
-/// Groups the findings and sorts them by severity. The result does not depend on the order of the
-/// members.
+/// Merges the findings, adds the advice that depends on several of them, and sorts them by severity. The
+/// result does not depend on the order of the members.
 pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Finding> {
     // Several steps take the first matching finding, so the list is sorted again between them.
     let mut findings = merge_duplicates(findings);
     sort(&mut findings);
-    let mut findings = fold_per_member(findings);
+    let mut findings = merge_per_member(findings);
     super::histories::merge_divergence_findings(view, &mut findings);
     outage::merge_outage_findings(view, &mut findings);
     expiry::advise_renewal(view, &mut findings);
-    fold_consequences(&mut findings);
-    fold_nodes(view, &mut findings);
+    merge_consequences(&mut findings);
+    merge_node_findings(view, &mut findings);
     sort(&mut findings);
     super::host_faults::correct_owners_first(view, &mut findings);
     super::host_faults::keep_empty_members_stopped(view, &mut findings);
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
-        deduplicate(finding);
+        trim_evidence_and_echoes(finding);
     }
     sort(&mut findings);
     findings
@@ -110,7 +111,7 @@ fn merge_duplicates(findings: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Merges each member's findings into the one that explains them best, except for independent findings.
-fn fold_per_member(findings: Vec<Finding>) -> Vec<Finding> {
+fn merge_per_member(findings: Vec<Finding>) -> Vec<Finding> {
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
     let (mut mergeable, independent): (Vec<_>, Vec<_>) = findings
         .into_iter()
@@ -128,7 +129,7 @@ fn fold_per_member(findings: Vec<Finding>) -> Vec<Finding> {
 
 /// Merges the consequences in [`CONSEQUENCES`] into their causes. A finding that is more severe than its
 /// supposed cause stays separate: a slightly slow disk does not explain lost leaders.
-fn fold_consequences(findings: &mut Vec<Finding>) {
+fn merge_consequences(findings: &mut Vec<Finding>) {
     for (cause, consequence) in CONSEQUENCES {
         let Some(cause_index) = findings.iter().position(|f| f.id == *cause) else {
             continue;
@@ -144,7 +145,7 @@ fn fold_consequences(findings: &mut Vec<Finding>) {
 }
 
 /// Merges a node's problems into the finding of a broken member on that node.
-fn fold_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+fn merge_node_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut index = 0;
     while let Some(finding) = findings.get(index) {
         let Subject::Node { name } = &finding.subject else {
@@ -163,15 +164,13 @@ fn fold_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .position(|f| f.subject == subject && f.rank >= rank::SYMPTOM)
         });
         match target {
-            Some(target) if target != index => {
+            Some(target) => {
                 let consequence = findings.remove(index);
                 // The removal has moved every later finding down by one.
                 let target = if target > index { target - 1 } else { target };
-                if let Some(cause) = findings.get_mut(target) {
-                    absorb(cause, consequence);
-                }
+                absorb(&mut findings[target], consequence);
             }
-            _ => index += 1,
+            None => index += 1,
         }
     }
 }
@@ -185,22 +184,19 @@ fn absorb(cause: &mut Finding, consequence: Finding) {
 }
 
 /// Removes duplicate evidence, and the finding's own id from its consequences.
-fn deduplicate(finding: &mut Finding) {
-    let mut seen = Vec::new();
-    finding.evidence.retain(|e| {
-        let is_new = !seen.contains(e);
-        if is_new {
-            seen.push(e.clone());
+fn trim_evidence_and_echoes(finding: &mut Finding) {
+    for evidence in std::mem::take(&mut finding.evidence) {
+        if !finding.evidence.contains(&evidence) {
+            finding.evidence.push(evidence);
         }
-        is_new
-    });
+    }
     finding.evidence.truncate(MAX_EVIDENCE);
     finding.echoes.sort();
     finding.echoes.dedup();
     finding.echoes.retain(|e| *e != finding.id);
 }
 
-/// Worst first; among equals the better explanation, then cluster before members before nodes.
+/// Sorts by severity and rank, highest first, and then by subject and id.
 fn sort(findings: &mut [Finding]) {
     findings.sort_by_key(|finding| {
         let subject_order = match finding.subject {
