@@ -134,7 +134,7 @@ pub async fn abandon(mut context: Context, yes: bool) -> Result<u8, ShownError> 
         false => options.health_command(),
     };
     context.note(&format!(
-        "`resume {}` can still continue the run. If it has left a {} in a data directory, that \
+        "If run {} has left a {} in a data directory, that \
          file blocks other repairs until you remove it. Check what remains to be done:\n  {next}",
         run.run,
         node::LOCK_FILE

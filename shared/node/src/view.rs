@@ -235,8 +235,14 @@ impl LockHolder {
     pub fn refusal(&self) -> Refusal {
         let (who, since, run) = (&self.who, &self.since, &self.run);
         let sentence =
-            format!("{who} started an operation at {since} that is still in progress (run {run})");
-        let remedy = "Wait for it to finish, or resume it on the machine where it was started.";
+            format!("{who} started an operation at {since} that still holds a lock (run {run})");
+        let remedy = format!(
+            "Wait for it to finish, or resume it on the machine where it was started. If its \
+             process has ended, its lock in etcd expires within a minute, so try again then. If \
+             you have abandoned it, also remove any {} and {} from the member's data directory.",
+            crate::LOCK_FILE,
+            crate::RECORD_FILE
+        );
         Refusal::new(RefusalId::AnotherReplace, sentence, remedy)
     }
 }

@@ -16,20 +16,30 @@ use super::Recovery;
 use super::member::Member;
 
 impl Recovery {
-    /// Fails if the nodes have neither the locks nor the data of this interrupted recovery.
+    /// Fails if the nodes have lost the locks or the data of this interrupted recovery.
     /// Continuing or undoing it would then change members that somebody else has repaired.
     pub(super) fn check_not_superseded(&self) -> Result<(), ShownError> {
         let mut nodes = self.reached_nodes();
-        let is_in_place = nodes.any(|(_, node)| self.has_locked(node) || self.has_new_data(node));
+        // A lock file outlasts a manual restore. Once the new cluster has started, only its data counts.
+        let is_in_place = nodes.any(|(_, node)| {
+            self.has_new_data(node) || (self.has_locked(node) && !self.has_new_cluster_started())
+        });
         // Before the swap, a recovery can begin again, provided that it is still needed.
         let can_begin_again = self.record.step <= StepId::Lock
             || (self.record.step < StepId::Swap && !has_quorum(&self.observation));
         if is_in_place || can_begin_again || self.first_member().node.is_none() {
             return Ok(());
         }
-        Err(ShownError::refused(
-            "this recovery can be neither resumed nor rolled back, because no reachable node has its lock or its restored data",
-        ))
+        let missing = match self.has_new_cluster_started() {
+            true => "its restored data",
+            false => "its lock",
+        };
+        let error = ShownError::refused(format!(
+            "this recovery can be neither resumed nor rolled back, because no reachable node has {missing}"
+        ));
+        let data = self.record.data.iter().filter(|it| it.snapshot.exists());
+        let hints = data.map(|it| format!("The recovered data is in {}.", it.snapshot.display()));
+        Err(hints.fold(error, ShownError::with_hint))
     }
 
     /// Fails if a member that is about to join has been unlocked, and may have other data by now.

@@ -127,6 +127,20 @@ impl Removal {
                 Err(_) => (cluster.observe_fully().await?, ResolvedTarget::default()),
             };
         run.check_cluster(&observation)?;
+        let was_removed = run
+            .done
+            .iter()
+            .any(|(step, _)| *step == engine::StepId::Remove);
+        let is_listed_again = observation.has_current_list()
+            && observation
+                .listed()
+                .any(|(entry, _)| record.target.has_any_peer_url(&entry.peer_urls));
+        if was_removed && is_listed_again {
+            return Err(ShownError::refused(format!(
+                "this run removed \"{}\", but a join or a restore has made it a member again",
+                run.member
+            )));
+        }
         let resolved = ResolvedTarget {
             target: record.target.clone(),
             ..resolved
