@@ -51,7 +51,7 @@ pub fn edit_command_line(
     }
     // Any other style is rewritten as JSON, which is valid YAML.
     let expected_pod = expected_pod.unwrap_or_default();
-    Ok(format!("{wanted:#}\n"))
+    Ok(format!("{expected_pod:#}\n"))
 }
 
 /// The parsed manifest with this command line.
