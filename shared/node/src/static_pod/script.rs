@@ -62,7 +62,11 @@ pub fn manual_commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
             let deletions: String = new
                 .removed
                 .iter()
-                .map(|flag| format!(" -e '/- --{flag}/d'"))
+                .map(|flag| {
+                    // A variable is renamed, because `sed` cannot tell how many lines its entry has.
+                    let variable = flag.to_uppercase().replace('-', "_");
+                    format!(" -e '/- --{flag}/d' -e 's/\\bETCD_{variable}\\b/REMOVED_&/'")
+                })
                 .collect();
             vec![
                 format!(
@@ -116,5 +120,17 @@ mod tests {
             fs::read_to_string(&manifest).unwrap(),
             "kind: Pod\na: '$b'\n"
         );
+    }
+
+    #[test]
+    fn manual_commands_disable_a_forbidden_variable() {
+        let new = crate::JoinSettings {
+            initial_cluster: "a=https://1:2380".to_owned(),
+            removed: vec!["force-new-cluster".to_owned()],
+        };
+        let stamp = "20261122T101530Z";
+        let commands = manual_commands("n1", NodeStep::Recreate { new: &new, stamp });
+        let rename = r"-e 's/\bETCD_FORCE_NEW_CLUSTER\b/REMOVED_&/'";
+        assert!(commands[1].contains(rename), "{commands:?}");
     }
 }
