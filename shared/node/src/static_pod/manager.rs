@@ -265,7 +265,9 @@ impl MemberManager for StaticPodNode {
     }
 
     fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String> {
-        let mut commands = script::manual_commands(&self.node, step);
+        let file = self.cache.borrow().manifest_file.clone();
+        let file = file.as_deref().unwrap_or(names::MANIFEST_FILE);
+        let mut commands = script::manual_commands(&self.node, file, step);
         if matches!(step, NodeStep::Stop) && self.cache.borrow().restarts_kubelet == Some(true) {
             commands
                 .push("crictl ps -q --name '^kube-apiserver$' | xargs -r crictl stop".to_owned());

@@ -31,6 +31,8 @@ pub(super) struct Cache {
     pub(super) version: Option<Version>,
     /// The manifest at the first inspection, on which the plan is based.
     pub(super) initial_manifest: Option<String>,
+    /// The name of the last active manifest that was seen, for the manual commands.
+    pub(super) manifest_file: Option<String>,
     /// Whether stopping the member also restarts the kubelet, which the plan must tell the user.
     pub(super) restarts_kubelet: Option<bool>,
 }
@@ -74,6 +76,9 @@ impl StaticPodNode {
         if self.cache.borrow().restarts_kubelet.is_none() {
             let restarts = self.observer.restarts_kubelet(&manifests.api_servers).await;
             self.cache.borrow_mut().restarts_kubelet = Some(restarts);
+        }
+        if let Some((file, _)) = manifests.active.first() {
+            self.cache.borrow_mut().manifest_file = Some(file.clone());
         }
         Ok(manifests)
     }

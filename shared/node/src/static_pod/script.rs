@@ -43,9 +43,9 @@ pub fn rescue_script(file: &str, manifest: &str, required_dir: Option<&str>) -> 
     )
 }
 
-/// Returns the manual commands that are equivalent to a step.
-pub fn manual_commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
-    let manifest = names::active_manifest_path(names::MANIFEST_FILE);
+/// Returns the manual commands that are equivalent to a step. `file` is the name of the manifest.
+pub fn manual_commands(node: &str, file: &str, step: NodeStep<'_>) -> Vec<String> {
+    let manifest = quote(&names::active_manifest_path(file));
     let stopped = names::stopped_manifest_path();
     let staged = names::staged_manifest_path();
     let heading = format!("# on node {node}");
@@ -129,8 +129,17 @@ mod tests {
             removed: vec!["force-new-cluster".to_owned()],
         };
         let stamp = "20261122T101530Z";
-        let commands = manual_commands("n1", NodeStep::Recreate { new: &new, stamp });
+        let commands = manual_commands("n1", "etcd.yaml", NodeStep::Recreate { new: &new, stamp });
         let rename = r"-e 's/\bETCD_FORCE_NEW_CLUSTER\b/REMOVED_&/'";
         assert!(commands[1].contains(rename), "{commands:?}");
+    }
+
+    #[test]
+    fn manual_commands_name_the_manifest_of_the_member() {
+        let commands = manual_commands("n1", "my etcd.yml", NodeStep::Save);
+        assert_eq!(
+            commands[1],
+            "cp -p '/etc/kubernetes/manifests/my etcd.yml' ~/"
+        );
     }
 }
