@@ -397,7 +397,7 @@ impl Commands<'_> {
             return Vec::new();
         };
         let file = local_path.file_name().unwrap_or_default().to_string_lossy();
-        let (file, output) = (quote(&file), quote(&local_path.to_string_lossy()));
+        let output = quote(&local_path.to_string_lossy());
         let folder = local_path
             .parent()
             .filter(|folder| !folder.as_os_str().is_empty());
@@ -406,7 +406,7 @@ impl Commands<'_> {
         let has_certificate = !self.flags_for(&[("--cert", "--cert")]).is_empty();
         match self.exec_target(member).filter(|_| !has_certificate) {
             Some(process) => {
-                let remote_path = format!("{}/{file}", writable_directory(process));
+                let remote_path = quote(&format!("{}/{file}", writable_directory(process)));
                 commands.push(self.save_command(member, &remote_path));
                 commands.extend(self.fetch_commands(member, process, &remote_path, &output));
             }
