@@ -209,23 +209,14 @@ impl Recovery {
             }
             refusal.remedy += " Its snapshot was copied to this machine.";
         }
-        let (choices, options) = (&self.record.choices, &self.context.options);
-        let files = [
-            ("snapshot", Some(&path)),
-            ("snapshot-dir", options.choices.snapshot_dir.as_ref()),
-            ("etcdutl", choices.etcdutl.as_ref()),
-            ("etcd-binary", choices.etcd_binary.as_ref()),
-        ];
-        let mut command = "recover".to_owned();
-        for (flag, path) in files {
-            if let Some(path) = path {
-                command += &format!(" --{flag} {}", quote(&path.to_string_lossy()));
-            }
-        }
-        for name in &choices.destroyed {
-            command += &format!(" --destroyed {}", quote(name));
-        }
-        refusal.commands.insert(0, options.command(&command));
+        let command = self.rerun_command("recover", |flags| {
+            flags.snapshot = Some(path);
+            // The user gave these for the members' files, and has not yet seen what the backup loses.
+            flags.salvage = false;
+            flags.auth_was_off = false;
+            flags.accept_data_loss = false;
+        });
+        refusal.commands.insert(0, command);
     }
 
     /// The revision of a backup that can be restored. One from a node is left at `copy`, as a plain snapshot.
