@@ -168,7 +168,7 @@ impl<'a> MemberView<'a> {
         let mut hosts = flags.iter().flat_map(|flag| self.configured_hosts(flag));
         self.host().is_some_and(|host| !host.addresses.is_empty())
             && hosts.all(|host| {
-                is_loopback(&host) || host == "0.0.0.0" || self.has_address(&host) == Some(true)
+                is_loopback(&host) || is_wildcard(&host) || self.has_address(&host) == Some(true)
             })
     }
 
@@ -227,4 +227,20 @@ pub(crate) fn hosts(urls: &[String]) -> Vec<String> {
 
 pub(crate) fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
+fn is_wildcard(host: &str) -> bool {
+    host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{host, is_wildcard};
+
+    #[test]
+    fn both_address_families_have_a_wildcard() {
+        assert!(host("https://0.0.0.0:2380").is_some_and(is_wildcard));
+        assert!(host("https://[::]:2380").is_some_and(is_wildcard));
+        assert!(!is_wildcard("fd00::1"));
+    }
 }
