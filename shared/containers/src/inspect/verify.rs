@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use super::json::{int, is_empty, map_get, text, texts};
+use super::json::{int, is_empty, map_get, pairs, text, texts};
 use super::references::parse_link;
 use super::{CreateRequest, InspectSource, mask_field};
 
@@ -22,7 +22,10 @@ pub fn differing_fields(sent: &CreateRequest, created: &InspectSource) -> Vec<St
         let keys: BTreeSet<&String> = sent.keys().chain(actual.keys()).collect();
         for key in keys {
             let (requested, derived) = (map_get(sent, key), map_get(actual, key));
-            if !is_equivalent(key, requested, derived, &stored[key]) {
+            // Podman does not report these sets as requested. It lists volumes in `Binds`, for example.
+            let is_incomplete =
+                !created.engine.podman && lacks_set_entry(key, requested, &stored[key]);
+            if is_incomplete || !is_equivalent(key, requested, derived, &stored[key]) {
                 let name = format!("{section}.{key}");
                 // Mask the values, because they appear in an error message.
                 let (requested, derived) =
@@ -102,6 +105,15 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
     }
 }
 
+/// Whether a requested volume or exposed port is missing. [`is_same`] cannot tell, because every
+/// value in these sets is `{}`, which counts as empty.
+fn lacks_set_entry(key: &str, requested: &Value, stored: &Value) -> bool {
+    matches!(key, "Volumes" | "ExposedPorts")
+        && pairs(requested)
+            .into_iter()
+            .any(|(name, _)| stored.get(name).is_none())
+}
+
 /// Compares two values, treating all empty values, such as null and `[]`, as equal.
 fn is_same(a: &Value, b: &Value) -> bool {
     a == b || (is_empty(a) && is_empty(b))
@@ -167,5 +179,19 @@ mod tests {
             differing_fields(&sent, &health(actual.clone(), actual)),
             Vec::<String>::new()
         );
+    }
+
+    #[test]
+    fn a_missing_volume_or_exposed_port_is_named() {
+        let source = |config: Value| InspectSource {
+            container: json!({"Id": "0123456789abcdef", "Config": config, "HostConfig": {}}),
+            ..InspectSource::default()
+        };
+        let old = source(json!({"Volumes": {"/data": {}}, "ExposedPorts": {"80/tcp": {}}}));
+        let sent = CreateRequest::from_source(&old);
+        assert_eq!(differing_fields(&sent, &old), Vec::<String>::new());
+        let other = source(json!({"ExposedPorts": {"81/tcp": {}}}));
+        let fields = differing_fields(&sent, &other);
+        assert_eq!(fields.len(), 2, "{fields:?}");
     }
 }
