@@ -81,7 +81,8 @@ impl Engine {
         // The engine responds only after the container has stopped. Its default grace is not known
         // here, so allow an hour.
         let wait = grace.unwrap_or(Duration::from_secs(3600));
-        let docker = self.bollard(wait + self.call_timeout).await?;
+        let timeout = wait + self.call_timeout;
+        let docker = self.bollard(timeout).await?;
         let mut options = StopContainerOptionsBuilder::default();
         if let Some(grace) = grace {
             options = options.t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
@@ -89,7 +90,9 @@ impl Engine {
         let result = docker
             .stop_container(&escape_segment(container), Some(options.build()))
             .await;
-        result.map_err(|error| self.bollard_error("stop", error))
+        // A timeout error names the client's call timeout, so that must include the grace period.
+        let engine = self.clone().with_call_timeout(timeout);
+        result.map_err(|error| engine.bollard_error("stop", error))
     }
 
     pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
