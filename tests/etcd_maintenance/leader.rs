@@ -27,6 +27,11 @@ fn the_leadership_moves_only_to_a_healthy_voter() {
     user.expect(&move_to(""), 0, &["MEAN FSYNC", " ms"]);
     user.expect(&move_to(&ids[0]), 0, &[]);
     user.expect(&move_to(&ids[0]), 0, &["already leads"]);
+    reopen_last_run(&user);
+    user.expect(&move_to(&ids[1]), 0, &[]);
+    user.expect(&move_to(&ids[0]), 0, &[]);
+    user.expect(&user.replace("status"), 0, &["no run"]);
+    assert_eq!(user.count("overtaken"), 1);
     cluster.kill(1);
     let refusal = user.expect(&move_to(&ids[1]), 3, &["(no-successor)"]);
     assert_eq!(id(&cluster, 0, "/leader"), ids[0]);

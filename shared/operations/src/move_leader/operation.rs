@@ -9,10 +9,12 @@ use base::error::ShownError;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{Observation, Probe, ProbeErrorKind, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, MemberView, Target};
-use engine::journal::{Outcome, Run};
+use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_runs};
 use engine::{
-    Cluster, Context, Environment, Failure, Kind, Operation, Report, Steps, Summary, Table, target,
+    Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, Table,
+    target,
 };
+use jiff::Timestamp;
 use node::view::LockHolder;
 use serde_json::json;
 
@@ -21,6 +23,9 @@ use crate::steps::{ClusterOperation, Lock, Observe};
 
 /// The time between the two samples from which the disks are compared.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// For this long, the lock of a killed transfer may still refuse a new one.
+const RESUME_WITHIN: Duration = Duration::from_secs(60);
 
 /// A leadership transfer. The run's `old_id` is the member that is to lead.
 pub struct LeaderMove {
@@ -71,9 +76,15 @@ impl LeaderMove {
             old_id: successor.map(MemberView::id),
             ..Run::new(Kind::MoveLeader, "move-leader")
         };
-        // Without a name, the command must find its run although the fastest follower has changed.
+        // Without a name, the command must find its run although the fastest follower has changed. An
+        // old run is only resumed if it may have cut a voter off, because its choice is outdated.
+        let may_have_cut_off = view.voters().any(|voter| !voter.health.is_healthy());
+        let should_resume = |other: &Run| {
+            let is_recent = other.last_at > Some(Timestamp::now() - RESUME_WITHIN);
+            name.is_none() && other.cluster == run.cluster && (is_recent || may_have_cut_off)
+        };
         let mut unfinished = environment.unfinished_runs(Kind::MoveLeader)?.into_iter();
-        let run = match unfinished.find(|other| name.is_none() && other.cluster == run.cluster) {
+        let run = match unfinished.find(should_resume) {
             Some(interrupted) => interrupted,
             None => environment.resume_or_begin(run)?,
         };
@@ -234,6 +245,26 @@ impl Operation for LeaderMove {
         }
         steps.push(Box::new(HandOver { to }));
         steps
+    }
+
+    /// Closes the cluster's other unfinished transfers, because resuming one would undo this one.
+    fn checkpoint(&mut self, next: StepId) -> Result<(), ShownError> {
+        if next != StepId::MoveLeader {
+            return Ok(());
+        }
+        let (runs_dir, run) = (&self.context.options.runs_dir, self.context.run());
+        for other in load_runs(runs_dir)? {
+            let is_same_job = other.operation == run.operation && other.cluster == run.cluster;
+            if is_same_job
+                && other.is_unfinished()
+                && other.run != run.run
+                && !is_in_use(runs_dir, &other.run)?
+            {
+                let outcome = Outcome::Overtaken;
+                Journal::open(runs_dir, &other.run)?.write(Event::Finished { outcome })?;
+            }
+        }
+        Ok(())
     }
 
     fn can_roll_back(&self) -> bool {
