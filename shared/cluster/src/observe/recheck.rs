@@ -93,9 +93,15 @@ pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReas
         .iter()
         .map(|probes| prober.probe(probes.endpoint.clone()))
         .collect();
+    let answers: Vec<_> = repeated.collect().await;
+    // With etcdctl, only the repeated probes show whether there is a leader now.
+    let has_leader = answers
+        .iter()
+        .any(|it| it.linearizable_read.value().is_some());
+    let was_elected = reason == RecheckReason::NoLeader && has_leader;
     Recheck {
-        answers: repeated.collect().await,
-        note: (reason == RecheckReason::NoLeader).then(|| LEADER_ELECTED_NOTE.to_owned()),
+        answers,
+        note: was_elected.then(|| LEADER_ELECTED_NOTE.to_owned()),
     }
 }
 
