@@ -97,6 +97,24 @@ impl<'a> ClusterView<'a> {
         self.offer_retirement(finding, member)
     }
 
+    /// Offers to join a stopped, unlisted member, or to recover from its data. Both commands compare
+    /// the files, and ask for consent before they lose a write.
+    pub(super) fn advise_choice_of_data(
+        &self,
+        finding: Finding,
+        member: &MemberView<'_>,
+    ) -> Finding {
+        let candidate = self.candidate(member);
+        if first_blocker(&candidate).is_some() || candidate.distribution_procedure().is_some() {
+            return finding;
+        }
+        let finding = finding.with_command(self.replace_command(member, &[]));
+        let mut finding = self.offer_recovery_from_member(finding, member);
+        let warning = "First check that the cluster that answers has your data, because it may have been started empty. ";
+        finding.remedy.text.insert_str(0, warning);
+        finding
+    }
+
     /// Offers to retire the machine instead, if its member has already been removed.
     fn offer_retirement(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
         if member.listed().is_some() || !member.was_removed() {

@@ -249,7 +249,7 @@ fn remedy(verdict: Verdict, platform: Option<Platform>) -> Option<Remedy> {
         (_, Some(Platform::Talos)) => (CHECK, "talosctl etcd status"),
         (_, Some(Platform::Workload)) => (CHECK, "etcdctl endpoint status --cluster"),
         (Verdict::QuorumLost, _) => (
-            "Keep every data directory, and first start any member that was only stopped. This command changes nothing, and shows how to restore the quorum:",
+            "Keep every data directory. This command changes nothing, and shows how to restore the quorum:",
             "kubectl etcd-replace recover --dry-run",
         ),
         _ => (CHECK, "kubectl etcd-health"),

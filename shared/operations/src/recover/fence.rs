@@ -69,6 +69,17 @@ impl Recovery {
             let command = options.command(&format!("node {name} --even-if-more-data"));
             return Refusal::new(RefusalId::HasQuorum, sentence, remedy).with_commands([command]);
         }
+        // The same applies to a member that a forced start has dropped from the list.
+        let is_dropped = |member: &&Member| {
+            let observed = view.member_of(&member.record.target);
+            member.node.is_some() && observed.is_none_or(|it| it.listed().is_none())
+        };
+        if were_files_read && let Some(member) = self.members.iter().find(is_dropped) {
+            let name = base::shell::quote(member.name());
+            let remedy = format!("add {name} to the running cluster instead");
+            let command = options.command(&format!("node {name}"));
+            return Refusal::new(RefusalId::HasQuorum, sentence, remedy).with_commands([command]);
+        }
         let remedy = "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first";
         Refusal::new(RefusalId::HasQuorum, sentence, remedy)
             .with_commands([options.health_command()])

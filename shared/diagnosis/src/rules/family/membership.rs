@@ -212,6 +212,10 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             finding.cause += &format!("; it may be another address of {aliases}");
         } else if hangs || may_be_real_cluster {
             finding = finding.with_severity(Severity::Degraded);
+            // After `--force-new-cluster`, only the operator knows which side has the data to keep.
+            if view.reason_to_join(member).is_some() {
+                finding = view.advise_choice_of_data(finding, member);
+            }
         }
         findings.push(with_unlisted_evidence(view, member, finding));
     }

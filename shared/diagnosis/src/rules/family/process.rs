@@ -281,6 +281,14 @@ fn advise_start(
         return finding.with_command(view.commands().resume_command(run));
     }
     if let Some(hazard) = process.start_hazard() {
+        // A replacement needs a quorum.
+        if !view.quorum_holds() {
+            let text =
+                format!("Do not start it: {hazard}. The dry run shows how to restore the quorum.");
+            return finding
+                .with_remedy(text)
+                .with_command(view.recover_dry_run_command());
+        }
         let text = format!(
             "Do not start it: {hazard}. Replace the member instead, or resume its unfinished replacement or recovery."
         );
