@@ -41,6 +41,11 @@ impl ReplacementState {
         if may_differ || is_of_other_cluster {
             let summary =
                 read_file_summary(context, &self.observation, &resolved, Rc::clone(node)).await;
+            if summary.is_none() {
+                let note = "Its files could not be compared with the cluster's. If it was restored \
+                            or ran alone, its old data may hold writes that the cluster lacks.";
+                self.node.notes.push(note.to_owned());
+            }
             self.file_summary = Some(DivergedFileSummary {
                 // An empty database is at revision 1.
                 has_answered_empty: self.live_revision() == Some(1),

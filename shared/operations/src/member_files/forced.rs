@@ -48,7 +48,9 @@ pub async fn read_file_summary(
     let machine = machine.and_then(|node| node.machine.ok());
     let mut files = MemberFiles::default();
     let workspace = open_workspace(&ReachedNode { manager, machine }).await?;
-    files.check_on_node(&workspace).await.ok()?;
+    if let Some(_reason) = files.check_on_node(&workspace).await.ok()? {
+        return None;
+    }
     let (database, log) = (files.database(), files.log());
     let identity = database.and_then(|database| database.identity.as_ref());
     let database_members = identity.iter().flat_map(|identity| &identity.members);
@@ -118,8 +120,10 @@ async fn read_log(
 /// Opens the files only for reading, so the timestamp that would name a scratch directory is left empty.
 async fn open_workspace(node: &ReachedNode) -> Option<Workspace> {
     let view = node.manager.observe().await.ok()?;
+    // On RKE2 and k3s, the view has the parent of etcd's data directory.
+    let nesting = if view.joins_itself { "/etcd" } else { "" };
     let paths = DataPaths {
-        data_dir: view.data.data_dir,
+        data_dir: view.data.data_dir + nesting,
         wal_dir: view.data.wal_dir,
         ..DataPaths::from_config(&view.settings, "/")
     };
