@@ -18,11 +18,7 @@ fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
     let lab = ServiceLab::up("interrupted", &[Style::Etcdadm; 3]).unwrap();
     let access = format!("--ssh ubuntu@{}", lab.node(2).address);
     let user = User::new(access, &lab.directory().join("bin"));
-    let kill_replacement_at = |step| {
-        let mut child = user.run_until(&user.replace("node n1 --yes"), step);
-        signal(&child, "KILL");
-        child.wait().unwrap();
-    };
+    let kill_replacement_at = |step| kill_at(&user, "node n1 --yes", step);
     let shell = |node, script| lab.shell(node, script).unwrap();
 
     shell(
@@ -42,7 +38,7 @@ fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
         .lines()
         .filter_map(|it| it.trim().strip_prefix("$ "));
     let [abandon, dry_run] = Vec::from_iter(commands).try_into().unwrap();
-    user.expect(abandon, 0, &[]);
+    user.expect(&format!("{abandon} --yes"), 0, &["Removed the run's lock"]);
     user.expect(dry_run, 4, &["the log of n3"]);
 
     let recover = dry_run.replace("--dry-run", "--yes");
@@ -58,14 +54,82 @@ fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
     assert!(!report.contains("etcd-replace node"));
     let resume_recovery = printed(&report, "resume").unwrap();
 
-    // An abandoned run can still be resumed, and the first replacement is now of another cluster.
-    let abandon = resume_recovery.replace("resume", "rollback --abandon");
-    user.expect(&abandon, 0, &["nothing was undone"]);
     user.expect(&resume_recovery, 0, &[]);
-    let status = user.expect(&user.replace("status"), 0, &["the replacement of"]);
-    let error = user.expect(command(&status, "resume"), 2, &["abandon it"]);
+    user.expect(&user.replace("status"), 0, &["no run"]);
+}
+
+fn kill_at(user: &User, arguments: &str, step: &str) {
+    let mut child = user.run_until(&user.replace(arguments), step);
+    signal(&child, "KILL");
+    child.wait().unwrap();
+}
+
+/// A user who names every node of the lab.
+fn user_of(lab: &ServiceLab) -> User {
+    let flags = [0, 1, 2].map(|node| format!("--ssh ubuntu@{}", lab.node(node).address));
+    User::new(flags.join(" "), &lab.directory().join("bin"))
+}
+
+#[test]
+fn a_recovery_does_not_start_members_that_were_wiped_meanwhile() {
+    let lab = ServiceLab::up("wiped-meanwhile", &[Style::Etcdadm; 3]).unwrap();
+    let (user, colleague) = (user_of(&lab), user_of(&lab));
+    let shell = |node, script: &str| lab.shell(node, script).unwrap();
+    for node in [1, 2] {
+        shell(
+            node,
+            "systemctl stop etcd && rm /var/lib/etcd/member/snap/db",
+        );
+    }
+
+    kill_at(&user, "recover --yes", "replay");
+    shell(0, "mv /var/lib/etcd/member /var/lib/kept");
+    let phrases = ["not started again", "except for the data of n1,"];
+    user.expect(&user.replace("rollback --yes"), 0, &phrases);
+    shell(0, "test ! -e /var/lib/etcd/member");
+    assert!(
+        !user
+            .run(&user.health(""))
+            .stdout
+            .contains("etcd-replace plan")
+    );
+    shell(0, "mv /var/lib/kept /var/lib/etcd/member");
+
+    kill_at(&user, "recover --yes", "join");
+    for node in 0..3 {
+        shell(node, "systemctl stop etcd && rm -rf /var/lib/etcd/member");
+    }
+    let error = user.expect(&user.replace("resume"), 3, &["its restored data"]);
     let abandon = command(&error, "rollback");
     user.expect(abandon, 4, &["still unfinished"]);
-    user.expect(&format!("{abandon} --yes"), 0, &["abandoned"]);
-    user.expect(&user.replace("status"), 0, &["no run"]);
+    let abandon = format!("{abandon} --yes");
+    colleague.expect(&abandon, 0, &["no journal", "Removed the run's lock"]);
+    assert!(
+        !user
+            .run(&user.health(""))
+            .stdout
+            .contains("etcd-replace resume")
+    );
+    user.expect(&abandon, 0, &["nothing was undone"]);
+    user.expect(&abandon, 2, &["no reachable node has its lock"]);
+}
+
+#[test]
+fn a_colleague_gets_past_a_killed_removal_which_is_then_not_resumed() {
+    let lab = ServiceLab::up("killed-removal", &[Style::Etcdadm; 3]).unwrap();
+    let (user, colleague) = (user_of(&lab), user_of(&lab));
+    lab.shell(2, "systemctl stop etcd").unwrap();
+    kill_at(&user, "remove n3 --yes", "set-aside");
+    // Deleting the key saves the wait for its lease.
+    lab.etcdctl(0)
+        .args(["del", engine::lock::KEY])
+        .ok()
+        .unwrap();
+
+    let join = colleague.replace("node n3 --yes");
+    let refusal = colleague.expect(&join, 3, &["(another-replace)"]);
+    colleague.expect(&printed(&refusal, "rollback").unwrap(), 0, &["abandoned"]);
+    colleague.expect(&join, 0, &[]);
+    user.expect(&user.replace("resume"), 3, &["a member again", "--abandon"]);
+    lab.wait_healthy().unwrap();
 }

@@ -12,7 +12,6 @@ use diagnosis::model::RefusalId;
 
 use crate::changes;
 use crate::interrupt::read_line;
-use crate::journal::{Event, Outcome};
 use crate::output::{self, Format};
 use crate::run::{self, Halt};
 use crate::{Context, Failure, Operation, Plan, exit};
@@ -109,39 +108,6 @@ pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8,
     Ok(exit::DONE)
 }
 
-/// Closes a run in its journal, without contacting the cluster. This is for a run that can be
-/// neither resumed nor rolled back.
-pub async fn abandon(mut context: Context, yes: bool) -> Result<u8, ShownError> {
-    // This fails while another process is executing the run.
-    context.open_journal()?;
-    let (run, options) = (context.run(), &context.options);
-    let action = format!("abandon {} without undoing it", run.title());
-    if !(yes || confirm(&context, &action, &run.run).await?) {
-        return Ok(exit::PLANNED);
-    }
-    let outcome = Outcome::Abandoned;
-    context.write_event(Event::Finished { outcome })?;
-    context.printer.data(&format!(
-        "abandoned: {} is closed on this machine, and nothing was undone",
-        run.title()
-    ));
-    for (from, to) in &run.set_aside {
-        context.note(&format!("The run had moved {from} to {to}."));
-    }
-    // Health would advise `resume` for as long as the lock files of a recovery exist.
-    let next = match run.operation.stops_cluster() {
-        true => options.command("recover --dry-run"),
-        false => options.health_command(),
-    };
-    context.note(&format!(
-        "If run {} has left a {} in a data directory, that \
-         file blocks other repairs until you remove it. Check what remains to be done:\n  {next}",
-        run.run,
-        node::LOCK_FILE
-    ));
-    Ok(exit::DONE)
-}
-
 /// Prints the plan's refusals, and returns whether any of them blocks the operation.
 fn report_refusals(operation: &impl Operation, plan: &Plan) -> bool {
     output::print_refusals(operation.context().printer, &plan.summary.refusals);
@@ -152,9 +118,9 @@ fn report_refusals(operation: &impl Operation, plan: &Plan) -> bool {
 }
 
 /// Asks the user to confirm `action` by typing `answer`. Returns false without a terminal.
-async fn confirm(context: &Context, action: &str, answer: &str) -> Result<bool, ShownError> {
+pub async fn confirm(context: &Context, action: &str, answer: &str) -> Result<bool, ShownError> {
     let printer = context.printer;
-    let unchanged = match context.has_begun() {
+    let unchanged = match context.has_begun() && context.run().is_unfinished() {
         true => "nothing more was changed, and the run is still unfinished",
         false => "nothing was changed",
     };

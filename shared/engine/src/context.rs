@@ -124,6 +124,21 @@ impl Run {
             ..Self::default()
         }
     }
+
+    /// Describes another machine's run from its id alone. A removal then looks like a replacement.
+    pub fn from_id(id: &str) -> Self {
+        let after_stamp = id.split_once('-').unwrap_or_default().1;
+        Self {
+            run: id.to_owned(),
+            named: after_stamp
+                .rsplit_once('-')
+                .unwrap_or_default()
+                .0
+                .to_owned(),
+            operation: base::stamp::of_recovery(id).map_or(Kind::Node, |_| Kind::Recover),
+            ..Self::default()
+        }
+    }
 }
 
 impl Context {

@@ -100,6 +100,18 @@ impl Options {
         }
     }
 
+    /// Adds a destination to the `--ssh` flags of printed commands. A first such flag is never added,
+    /// because it would replace the destinations in the settings file.
+    pub fn add_ssh_destination(&mut self, destination: &str) {
+        let (flags, flag) = (
+            &mut self.access_flags,
+            format!("--ssh {}", quote(destination)),
+        );
+        if flags.iter().any(|it| it.starts_with("--ssh ")) && !flags.contains(&flag) {
+            flags.push(flag);
+        }
+    }
+
     /// Builds the command that joins a new node. etcd's member list lacks that node's address, so
     /// the user must fill it in if `--ssh` names hosts instead of a `{…}` pattern.
     pub fn join_command_template(&self) -> String {

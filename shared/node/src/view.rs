@@ -115,6 +115,9 @@ pub struct DataView {
     pub paths_on_node: Vec<String>,
     /// Whether the directory with the member's data exists.
     pub member_present: bool,
+    /// `None` unless that directory exists and has a readable WAL.
+    #[serde(skip)]
+    pub fingerprint: Option<DataFingerprint>,
     /// Whether the separate WAL is there and not empty.
     pub wal_present: bool,
     /// `None` if the WAL is missing or unreadable.
@@ -168,6 +171,16 @@ pub struct OwnCertificate {
 pub struct WalIdentity {
     pub member: MemberId,
     pub cluster: ClusterId,
+}
+
+/// Identifies one `member` directory. It stays the same while etcd runs and when the directory is
+/// renamed. It changes with a wipe or a restore, even one that keeps the member and cluster ids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataFingerprint {
+    pub inode: u64,
+    /// A file system can give the inode of a deleted directory to the next one.
+    pub modified_seconds: i64,
+    pub has_database: bool,
 }
 
 /// A condition on the node that causes a refusal.
@@ -231,18 +244,13 @@ impl Leftover {
 pub type ProgressCallback<'a> = &'a dyn Fn(u64, u64) -> bool;
 
 impl LockHolder {
-    /// The refusal that every other run gets.
+    /// The refusal that every other run gets while this one holds the lock in etcd.
     pub fn refusal(&self) -> Refusal {
         let (who, since, run) = (&self.who, &self.since, &self.run);
         let sentence =
             format!("{who} started an operation at {since} that still holds a lock (run {run})");
-        let remedy = format!(
-            "Wait for it to finish, or resume it on the machine where it was started. If its \
-             process has ended, its lock in etcd expires within a minute, so try again then. If \
-             you have abandoned it, also remove any {} and {} from the member's data directory.",
-            crate::LOCK_FILE,
-            crate::RECORD_FILE
-        );
+        let remedy = "Wait for it to finish. If its process has ended, its lock in etcd expires \
+                      within a minute, so try again then.";
         Refusal::new(RefusalId::AnotherReplace, sentence, remedy)
     }
 }
@@ -289,6 +297,9 @@ pub struct MemberDefinition {
     /// again, because it would use whatever is in the data directory.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub had_displaced_data: bool,
+    /// The data that the member had. A rollback must not start it on any other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_fingerprint: Option<DataFingerprint>,
 }
 
 /// The file in the data directory from which another user can resume the run.

@@ -4,6 +4,7 @@
 //!
 //! `diagnosis` decides what is safe. An operation adds only the refusals that need facts from a node.
 
+mod abandon;
 pub mod backup;
 mod calls;
 pub mod defrag;
@@ -19,5 +20,6 @@ pub mod replace;
 mod simulation;
 mod steps;
 
+pub use abandon::abandon;
 pub use engine::command::Continuation;
 pub use registry::Unfinished;

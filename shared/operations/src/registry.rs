@@ -7,7 +7,6 @@ use engine::command::Continuation;
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::Run;
 use engine::{Environment, Kind, Operation, Options, command};
-use node::LOCK_FILE;
 
 use crate::defrag::Defrag;
 use crate::move_leader::LeaderMove;
@@ -116,12 +115,9 @@ fn missing_recovery_error(run: &str, stamp: &str, options: &Options) -> ShownErr
     let message = format!("this machine has no journal of an unfinished recovery {run}");
     ShownError::usage(message).with_hint(format!(
         "Run this command as the user and on the machine that started it. If that journal is lost, \
-         make sure that the recovery is no longer running, and remove the file {LOCK_FILE} from \
-         the data directory of each node. Then follow one choice.\n\
-         choice A: If the recovered cluster runs, join each other node in turn:\n  {}\n\
-         or choice B: If it was never started, recover again. On a node that has \
-         member.before-{stamp}, first move `member` aside and give that directory its name:\n  {}",
-        options.join_command_template(),
-        options.command("recover --dry-run"),
+         make sure that the recovery is no longer running, and abandon it:\n  {}\n\
+         If the recovered cluster was never started and a node has member.before-{stamp}, that is \
+         its old data. Move `member` aside and give that directory its name before you recover again.",
+        options.abandon_command(run),
     ))
 }

@@ -22,7 +22,7 @@ pub struct RollbackArgs {
     /// In a recovery or a removal, continue without this member, whose machine is gone for good (can be repeated)
     #[arg(long, value_name = "NAME")]
     pub destroyed: Vec<String>,
-    /// Undo nothing, and only close the run on this machine. For a run that can be neither resumed nor rolled back
+    /// Undo nothing, and only close the run and remove its lock files. For a run that can be neither resumed nor rolled back
     #[arg(long, requires = "name", conflicts_with = "destroyed")]
     pub abandon: bool,
     /// Do not ask for confirmation
@@ -34,10 +34,10 @@ pub struct RollbackArgs {
 
 pub async fn run(args: &RollbackArgs, printer: Printer) -> Result<u8, ShownError> {
     let name = args.name.as_deref();
+    let (options, access) = (args.run.options()?, args.run.access.clone());
     if let Some(name) = name.filter(|_| args.abandon) {
-        return unfinished::abandon(name, args.run.environment(printer)?, args.yes).await;
+        return unfinished::abandon(name, options, access, args.yes, printer).await;
     }
     let how = Continuation::RollBack { yes: args.yes };
-    let (options, access) = (args.run.options()?, args.run.access.clone());
     unfinished::continue_run(name, &args.destroyed, options, access, how, printer).await
 }

@@ -84,7 +84,7 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
             holder.who, holder.since, holder.run
         )),
         (None, Some(why)) => printer.note(&format!("the cluster's lock could not be read: {why}")),
-        (None, None) => printer.data("nobody holds the cluster's lock"),
+        (None, None) => printer.data("nobody holds the cluster's lock in etcd"),
     }
     Ok(exit::DONE)
 }

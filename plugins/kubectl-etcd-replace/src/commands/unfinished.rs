@@ -7,6 +7,7 @@ use base::error::{Kind, ShownError};
 use clap::Parser;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
+use engine::interrupt::cancel_on_interrupt;
 use engine::journal::{Run, is_in_use, load_runs};
 use operations::{Continuation, Unfinished};
 
@@ -18,27 +19,31 @@ use crate::exit;
 pub async fn continue_run(
     name: Option<&str>,
     destroyed: &[String],
-    mut options: engine::Options,
-    mut access: AccessArgs,
+    options: engine::Options,
+    access: AccessArgs,
     continuation: Continuation,
     printer: Printer,
 ) -> Result<u8, ShownError> {
     let run = select_run(load_runs(&options.runs_dir)?, name)?;
-    if let Some(run) = &run {
-        options.choices = options.choices.merge_with_earlier(run.choices.clone());
-        options.aside_dir = options.aside_dir.or(run.aside_dir.clone());
-        if !access.any_given() {
-            // The journal stores no password.
-            let password = access.etcd.password.take();
-            access = stored_access_flags(run)?;
-            access.etcd.password = password;
-            options.access_flags = access.to_flags();
-        }
+    let environment = environment_of(run.as_ref(), options, access, printer)?;
+    let options = environment.options.clone();
+    if let Some(Run {
+        run,
+        outcome: Some(outcome),
+        ..
+    }) = &run
+    {
+        let error = ShownError::usage(format!(
+            "run {run} is closed, with the outcome \"{outcome}\""
+        ));
+        return Err(error.with_hint(format!(
+            "If a node still has its lock, remove that:\n  {}",
+            options.abandon_command(run)
+        )));
     }
     let name = name
         .or(run.as_ref().map(Run::resume_name))
         .unwrap_or_default();
-    let environment = environment(options.clone(), access, printer)?;
     let unfinished = Unfinished {
         name,
         run: run.as_ref(),
@@ -60,8 +65,8 @@ pub async fn continue_run(
 
 /// Says how to abandon the run `id`, if it is still unfinished and no other process executes it.
 fn abandon_advice(id: &str, options: &engine::Options) -> Option<String> {
-    select_run(load_runs(&options.runs_dir).ok()?, Some(id)).ok()??;
-    (!is_in_use(&options.runs_dir, id).ok()?).then(|| {
+    let run = select_run(load_runs(&options.runs_dir).ok()?, Some(id)).ok()??;
+    (run.is_unfinished() && !is_in_use(&options.runs_dir, id).ok()?).then(|| {
         format!(
             "If the run can be neither resumed nor rolled back, for example because members were \
              wiped or restored since, abandon it:\n  {}",
@@ -73,25 +78,42 @@ fn abandon_advice(id: &str, options: &engine::Options) -> Option<String> {
 /// Closes the run called `name` without undoing it.
 pub async fn abandon(
     name: &str,
-    mut environment: engine::Environment,
+    options: engine::Options,
+    access: AccessArgs,
     yes: bool,
+    printer: Printer,
 ) -> Result<u8, ShownError> {
-    let options = &mut environment.options;
-    let run = select_run(load_runs(&options.runs_dir)?, Some(name))?.ok_or_else(|| {
-        ShownError::usage(format!("this machine has no unfinished run \"{name}\""))
-            .with_hint("`kubectl etcd-replace history` lists the runs")
-    })?;
-    if options.access_flags.is_empty() {
-        options.access_flags.clone_from(&run.access_flags);
-    }
-    engine::command::abandon(environment.context(environment.cluster(), run), yes).await
+    let run = select_run(load_runs(&options.runs_dir)?, Some(name))?;
+    let environment = environment_of(run.as_ref(), options, access, printer)?;
+    cancel_on_interrupt(operations::abandon(environment, name, run.as_ref(), yes)).await
 }
 
-/// Selects the unfinished run. Returns `None` if it may have been started on another machine.
+/// Completes the user's flags with those in the run's journal.
+fn environment_of(
+    run: Option<&Run>,
+    mut options: engine::Options,
+    mut access: AccessArgs,
+    printer: Printer,
+) -> Result<engine::Environment, ShownError> {
+    if let Some(run) = run {
+        options.choices = options.choices.merge_with_earlier(run.choices.clone());
+        options.aside_dir = options.aside_dir.or(run.aside_dir.clone());
+        if !access.any_given() {
+            // The journal stores no password.
+            let password = access.etcd.password.take();
+            access = stored_access_flags(run)?;
+            access.etcd.password = password;
+            options.access_flags = access.to_flags();
+        }
+    }
+    environment(options, access, printer)
+}
+
+/// Selects an unfinished run, or any run by its id. Returns `None` if it may be another machine's.
 fn select_run(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, ShownError> {
     runs.retain(|run| {
         name.map_or(run.is_unfinished(), |name| {
-            run.is_unfinished_with_name(name) || run.is_abandoned_with_id(name)
+            run.is_unfinished_with_name(name) || run.run == name
         })
     });
     if runs.len() > 1 {

@@ -143,9 +143,9 @@ pub enum Outcome {
     RolledBack,
     /// The run was closed without reaching its goal, and the previous state could not be restored.
     Withdrawn,
-    /// There was nothing to roll back, because a voter has taken the old member's place.
+    /// Something else has done the run's work: a new voter, or a later leadership transfer.
     Overtaken,
-    /// The user closed the run without undoing anything. It can still be resumed by its id.
+    /// The user closed the run without undoing anything.
     Abandoned,
 }
 

@@ -197,11 +197,6 @@ impl Run {
         self.is_unfinished() && names.iter().any(|known| *known == name)
     }
 
-    /// Whether the run was abandoned, and `id` is its id. Only the id reopens such a run.
-    pub fn is_abandoned_with_id(&self, id: &str) -> bool {
-        self.outcome == Some(Outcome::Abandoned) && self.run == id
-    }
-
     pub fn is_unfinished(&self) -> bool {
         self.outcome.is_none()
     }

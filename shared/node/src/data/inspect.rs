@@ -9,7 +9,7 @@ use node_helper::{Kind, Outcome, Stat};
 use super::layout::{AsideDir, DataPaths};
 use super::{aside_dir, certificates, identity, names, run_files, tls_files};
 use crate::transport::{HelperRunner, find_stat};
-use crate::view::{DataView, LockHolder, Obstacle};
+use crate::view::{DataFingerprint, DataView, LockHolder, Obstacle};
 use crate::{NodeError, RunRecord};
 
 /// Linux's error number for a full disk.
@@ -79,6 +79,7 @@ pub async fn inspect(
         let wal = paths.wal();
         let head = node_helper::read_content(&lines, &wal);
         view.identity = head.as_deref().and_then(identity::parse);
+        view.fingerprint = view.identity.and(fingerprint(&lines, paths));
         view.identity_error = view.identity.is_none().then(|| match head {
             Some(_) => "its write-ahead log holds no readable metadata".to_owned(),
             None => format!("there is no readable write-ahead log in \"{wal}\""),
@@ -90,6 +91,22 @@ pub async fn inspect(
     inspection.record =
         content(names::RECORD_FILE).and_then(|bytes| serde_json::from_slice(&bytes).ok());
     Ok(inspection)
+}
+
+fn fingerprint(lines: &[Outcome], paths: &DataPaths) -> Option<DataFingerprint> {
+    let entry = |path: &str| {
+        lines.iter().find_map(|line| match line {
+            Outcome::Entry(stat) if stat.path == path => Some(stat),
+            _ => None,
+        })
+    };
+    let database = paths.database();
+    let directory = entry(database.strip_suffix("/snap/db")?)?;
+    Some(DataFingerprint {
+        inode: directory.inode,
+        modified_seconds: directory.modified_seconds,
+        has_database: entry(&database).is_some(),
+    })
 }
 
 /// Sends the commands of the inspection to the helper in one request.

@@ -91,7 +91,7 @@ impl MemberManager for DockerNode {
                 ProcessState::Running | ProcessState::Restarting | ProcessState::Paused
             ),
             definition: inspect,
-            had_displaced_data: false,
+            ..MemberDefinition::default()
         })
     }
 

@@ -67,8 +67,10 @@ impl Defrag {
         name: Option<&str>,
         quota_bytes: Option<u64>,
     ) -> Result<Self, ShownError> {
-        let (cluster, observation) =
-            connect(&environment, name.is_some(), quota_bytes.is_some()).await?;
+        let (cluster, observation) = match quota_bytes {
+            Some(_) => connect_for_quota(&environment).await?,
+            None => connect(&environment, name.is_some()).await?,
+        };
         let cluster_id = observation.cluster_id.map(|id| id.to_string());
         let mut run = Run {
             cluster: cluster_id.unwrap_or_default(),
@@ -90,11 +92,11 @@ impl Defrag {
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
-        let (is_member_named, raises_quota) = (run.old_id.is_some(), false);
-        let (cluster, observation) = connect(&environment, is_member_named, raises_quota).await?;
+        let is_member_named = run.old_id.is_some();
+        let (cluster, observation) = connect(&environment, is_member_named).await?;
         run.check_cluster(&observation)?;
         let context = environment.context(cluster, run.clone());
-        Self::new(context, observation, Some(QuotaRecord::load(run)?.bytes)).await
+        Self::new(context, observation, QuotaRecord::load(run)?.new_quota()).await
     }
 
     /// Selects and measures the members, and checks their nodes if a quota change is yet to begin.
@@ -107,7 +109,7 @@ impl Defrag {
         context.set_peers(&observation, &Target::default());
         let (view, run) = (ClusterView::new(&observation), context.run());
         let quota = QuotaRecord::open(&context, &view, quota_bytes)?;
-        let resumes_quota_change = !quota.changes.is_empty();
+        let resumes_quota_change = quota.has_changed_a_member();
         if !resumes_quota_change {
             // Take a new snapshot before rewriting the databases. That of an unfinished run may be days old.
             context.run_mut().snapshot = None;
@@ -217,24 +219,33 @@ impl Defrag {
     }
 }
 
+/// Observes the cluster for a quota change, without a helper pod. The members' data is compared
+/// unless a NOSPACE alarm is active, or only the pods' etcdctl reaches them.
+async fn connect_for_quota(
+    environment: &Environment,
+) -> Result<(Cluster, Observation), ShownError> {
+    let cluster = environment.cluster().without_helper_pod();
+    let mut observation = cluster.observe_without_hashes().await?;
+    if cluster.etcdctl().is_none() && !ClusterView::new(&observation).has_nospace_alarm() {
+        observation = cluster.observe_members(/* with_hashes */ true).await?;
+    }
+    Ok((cluster, observation))
+}
+
 /// Observes the cluster. If only the pods' etcdctl reaches the members, a helper pod can read a
 /// client certificate. Creating that pod is a write, so it is done only if there is work and no
 /// NOSPACE alarm. `is_member_named` says that the user selected one member.
 async fn connect(
     environment: &Environment,
     is_member_named: bool,
-    raises_quota: bool,
 ) -> Result<(Cluster, Observation), ShownError> {
     let cluster = environment.cluster().without_helper_pod();
     let observation = cluster.observe_without_hashes().await?;
     let view = ClusterView::new(&observation);
-    let has_work = match raises_quota {
-        // A quota change never starts a helper pod.
-        true => cluster.etcdctl().is_none(),
-        false => view
-            .voters()
-            .any(|member| member.needs_defrag() || (is_member_named && member.may_shrink())),
-    };
+    let has_work = view
+        .voters()
+        .any(|member| member.needs_defrag() || (is_member_named && member.may_shrink()));
+    // During the alarm, the data is compared later: before the leader is moved, and in the last step.
     if view.has_nospace_alarm() || !has_work {
         return Ok((cluster, observation));
     }
@@ -286,8 +297,8 @@ impl Operation for Defrag {
             steps.push(Box::new(Compact));
         }
         for (position, member) in self.members.iter().enumerate() {
-            // A selected leader is the last member. With a quota change, the later steps move it
-            // themselves.
+            // A selected leader is the last member. With a quota change, each later step moves
+            // the leadership itself.
             if position + 1 == self.members.len() && self.quota.members.is_empty() {
                 steps.push(Box::new(TransferLeadership(MoveLeader {
                     from: Some(member.id),
@@ -314,7 +325,7 @@ impl Operation for Defrag {
     }
 
     fn can_roll_back(&self) -> bool {
-        !self.quota.changes.is_empty() && self.rollback_refusal().is_none()
+        self.quota.has_changed_a_member() && self.rollback_refusal().is_none()
     }
 
     /// Refuses if etcd accepts writes and a database no longer fits its old quota.
@@ -331,7 +342,7 @@ impl Operation for Defrag {
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
-        if !self.quota.changes.is_empty() {
+        if self.quota.has_changed_a_member() {
             return self.roll_back_quota().await;
         }
         let sentence = "nothing to roll back: a defragmentation changes no key; the run is closed";
@@ -341,10 +352,10 @@ impl Operation for Defrag {
     /// Closes a refused run, because no member is left half changed between two steps. Returns `None` to keep
     /// the run open if the members may now have different quotas.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
-        if !self.quota.changes.is_empty() && self.context.run().furthest < Some(StepId::Disarm) {
+        if self.quota.has_changed_a_member() && self.context.run().furthest < Some(StepId::Disarm) {
             return Ok(None);
         }
-        // The steps after the analysis change the databases, which cannot be undone.
+        // The steps after the analysis change the databases. `Withdrawn` records that those changes stay.
         match self.context.run().furthest > Some(StepId::Analyze) {
             true => Ok(Some(Outcome::Withdrawn)),
             false => Ok(Some(Outcome::Refused)),

@@ -120,7 +120,21 @@ impl Defrag {
             ));
             self.repeat_last_change(Direction::Undo).await?;
         }
-        let mut sentence = "rolled back: every member has its previous quota".to_owned();
+        // Another run, or the user, may have raised the quota of a member that this run had not reached.
+        let raised = self
+            .quota
+            .members
+            .iter()
+            .filter(|voter| self.running_quota(voter.id) >= Some(self.quota.bytes));
+        let raised = Vec::from_iter(raised.map(|voter| voter.target.name.as_str())).join(", ");
+        if !raised.is_empty() {
+            self.context.warn(&format!(
+                "the quota of {raised} was raised outside this run, so the quotas differ. Check the cluster:\n  {}",
+                self.context.options.health_command()
+            ));
+        }
+        let mut sentence =
+            "rolled back: each member that this run changed has its previous quota".to_owned();
         if self.view().has_nospace_alarm() {
             sentence += ", and the NOSPACE alarm is still active";
         }

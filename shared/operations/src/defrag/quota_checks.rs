@@ -13,6 +13,7 @@ use node::view::{NodeView, Obstacle};
 
 use super::Defrag;
 use super::quota_record::{Change, Voter};
+use crate::abandon::lock_file_refusal;
 use crate::member::refusals::certificate::validity_problem;
 use crate::nodes::{self, ReachedNode};
 
@@ -84,7 +85,7 @@ impl Defrag {
         let node_view = node.manager.observe().await?;
         // An operation, such as a replacement, has a lock file in the data directory.
         if let Some(holder) = &node_view.lock {
-            return refuse(holder.refusal());
+            return refuse(lock_file_refusal(holder, &node_view, &self.context.options));
         }
         let cluster = self.context.run().cluster;
         let has_own_data = node_view.data.identity.is_some_and(|identity| {

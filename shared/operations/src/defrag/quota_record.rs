@@ -97,6 +97,15 @@ impl QuotaRecord {
         }
     }
 
+    pub(super) fn new_quota(&self) -> Option<u64> {
+        (self.bytes != 0).then_some(self.bytes)
+    }
+
+    /// Whether the settings of any member may already have the new quota.
+    pub(super) fn has_changed_a_member(&self) -> bool {
+        !self.changes.is_empty()
+    }
+
     /// Whether this member is restarted with the new quota.
     pub(super) fn includes(&self, id: MemberId) -> bool {
         self.members.iter().any(|voter| voter.id == id)

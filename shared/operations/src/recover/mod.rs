@@ -28,6 +28,7 @@ mod rollback;
 mod salvaging;
 mod steps;
 
+pub(crate) use open::reach_nodes_of;
 pub use operation::Recovery;
 pub use programs::{etcd_download, parse_version_output};
 pub use record::Choices;

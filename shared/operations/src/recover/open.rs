@@ -40,10 +40,7 @@ impl Recovery {
     ) -> Result<Self, ShownError> {
         let mut record = Record::load(&run.folder)?;
         record.choices.destroyed.extend_from_slice(destroyed);
-        // New access flags from the user take precedence over the recorded addresses.
-        if environment.options.access_flags == run.access_flags {
-            pin_addresses(&mut environment.settings, &record.members);
-        }
+        reach_nodes_of(run, &mut environment);
         let mut context = environment.context(environment.cluster(), run.clone());
         // Opening the journal locks out any other process that runs this recovery. Do that first,
         // because opening a node would take over that process's node helpers.
@@ -125,6 +122,16 @@ impl Recovery {
     /// The first member of the new cluster.
     pub(crate) fn first_member(&self) -> &Member {
         &self.members[self.record.first]
+    }
+}
+
+/// Makes `environment` reach the nodes that the recovery `run` has locked, unless the user has given new
+/// access flags.
+pub(crate) fn reach_nodes_of(run: &Run, environment: &mut Environment) {
+    if environment.options.access_flags == run.access_flags
+        && let Ok(record) = Record::load(&run.folder)
+    {
+        pin_addresses(&mut environment.settings, &record.members);
     }
 }
 

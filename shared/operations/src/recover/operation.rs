@@ -103,7 +103,7 @@ impl Operation for Recovery {
             .filter(|member| member.record.address.is_some())
             .map(|member| member.name().to_owned())
             .collect();
-        self.undo_as_requested().await?;
+        let changed_members = self.undo_as_requested().await?;
         if !unlocked.is_empty() {
             let sentence = format!(
                 "withdrawn: this recovery had lost its lock on {}, so it did not start etcd there. \
@@ -113,12 +113,16 @@ impl Operation for Recovery {
             );
             return Ok((Outcome::Withdrawn, sentence));
         }
-        let mut saved = (0..self.members.len()).filter_map(|it| self.saved_definition(it).ok()?);
-        let sentence = match saved.any(|definition| definition.had_displaced_data) {
-            true => "rolled back, except for the data that was deleted or moved before this run",
-            false => "rolled back: the members have their old data and settings again",
+        let sentence = match changed_members.is_empty() {
+            true => "rolled back: the members have their old data and settings again".to_owned(),
+            false => format!(
+                "rolled back, except for the data of {}, which was changed outside this run. \
+                 Check the cluster:\n  {}",
+                changed_members.join(", "),
+                self.context.options.health_command()
+            ),
         };
-        Ok((Outcome::RolledBack, sentence.to_owned()))
+        Ok((Outcome::RolledBack, sentence))
     }
 
     /// Undoes a new run after a refusal. A resumed run is kept, because the user may only have to add a flag.

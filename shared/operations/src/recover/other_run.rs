@@ -5,15 +5,15 @@
 
 use base::error::ShownError;
 use base::shell::quote;
-use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::model::Refusal;
 use diagnosis::recovery::has_quorum;
-use diagnosis::view::ClusterView;
 use engine::journal::{Run, load_runs};
-use engine::{Failure, StepId, refuse};
-use node::{LOCK_FILE, RECORD_FILE};
+use engine::{Failure, Options, StepId, refuse};
+use node::view::LockHolder;
 
 use super::Recovery;
-use super::member::Member;
+use super::member::Node;
+use crate::abandon::lock_file_refusal;
 
 impl Recovery {
     /// Fails if the nodes have lost the locks or the data of this interrupted recovery.
@@ -35,7 +35,7 @@ impl Recovery {
             false => "its lock",
         };
         let error = ShownError::refused(format!(
-            "this recovery can be neither resumed nor rolled back, because no reachable node has {missing}"
+            "this recovery cannot be continued, because no reachable node has {missing}"
         ));
         let data = self.record.data.iter().filter(|it| it.snapshot.exists());
         let hints = data.map(|it| format!("The recovered data is in {}.", it.snapshot.display()));
@@ -52,14 +52,9 @@ impl Recovery {
         if node.view.lock.is_none() && !self.has_log_changed(position).await? {
             return Ok(());
         }
-        let options = &self.context.options;
-        let mut command = options.command(&format!("node {}", quote(member.name())));
-        // The member list of the new cluster does not lead to this node.
-        if let Some(destination) = node.address.strip_prefix("ssh://")
-            && !self.context.cluster.settings().ssh.is_empty()
-        {
-            command += &format!(" --ssh {}", quote(destination));
-        }
+        let command = self
+            .options_reaching(node)
+            .command(&format!("node {}", quote(member.name())));
         let message = format!("{} is no longer locked by this recovery", node.view.place);
         Err(ShownError::failed(message).with_hint(format!(
             "Its data may have changed. Join it separately, and then resume:\n  {command}"
@@ -69,11 +64,7 @@ impl Recovery {
     pub(crate) fn check_locks(&self) -> Result<(), Failure> {
         for (_, node) in self.reached_nodes() {
             if let Some(lock) = node.view.lock.as_ref().filter(|_| !self.has_locked(node)) {
-                let sentence = format!(
-                    "{} is locked by run {}, which {} started at {}",
-                    node.view.place, lock.run, lock.who, lock.since
-                );
-                return refuse(self.lock_refusal(sentence, &lock.run));
+                return refuse(self.lock_refusal(lock, node));
             }
         }
         Ok(())
@@ -81,46 +72,37 @@ impl Recovery {
 
     /// Without a quorum, only a recovery can be resumed. Another run can be rolled back if its
     /// journal shows that it has not changed the member list. Otherwise it must be abandoned.
-    fn lock_refusal(&self, sentence: String, run: &str) -> Refusal {
-        let options = &self.context.options;
-        let refusal = |remedy: &str| Refusal::new(RefusalId::AnotherReplace, sentence, remedy);
-        let local_runs = load_runs(&options.runs_dir).unwrap_or_default();
-        let is_abandoned = local_runs.iter().any(|it| it.is_abandoned_with_id(run));
-        if base::stamp::of_recovery(run).is_some() && !is_abandoned {
-            return refusal("Resume that recovery, or roll it back.")
-                .with_commands([options.resume_command(run)]);
+    fn lock_refusal(&self, holder: &LockHolder, node: &Node) -> Refusal {
+        let (options, run) = (&self.context.options, &holder.run);
+        let refusal = lock_file_refusal(holder, &node.view, options);
+        if base::stamp::of_recovery(run).is_some() {
+            return refusal;
         }
+        let with_remedy = |remedy| Refusal::new(refusal.id, &refusal.sentence, remedy);
         let can_roll_back = |local: &Run| {
             local.is_unfinished_with_name(run) && local.furthest < Some(StepId::Remove)
         };
-        if local_runs.iter().any(can_roll_back) {
-            return refusal("Roll that run back first, which may restore the quorum.")
+        if load_runs(&options.runs_dir)
+            .unwrap_or_default()
+            .iter()
+            .any(can_roll_back)
+        {
+            return with_remedy("Roll that run back first, which may restore the quorum.")
                 .with_commands([options.rollback_command(run)]);
         }
-        let reason = match is_abandoned {
-            true => "was abandoned",
-            false => "cannot finish without a quorum",
-        };
-        let remedy = format!(
-            "That run {reason}. Make sure that it is no longer running. Then remove {LOCK_FILE} and \
-             {RECORD_FILE} from each data directory that it has locked."
-        );
-        let removals = self
-            .reached_nodes()
-            .filter(|(_, node)| node.view.lock.as_ref().is_some_and(|lock| lock.run == run))
-            .filter_map(|(position, _)| self.remove_run_files_command(&self.members[position]));
-        refusal(&remedy)
-            .with_commands(removals)
-            .with_commands([self.rerun_command("recover --dry-run", |_| {})])
+        with_remedy("That run cannot finish without a quorum. Make sure that it is no longer running, and abandon it.")
+            .with_commands([
+                self.options_reaching(node).abandon_command(run),
+                self.rerun_command("recover --dry-run", |_| {}),
+            ])
     }
 
-    fn remove_run_files_command(&self, member: &Member) -> Option<String> {
-        let member_directory = member.node.as_ref()?.view.data.paths_on_node.first()?;
-        let (data_dir, _) = member_directory.rsplit_once('/')?;
-        let files = [LOCK_FILE, RECORD_FILE].map(|name| quote(&format!("{data_dir}/{name}")));
-        let view = ClusterView::new(&self.observation);
-        let observed = view.member_of(&member.record.target)?.observed;
-        let command = format!("rm -f {}", files.join(" "));
-        Some(view.commands().on_member(observed, &command))
+    /// The options for a printed command about `node`, to which etcd's member list may not lead.
+    fn options_reaching(&self, node: &Node) -> Options {
+        let mut options = self.context.options.clone();
+        if let Some(destination) = node.address.strip_prefix("ssh://") {
+            options.add_ssh_destination(destination);
+        }
+        options
     }
 }

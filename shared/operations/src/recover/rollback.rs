@@ -9,11 +9,12 @@ use base::shell::quote;
 use diagnosis::model::{Refusal, RefusalId};
 use engine::{Failure, StepId, refuse, stamp};
 use jiff::{SignedDuration, Timestamp};
+use node::view::RuntimeState;
 
 use super::Recovery;
 use super::plan::rejoins;
 use crate::member_files::files::read_history;
-use crate::steps::restart_hazard;
+use crate::steps::{not_restarted_warning, reason_not_to_restart};
 
 impl Recovery {
     /// Whether the new cluster was started, or that was attempted.
@@ -110,12 +111,12 @@ impl Recovery {
     }
 
     /// Runs `undo` for the user's `rollback`, unless the new cluster may have writes to keep.
-    pub(super) async fn undo_as_requested(&mut self) -> Result<(), Failure> {
+    pub(super) async fn undo_as_requested(&mut self) -> Result<Vec<String>, Failure> {
         if self.is_start_pending() {
             self.undo_start().await?;
         }
         self.too_late_refusal().map_or(Ok(()), refuse)?;
-        self.undo().await?;
+        let changed_members = self.undo().await?;
         // A started cluster only gets here if its only member was destroyed.
         if self.has_new_cluster_started() {
             let name = self.first_member().name();
@@ -136,26 +137,40 @@ impl Recovery {
                 self.context.options.command(&command)
             ));
         }
-        Ok(())
+        Ok(changed_members)
     }
 
     /// Restores the saved container, manifest or unit on each locked node, and unlocks the node.
-    pub(crate) async fn undo(&mut self) -> Result<(), Failure> {
+    /// Returns the names of the members whose data somebody else has changed.
+    pub(crate) async fn undo(&mut self) -> Result<Vec<String>, Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
         }
+        let mut changed_members = Vec::new();
         for (position, node) in self.locked_nodes() {
             if let Some(saved) = self.saved_definition(position)? {
-                match restart_hazard(&self.context, self.members[position].name(), &saved) {
-                    Some(hazard) => self.context.warn(&hazard),
+                let member = &self.members[position];
+                let has_run =
+                    member.record.log_modified.is_some() && self.has_log_changed(position).await?;
+                // After a start with `--force-new-cluster`, the member would serve clients alone.
+                let may_be_forced = has_run && node.view.runtime == RuntimeState::Stopped;
+                let reason = reason_not_to_restart(&self.context, &saved, &node.view)
+                    .or(may_be_forced.then_some("its log has changed since this run stopped it"));
+                match reason {
+                    Some(reason) => self
+                        .context
+                        .warn(&not_restarted_warning(member.name(), reason)),
                     None => node.manager.restore(&saved).await?,
+                }
+                if has_run || reason.is_some() || saved.had_displaced_data {
+                    changed_members.push(member.name().to_owned());
                 }
             }
             node.manager.release().await?;
         }
         self.check_stopped_nodes_reachable()?;
         self.report_kept_snapshots();
-        Ok(())
+        Ok(changed_members)
     }
 
     /// Lists this run's snapshots. They are kept, because one may be the only sound copy of the data.

@@ -54,6 +54,7 @@ impl Recovery {
                 let member = view.member_of(&self.members[position].record.target);
                 definition.had_displaced_data =
                     member.is_some_and(|m| m.displaced_database().is_some());
+                definition.data_fingerprint = node.view.data.fingerprint;
                 journal.save_definition(&definition)?;
             }
         }

@@ -17,8 +17,8 @@ use engine::target::{self, ResolvedTarget};
 use engine::{Cluster, Context, Environment, Kind, Options, StepId, stamp};
 use jiff::Timestamp;
 use node::view::LockHolder;
-use node::{LOCK_FILE, MemberDefinition, MemberManager, NodeRequest, OpenOutcome, RunRecord};
-use node::{RECORD_FILE, RESCUE_AFTER, RESCUE_BEFORE};
+use node::{MemberDefinition, MemberManager, NodeRequest, OpenOutcome, RunRecord};
+use node::{RESCUE_AFTER, RESCUE_BEFORE};
 
 use super::Replacement;
 use crate::Continuation;
@@ -89,11 +89,8 @@ impl LocatedMember {
         name: &str,
         takes_over: bool,
     ) -> Result<Self, ShownError> {
-        let is_named =
-            |run: &Run| run.is_unfinished_with_name(name) || run.is_abandoned_with_id(name);
-        let mut runs = load_runs(&environment.options.runs_dir)?;
-        runs.retain(|run| run.operation == Kind::Node && (run.is_unfinished() || is_named(run)));
-        let same_name = || runs.iter().filter(|run| is_named(run));
+        let runs = environment.unfinished_runs(Kind::Node)?;
+        let same_name = || runs.iter().filter(|run| run.is_unfinished_with_name(name));
         same_name().for_each(|run| environment.add_ssh_destination_of(run));
         let cluster = environment.cluster();
         let resumed_run = same_name().find(|_| takes_over);
@@ -294,7 +291,12 @@ impl Replacement {
         if unfinished.is_some() {
             state.continue_run(&run);
         } else if let Some(record) = state.node.record.as_ref().filter(|_| takes_over) {
-            check_same_cluster(&record.member, &record.cluster, cluster_id)?;
+            check_same_cluster(&record.member, &record.cluster, cluster_id).map_err(|error| {
+                let command = options.abandon_command(&record.run);
+                error.with_hint(format!(
+                    "If that cluster no longer exists, abandon the run:\n  {command}"
+                ))
+            })?;
             run = run_from_record(record, name);
             node.set_run_id(&run.run);
             state.continue_run(&run);
@@ -409,11 +411,7 @@ fn check_same_cluster(
         Some(answering) if answering.to_string() != cluster => Err(ShownError::usage(format!(
             "the unfinished replacement of \"{member}\" belongs to cluster {cluster}, but cluster {answering} was reached"
         ))
-        .with_hint("pass the access flags with which the replacement was started")
-        .with_hint(format!(
-            "if that cluster no longer exists, for example after a restore, move \"{LOCK_FILE}\" and \"{RECORD_FILE}\" out of the member's data directory, and start again with `kubectl etcd-replace node {}`",
-            quote(member)
-        ))),
+        .with_hint("pass the access flags with which the replacement was started")),
         _ => Ok(()),
     }
 }

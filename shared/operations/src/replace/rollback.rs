@@ -54,7 +54,7 @@ impl Replacement {
     /// Restores the old member after a refusal. Returns false if that is impossible or unsafe.
     pub(super) async fn restore_after_refusal(&mut self) -> Result<bool, Failure> {
         // The member must stay stopped if it is joining a recovered cluster (`is_rejoin`), which its old
-        // data does not belong to, or if its data was deleted or moved while it ran (`restart_hazard`).
+        // data does not belong to, or if its data was deleted or replaced (`restart_hazard`).
         if self.is_rejoin || self.restart_hazard().is_some() {
             return Ok(false);
         }

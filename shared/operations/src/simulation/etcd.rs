@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Simulates etcd's gRPC API on the state in a [`World`].
 
-//! A stand-in for etcd's gRPC API.
-
 use std::time::Instant;
 
 use async_trait::async_trait;

@@ -100,25 +100,34 @@ pub(crate) trait MemberOperation: ClusterOperation {
     /// Why a rollback must leave the member stopped, if it must.
     fn restart_hazard(&self) -> Option<String> {
         let context = self.context();
-        restart_hazard(context, &context.run().member, self.definition()?)
+        // Nothing is known about the data of a node that was not reached.
+        context.node.as_ref()?;
+        let reason = reason_not_to_restart(context, self.definition()?, self.node_view())?;
+        let warning = not_restarted_warning(&context.run().member, reason);
+        let health = context.options.health_command();
+        Some(format!("{warning} For the next step, run:\n  {health}"))
     }
 }
 
-/// Returns a warning if the member lost its files while running and may since have been stopped. A
-/// rollback must not start such a member.
-pub(crate) fn restart_hazard(
+/// Says why a rollback must not start a member: its data directory lacks the data that it last ran on.
+pub(crate) fn reason_not_to_restart(
     context: &Context,
-    name: &str,
     saved: &MemberDefinition,
-) -> Option<String> {
-    let may_be_stopped = context.run().furthest >= Some(StepId::Stop);
-    (saved.had_displaced_data && may_be_stopped).then(|| {
-        format!(
-            "\"{name}\" was not started again, because its data had been deleted or moved while it \
-             ran. Do not start it yourself. For the next step, run:\n  {}",
-            context.options.health_command()
-        )
-    })
+    node: &NodeView,
+) -> Option<&'static str> {
+    if saved.had_displaced_data {
+        let may_be_stopped = context.run().furthest >= Some(StepId::Stop);
+        return may_be_stopped.then_some("its data had been deleted or moved while it ran");
+    }
+    (Some(saved.data_fingerprint?) != node.data.fingerprint)
+        .then_some("its data was deleted, moved or replaced after this run began")
+}
+
+pub(crate) fn not_restarted_warning(name: &str, reason: &str) -> String {
+    format!(
+        "\"{name}\" was not started again, and its restart settings were not restored, because \
+         {reason}. If it is stopped, do not start it yourself."
+    )
 }
 
 /// Whether a refusal may no longer apply in a moment.

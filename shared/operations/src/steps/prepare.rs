@@ -184,6 +184,7 @@ impl<O: MemberOperation> Step<O> for Save {
         let mut definition = self.node.definition(&operation.join_settings()).await?;
         let member = operation.candidate().member().cloned();
         definition.had_displaced_data = member.is_some_and(|m| m.displaced_database().is_some());
+        definition.data_fingerprint = operation.node_view().data.fingerprint;
         // An earlier run may have stopped the member and disabled its restarts. Save the original policy.
         if !definition.was_running && !operation.node_view().restarts_by_itself {
             let runs = load_runs(&context.options.runs_dir)?;
@@ -209,7 +210,10 @@ fn definition_before_stop<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<Mem
     // A run that was refused early has saved nothing and changed nothing.
     let mut saved = runs.filter_map(|run| Some((run, load_definition(&run.folder).ok()??)));
     let (last, definition) = saved.next()?;
-    matches!(last.outcome, Some(Outcome::Withdrawn | Outcome::Removed)).then_some(definition)
+    let leaves_it_stopped = [Outcome::Withdrawn, Outcome::Removed, Outcome::Abandoned];
+    leaves_it_stopped
+        .contains(&last.outcome?)
+        .then_some(definition)
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@ use diagnosis::blockers::Candidate;
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::releases::{flag_removed_in, minimum_before_upgrade_to};
 
+use crate::abandon::lock_file_refusal;
 use crate::member::state::{ProcessState, ReplacementState};
 use engine::Options;
-use node::LOCK_FILE;
-use node::view::RuntimeState;
+use node::view::LockHolder;
 
 const MB: u64 = 1_000_000;
 /// One WAL segment and the preallocated next one (`SegmentSizeBytes` in etcd's wal.go).
@@ -17,26 +17,13 @@ const WAL_BYTES: u64 = 2 * 64 * MB;
 
 /// Refuses if another operation (a run) holds the lock key in etcd, or the lock file on the node.
 pub(super) fn check_other_run(state: &ReplacementState, options: &Options) -> Option<Refusal> {
-    let node = &state.node;
     let own_run = state.unfinished_run.as_ref().map(|run| &run.run);
-    let mut holders = state.foreign_lock.iter().chain(&node.lock);
-    let mut refusal = holders
-        .find(|holder| Some(&holder.run) != own_run)?
-        .refusal();
-    // A run writes its record to the node before it stops anything. Without that record, no other machine can
-    // take the run over, so the user may have to delete its lock file.
-    if state.foreign_lock.is_none()
-        && node.record.is_none()
-        && !matches!(node.runtime, RuntimeState::Stopped | RuntimeState::Absent)
-        && let Some(path) = node.data.paths_on_node.first()
-        && let Some((directory, _)) = path.rsplit_once('/')
-    {
-        refusal.remedy += &format!(
-            " If that machine is gone, delete \"{directory}/{LOCK_FILE}\" on the node and start \
-             again. That run has not stopped anything."
-        );
+    let is_other = |holder: &&LockHolder| Some(&holder.run) != own_run;
+    if let Some(holder) = state.node.lock.as_ref().filter(is_other) {
+        return Some(lock_file_refusal(holder, &state.node, options));
     }
-    Some(refusal.with_commands([options.command("status")]))
+    let holder = state.foreign_lock.as_ref().filter(is_other)?;
+    Some(holder.refusal().with_commands([options.command("status")]))
 }
 
 /// Refuses an etcd binary that is too old or too new for the oldest of the other healthy voters.

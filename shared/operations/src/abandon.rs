@@ -1,0 +1,208 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `rollback --abandon`: closes a run that can be neither resumed nor rolled back. It removes the
+//! run's lock files, which would block every other repair, and changes no member's data.
+
+use base::error::ShownError;
+use diagnosis::model::{Choice, Observation, Refusal, RefusalId};
+use diagnosis::view::ClusterView;
+use engine::journal::{Event, Outcome, Run, load_runs};
+use engine::{Context, Environment, Kind, Options, command, exit, target};
+use node::NodeRequest;
+use node::view::{LockHolder, NodeView};
+
+use crate::{nodes, recover};
+
+/// Abandons the run `id`, and returns the exit code. `local_run` is its journal on this machine.
+pub async fn abandon(
+    mut environment: Environment,
+    id: &str,
+    local_run: Option<&Run>,
+    yes: bool,
+) -> Result<u8, ShownError> {
+    match local_run {
+        Some(run) if run.operation == Kind::Recover => {
+            recover::reach_nodes_of(run, &mut environment)
+        }
+        Some(run) => environment.add_ssh_destination_of(run),
+        None => {}
+    }
+    let run = local_run.cloned().unwrap_or_else(|| Run::from_id(id));
+    let mut context = environment.context(environment.cluster(), run.clone());
+    match local_run {
+        // This fails while another process is executing the run.
+        Some(_) => context.open_journal()?,
+        None => context.warn(
+            "this machine has no journal of the run. Make sure that it is no longer running.",
+        ),
+    }
+    let action = format!("abandon run {} without undoing it", run.run);
+    if !(yes || command::confirm(&context, &action, &run.run).await?) {
+        return Ok(exit::PLANNED);
+    }
+    let unlocked_count = match context.cluster.observe_fully().await {
+        Ok(observation) => {
+            check_not_running(&context, &observation).await?;
+            unlock_nodes(&context, &observation).await?
+        }
+        // The journal must be closed even if its cluster no longer exists.
+        Err(error) if local_run.is_some() => {
+            context.warn(&format!(
+                "no node was checked for a lock: {}",
+                error.message()
+            ));
+            0
+        }
+        Err(error) => return Err(error),
+    };
+    if local_run.is_some_and(Run::is_unfinished) {
+        let outcome = Outcome::Abandoned;
+        context.write_event(Event::Finished { outcome })?;
+    } else if unlocked_count == 0 {
+        return Err(ShownError::usage(format!(
+            "run \"{id}\" is not unfinished on this machine, and no reachable node has its lock"
+        ))
+        .with_hint("pass the run id and the access flags from the message about the lock"));
+    }
+    let result = format!(
+        "abandoned: run {} is closed, and nothing was undone",
+        run.run
+    );
+    context.printer.data(&result);
+    for (from, to) in &run.set_aside {
+        context.note(&format!("The run had moved {from} to {to}."));
+    }
+    // After a recovery or a removal, the member list no longer leads to every node.
+    for destination in &environment.settings.ssh {
+        context
+            .options
+            .add_ssh_destination(&destination.to_string());
+    }
+    context.note(&format!(
+        "Any member that it stopped still has its restarts disabled. Check what remains to be done:\n  {}",
+        context.options.health_command()
+    ));
+    Ok(exit::DONE)
+}
+
+/// Refuses if a process on another machine holds the run's lock in etcd.
+async fn check_not_running(context: &Context, observation: &Observation) -> Result<(), ShownError> {
+    let run = context.run();
+    match context.cluster.lock_holder(observation).await {
+        Ok(Some(holder)) if holder.run == run.run && !run.tokens.contains(&holder.token) => {
+            Err(holder.refusal().to_error())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Removes the run's lock from every node that can be reached, and returns how many had one.
+async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<usize, ShownError> {
+    let (run, view) = (context.run(), ClusterView::new(observation));
+    if !matches!(run.operation, Kind::Node | Kind::Remove | Kind::Recover) {
+        return Ok(0);
+    }
+    // The run's own member may have neither an entry nor a process. Only it justifies a helper pod.
+    if run.operation != Kind::Recover
+        && let Ok(resolved) = target::find(observation, &run.named, /* is_node */ true)
+    {
+        let request = NodeRequest {
+            target_name: &run.named,
+            ..nodes::open_request(context, observation, &resolved)
+        };
+        if unlock(context, &request, /* may_use_pod */ true).await? == NodeLock::Removed {
+            return Ok(1);
+        }
+    }
+    let mut count = 0;
+    for member in &view.members {
+        let resolved = nodes::resolve_member(member);
+        let request = nodes::open_request(context, observation, &resolved);
+        match unlock(context, &request, /* may_use_pod */ false).await? {
+            NodeLock::Removed => count += 1,
+            NodeLock::NotHeld => {}
+            NodeLock::Unknown => context.warn(&format!(
+                "the node of {} could not be checked. If it has a lock, repeat this command with access to it.",
+                member.label()
+            )),
+        }
+    }
+    Ok(count)
+}
+
+/// What happened to the abandoned run's lock on one node.
+#[derive(PartialEq)]
+enum NodeLock {
+    Removed,
+    NotHeld,
+    Unknown,
+}
+
+async fn unlock(
+    context: &Context,
+    request: &NodeRequest<'_>,
+    may_use_pod: bool,
+) -> Result<NodeLock, ShownError> {
+    let Ok(Some(node)) = nodes::try_open(context, request, may_use_pod).await else {
+        return Ok(NodeLock::Unknown);
+    };
+    let Ok(view) = node.manager.observe().await else {
+        return Ok(NodeLock::Unknown);
+    };
+    // The user may have deleted the lock file and left the record.
+    let holder = view
+        .lock
+        .map(|lock| lock.run)
+        .or(view.record.map(|record| record.run));
+    if holder.as_ref() == Some(&context.lock_holder.run) {
+        node.manager.release().await?;
+        context.note(&format!("Removed the run's lock from {}.", view.place));
+        return Ok(NodeLock::Removed);
+    }
+    let mut obstacles = view.obstacles.iter();
+    Ok(
+        match obstacles.any(|it| it.refusal == RefusalId::HelperFailed) {
+            true => NodeLock::Unknown,
+            false => NodeLock::NotHeld,
+        },
+    )
+}
+
+/// The refusal for a node that has another run's lock file. It says how to finish or abandon that run.
+pub(crate) fn lock_file_refusal(
+    holder: &LockHolder,
+    node: &NodeView,
+    options: &Options,
+) -> Refusal {
+    let LockHolder {
+        run, who, since, ..
+    } = holder;
+    let sentence = format!(
+        "{} is locked by run {run}, which {who} started at {since}",
+        node.place
+    );
+    let refusal = |remedy| Refusal::new(RefusalId::AnotherReplace, sentence, remedy);
+    let abandon = [options.abandon_command(run)];
+    let local_runs = load_runs(&options.runs_dir).unwrap_or_default();
+    let record = node.record.as_ref().filter(|record| record.run == *run);
+    let resume_name = match (local_runs.iter().find(|local| local.run == *run), record) {
+        (Some(local), _) if local.is_unfinished() => run,
+        (Some(_), _) => {
+            return refusal("That run is closed. Remove its lock.").with_commands(abandon);
+        }
+        // The record on the node lets any machine take a replacement over, by the member's name.
+        (None, Some(record)) => &record.member,
+        (None, None) => {
+            let remedy = "Wait for that run, or resume it on the machine that started it. Only if \
+                          it has ended and cannot be resumed there, abandon it.";
+            return refusal(remedy).with_commands(abandon);
+        }
+    };
+    refusal("Wait for that run if it is still running.").with_choices([
+        Choice::new("Resume it.", [options.resume_command(resume_name)]),
+        Choice::new(
+            "If it can be neither resumed nor rolled back, abandon it.",
+            abandon,
+        ),
+    ])
+}
