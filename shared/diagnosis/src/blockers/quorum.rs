@@ -105,7 +105,6 @@ impl ClusterView<'_> {
             );
             return Remedy::new(text, [self.recover_dry_run_command()]);
         }
-        let builder = self.commands();
         let (damaged, intact): (Vec<_>, Vec<_>) =
             self.voters().partition(|m| m.has_lost_its_data());
         if !self.can_regain_quorum() {
@@ -115,9 +114,9 @@ impl ClusterView<'_> {
                  members' files and shows whether any write would be lost.",
                 labels(damaged)
             );
-            let is_one_running = intact.iter().any(|m| m.answers_as_listed);
-            let mut commands = Vec::from_iter(is_one_running.then(|| builder.snapshot_command()));
-            if is_one_running {
+            let mut commands = Vec::new();
+            if intact.iter().any(|m| m.answers_as_listed) {
+                commands.push(self.commands().snapshot_command());
                 text += " You can save a snapshot first, as a backup.";
             }
             commands.push(self.recover_dry_run_command());
@@ -129,17 +128,15 @@ impl ClusterView<'_> {
     /// Says how to bring back the voters that are down. `intact` are those not known to have lost their data.
     fn restart_remedy(&self, intact: Vec<&MemberView<'_>>) -> Remedy {
         let builder = self.commands();
+        // A member that rejects this client is running, and must not be restarted.
+        let rejection = [ProbeErrorKind::ClientCertificate];
         let down = intact
             .into_iter()
             .filter(|m| !m.answers_as_listed && !self.waits_for_quorum(m))
-            // A member that rejects this client is running, and must not be restarted.
-            .filter(|m| {
-                m.no_response_error(&[ProbeErrorKind::ClientCertificate])
-                    .is_none()
-            });
+            .filter(|m| m.no_response_error(&rejection).is_none());
         // A paused member still has its data in memory. Any other may have been wiped.
-        let mut states = down.clone().map(|m| m.process_state());
-        let needs_file_check = states.any(|state| state != ProcessState::Paused);
+        let is_paused = |m: &MemberView<'_>| m.process_state() == ProcessState::Paused;
+        let needs_file_check = !down.clone().all(is_paused);
         let mut text = match labels(down.clone()).as_str() {
             "" => "Check that the running members can reach each other on their peer ports \
                    (2380)."
@@ -165,24 +162,27 @@ impl ClusterView<'_> {
             );
         }
         text += " Do not remove, replace or wipe any member.";
-        // A voter is present if it may still have its data, and responds or has a known process.
-        let present = self.voters().filter(|m| {
-            !m.has_lost_its_data() && (m.answers_as_listed || m.observed.process.is_some())
-        });
-        let too_few_present = present.count() < self.quorum.quorum;
-        if too_few_present && !needs_file_check {
-            text += " If the members cannot be brought back, recover the cluster.";
-        }
+        let paused = down.clone().filter(|m| is_paused(m));
+        let processes = paused.filter_map(|m| m.observed.process.as_ref());
+        let mut commands = Vec::from_iter(processes.filter_map(|it| builder.unpause_command(it)));
         // The dry run copies files, so the cheaper health check comes first if a process was not seen.
-        let is_any_process_unseen = down.clone().any(|m| m.observed.process.is_none());
-        let paused = down.filter(|m| m.process_state() == ProcessState::Paused);
-        let commands = paused
-            .filter_map(|member| builder.unpause_command(member.observed.process.as_ref()?))
-            .chain(
-                (!needs_file_check || is_any_process_unseen).then(|| builder.next_health_command()),
-            )
-            .chain((needs_file_check || too_few_present).then(|| self.recover_dry_run_command()));
+        if !needs_file_check || down.clone().any(|m| m.observed.process.is_none()) {
+            commands.push(builder.next_health_command());
+        }
+        if needs_file_check {
+            commands.push(self.recover_dry_run_command());
+        } else if self.present_voter_count() < self.quorum.quorum {
+            text += " If the members cannot be brought back, recover the cluster.";
+            commands.push(self.recover_dry_run_command());
+        }
         Remedy::new(text, commands)
+    }
+
+    /// Counts the voters that may still have their data, and respond or have a known process.
+    fn present_voter_count(&self) -> usize {
+        let is_seen = |m: &&MemberView<'_>| m.answers_as_listed || m.observed.process.is_some();
+        let intact = self.voters().filter(|m| !m.has_lost_its_data());
+        intact.filter(is_seen).count()
     }
 }
 

@@ -7,7 +7,7 @@
 //! A member's `history` says whether its files and the source's come from one uninterrupted
 //! cluster. The members are *split* if their histories or databases differ.
 
-use super::candidate::{Candidate, Database, Lineage, Log, Role};
+use super::candidate::{Candidate, Database, Lineage, Log, LogPosition, Role};
 use super::loss::{Loss, Uncertainty};
 use super::survey::SalvageFacts;
 use crate::releases::{INCONSISTENT_AFTER_CRASH, Releases, SINGLE_VOTER_ACKNOWLEDGES_EARLY};
@@ -79,20 +79,21 @@ impl Evidence {
         // The order is reversed so that the first member wins a tie in `max_by_key`.
         let members = (0..self.candidates.len()).rev().filter(is_eligible);
         // Among equally advanced logs, prefer one that is replayed on the same member's database.
-        let replay = members
-            .clone()
-            .filter_map(|member| Some((member, self.log(member)?.end, self.replay_source(member)?)))
-            .max_by_key(|(member, end, source)| (*end, source.base == BaseData::Member(*member)));
-        let database = members
-            .filter_map(|member| Some((member, self.candidates[member].database?.applied_index)))
-            .max_by_key(|(_, applied)| *applied);
-        match (replay, database) {
-            (Some((_, end, _)), Some((member, applied))) if applied > end.index => {
-                Some(without_log(BaseData::Member(member)))
-            }
-            (Some((.., source)), _) => Some(source),
-            (None, database) => database.map(|(member, _)| without_log(BaseData::Member(member))),
-        }
+        let is_on_own_database = |it: Source| it.log.map(BaseData::Member) == Some(it.base);
+        let replays = members.clone().filter_map(|it| self.replay_source(it));
+        let best_replay = replays.max_by_key(|&it| (self.replay_end(it), is_on_own_database(it)));
+        let best_database = members
+            .filter(|&member| self.candidates[member].database.is_some())
+            .map(|member| without_log(BaseData::Member(member)))
+            .max_by_key(|&it| self.base(it).applied_index);
+        let end = best_replay.and_then(|it| self.replay_end(it));
+        let is_ahead = |it: &Source| end.is_none_or(|end| self.base(*it).applied_index > end.index);
+        best_database.filter(is_ahead).or(best_replay)
+    }
+
+    /// The last entry that is replayed, or `None` if the base is restored without a replay.
+    fn replay_end(&self, source: Source) -> Option<LogPosition> {
+        Some(self.log(source.log?)?.end)
     }
 
     /// Whether a salvage may recover more than the files that are sound. It cannot choose between
@@ -122,28 +123,35 @@ impl Evidence {
                 .contains(&snapshot.applied_index)
                 .then(|| source(BaseData::Snapshot));
         }
-        let owners = self.candidates.iter().enumerate();
-        let database_ranks = owners.filter_map(|(other, owner)| {
-            let applied = owner.database?.applied_index;
-            // Above its commit index, `log` may differ from what the database applied. That is
-            // ruled out if the owner's log ends in the same term, or if `log` has every write.
-            let is_same_history = applied <= log.commit
-                || owner
-                    .log
-                    .is_some_and(|own| own.end.term == log.end.term && applied <= own.end.index)
-                || self.holds_every_write(log);
-            let fits = replayable_indexes.contains(&applied) && is_same_history;
-            let is_related = other == member
-                || (owner.history != Lineage::Different && !owner.has_other_database);
-            let rank = (owner.is_database_verified, other == member, applied, other);
-            (fits && is_related).then_some(rank)
-        });
+        let is_verified = |owner: usize| self.candidates[owner].is_database_verified;
+        let applied_index =
+            |owner: usize| self.candidates[owner].database.map(|it| it.applied_index);
+        let is_usable = |&owner: &usize| {
+            let candidate = &self.candidates[owner];
+            let is_related =
+                candidate.history != Lineage::Different && !candidate.has_other_database;
+            let fits = |applied| {
+                replayable_indexes.contains(&applied)
+                    && self.log_agrees_with(log, candidate, applied)
+            };
+            (owner == member || is_related) && applied_index(owner).is_some_and(fits)
+        };
+        let best_owner = (0..self.candidates.len())
+            .filter(is_usable)
+            .max_by_key(|&owner| (is_verified(owner), owner == member, applied_index(owner)));
         // Prefer a database that its owner's log confirms, then a full replay, then any other.
-        match database_ranks.max() {
-            Some((true, .., other)) => Some(source(BaseData::Member(other))),
+        match best_owner {
+            Some(owner) if is_verified(owner) => Some(source(BaseData::Member(owner))),
             _ if log.has_full_history => Some(source(BaseData::Empty)),
-            unverified => unverified.map(|(.., other)| source(BaseData::Member(other))),
+            unverified => unverified.map(|owner| source(BaseData::Member(owner))),
         }
+    }
+
+    /// Whether `log` has the entries that the database of `owner` applied. Above its commit index, `log` may
+    /// differ from them. That is ruled out if the owner's log ends in the same term, or `log` has every write.
+    fn log_agrees_with(&self, log: Log, owner: &Candidate, applied: u64) -> bool {
+        let confirms = |own: Log| own.end.term == log.end.term && applied <= own.end.index;
+        applied <= log.commit || owner.log.is_some_and(confirms) || self.holds_every_write(log)
     }
 
     /// The best member for a procedure that starts from one member's own files.
@@ -258,65 +266,67 @@ impl Evidence {
 
     /// The members that are known to hold entries which the source lacks.
     pub(super) fn members_ahead_of(&self, source: Source) -> Vec<String> {
-        let base = self.base(source);
-        let replayed_log = source.log.and_then(|member| self.log(member));
-        // `end` is `None` if the base is restored without a replay.
-        let end = replayed_log.map(|log| log.end);
-        let is_different = |member: &Candidate| member.history == Lineage::Different;
-        let is_source_different = match (source.log, source.base) {
-            (Some(member), _) | (None, BaseData::Member(member)) => {
-                is_different(&self.candidates[member])
-            }
-            (None, _) => false,
+        self.names_where(|it| self.is_ahead_of(it, source))
+    }
+
+    fn is_ahead_of(&self, member: &Candidate, source: Source) -> bool {
+        let (base, replay_end) = (self.base(source), self.replay_end(source));
+        let is_past_base = member
+            .log
+            .is_some_and(|it| it.end.index > base.applied_index)
+            || databases_of(member).any(|database| database.revision > base.revision);
+        // Even writes that the member shares with the source's log are lost without a replay.
+        let may_lose_writes = member.has_own_writes || (replay_end.is_none() && is_past_base);
+        let has_newer_database = member.has_other_database && member.has_own_writes;
+        if (may_lose_writes && self.is_incomparable(member, source))
+            || (has_newer_database && self.requested_source.is_some())
+        {
+            return true;
+        }
+        let source_history = match (source.log, source.base) {
+            (Some(at), _) | (None, BaseData::Member(at)) => self.candidates[at].history,
+            (None, _) => Lineage::Unverified,
         };
-        // Once there are several histories, only a shared log entry makes two indexes comparable.
-        let requested = self.requested_source.map(|at| &self.candidates[at]);
-        let requested = requested.filter(|_| self.salvage.is_none());
-        let is_incomparable = |member: &Candidate| {
-            let has_unverified_log = member.log.is_some() && member.history == Lineage::Unverified;
-            // The remains of a damaged log can be too short to reveal that the histories differ.
-            let may_be_split = self.is_split() || (end.is_none() && has_unverified_log);
-            requested.filter(|_| may_be_split).is_some_and(|chosen| {
-                let both_same = chosen.history == Lineage::Same && member.history == Lineage::Same;
-                chosen.name != member.name && !both_same
-            })
+        if (member.history == Lineage::Different) != (source_history == Lineage::Different) {
+            return member.has_own_writes;
+        }
+        // The remaining cases compare positions in one history.
+        if source.base == BaseData::Salvaged {
+            let salvage = self.salvage.as_ref();
+            return salvage.is_some_and(|it| has_committed_past(member, it.applied_index));
+        }
+        match replay_end {
+            Some(end) => self.is_past_replay(member, end),
+            None => is_past_base || member.last_committed_write > base.applied_index,
+        }
+    }
+
+    /// Whether the indexes of `member` cannot be compared with those of the `--source` member. Once
+    /// there are several histories, only a shared log entry makes them comparable.
+    fn is_incomparable(&self, member: &Candidate, source: Source) -> bool {
+        let chosen = match self.requested_source {
+            Some(at) if self.salvage.is_none() => &self.candidates[at],
+            _ => return false,
         };
-        let is_past_base = |member: &Candidate| {
-            let log = member.log;
-            log.is_some_and(|log| log.end.index > base.applied_index)
-                || databases_of(member).any(|database| database.revision > base.revision)
-        };
-        let has_newer_database = |it: &Candidate| it.has_other_database && it.has_own_writes;
-        // The first four arms cover members whose data may have diverged from the source, where
-        // `has_own_writes` means that they may hold writes which it lacks. The later arms compare positions
-        // in one history.
-        self.names_where(|member| match end {
-            _ if member.has_own_writes && is_incomparable(member) => true,
-            // Even writes that the member shares with the source's log are lost without a replay.
-            None if is_incomparable(member) && is_past_base(member) => true,
-            _ if is_different(member) != is_source_different => member.has_own_writes,
-            _ if has_newer_database(member) && self.requested_source.is_some() => true,
-            _ if source.base == BaseData::Salvaged => self.salvage.iter().any(|salvage| {
-                member.last_committed_write > salvage.applied_index
-                    || databases_of(member).any(|db| db.applied_index > salvage.applied_index)
-            }),
-            // Members that are stopped together can hold one more election, which adds no write.
-            Some(_) if self.is_split() && member.is_log_in_source && has_complete_log(member) => {
-                false
-            }
-            Some(end) => {
-                // Entries that only a learner has were never acknowledged.
-                let may_be_acknowledged = member.role != Role::Learner
-                    || !self.is_membership_settled
-                    || !self.covers_every_quorum(has_complete_log);
-                let is_ahead =
-                    |log: Log| (may_be_acknowledged && log.end > end) || log.commit > end.index;
-                member.log.is_some_and(is_ahead)
-                    || member.last_committed_write > end.index
-                    || databases_of(member).any(|database| database.applied_index > end.index)
-            }
-            None => is_past_base(member) || member.last_committed_write > base.applied_index,
-        })
+        // The remains of a damaged log can be too short to reveal that the histories differ.
+        let has_unverified_log = member.log.is_some() && member.history == Lineage::Unverified;
+        let may_hide_split = self.replay_end(source).is_none() && has_unverified_log;
+        let share_an_entry = chosen.history == Lineage::Same && member.history == Lineage::Same;
+        (self.is_split() || may_hide_split) && chosen.name != member.name && !share_an_entry
+    }
+
+    /// Whether `member` holds entries after `end` that may have been acknowledged.
+    fn is_past_replay(&self, member: &Candidate, end: LogPosition) -> bool {
+        // Members that are stopped together can hold one more election, which adds no write.
+        if self.is_split() && member.is_log_in_source && has_complete_log(member) {
+            return false;
+        }
+        // Entries that only a learner has were never acknowledged.
+        let may_be_acknowledged = member.role != Role::Learner
+            || !self.is_membership_settled
+            || !self.covers_every_quorum(has_complete_log);
+        let is_ahead = |log: Log| (may_be_acknowledged && log.end > end) || log.commit > end.index;
+        member.log.is_some_and(is_ahead) || has_committed_past(member, end.index)
     }
 
     /// While the member list is unsettled, any member may be a voter.
@@ -344,6 +354,10 @@ impl Evidence {
 
 fn has_complete_log(member: &Candidate) -> bool {
     member.log.is_some_and(|log| log.is_complete)
+}
+
+fn has_committed_past(member: &Candidate, index: u64) -> bool {
+    member.last_committed_write > index || databases_of(member).any(|db| db.applied_index > index)
 }
 
 fn databases_of(member: &Candidate) -> impl Iterator<Item = Database> {

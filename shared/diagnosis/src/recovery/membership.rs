@@ -55,14 +55,11 @@ impl Survey<'_> {
 impl<'s> Membership<'s> {
     /// Takes the list from the best database, or else a running member, and applies logged changes.
     pub(super) fn new(survey: &'s Survey<'s>, lineages: &Lineages) -> Self {
-        let by_member = lineages.by_member.iter().copied();
-        let members = survey.members.iter().zip(by_member);
-        let possibly_same_history = members
-            .clone()
-            .filter(|(_, lineage)| *lineage != Lineage::Different);
+        let members = survey.members.iter().zip(&lineages.by_member);
+        let possibly_same_history = members.filter(|(_, lineage)| **lineage != Lineage::Different);
         let best_database = possibly_same_history
             .clone()
-            .filter_map(|(member, lineage)| {
+            .filter_map(|(member, &lineage)| {
                 let is_verified = lineage == Lineage::Same && member.has_log_of_database();
                 Some((is_verified, member.database.as_ref()?))
             })
@@ -70,41 +67,42 @@ impl<'s> Membership<'s> {
             .max_by_key(|(is_verified, db)| (db.is_sound, *is_verified, db.state.applied_index));
         let database = best_database.map(|(_, db)| db).filter(|db| db.is_sound);
         let logs: Vec<_> = possibly_same_history
-            .filter(|(_, lineage)| *lineage == Lineage::Same)
+            .filter(|(_, lineage)| **lineage == Lineage::Same)
             .filter_map(|(member, _)| member.history())
             .collect();
+        let listed = best_database.map_or(&survey.live_list, |(_, db)| &db.members);
         let mut membership = Self {
             survey,
             database,
-            entries: best_database
-                .map_or(&survey.live_list, |(_, db)| &db.members)
-                .clone(),
+            entries: listed.clone(),
             removed: database.map_or_else(Vec::new, |db| db.removed.clone()),
             is_settled: best_database.is_some_and(|(is_verified, _)| is_verified),
             logs,
             other_entries: Vec::new(),
         };
         membership.apply_changes();
+        membership.other_entries = membership.entries_listed_elsewhere(lineages);
+        membership
+    }
 
+    fn entries_listed_elsewhere(&self, lineages: &Lineages) -> Vec<&'s ListedMember> {
+        let survey = self.survey;
         let cluster_of = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
         let cluster = lineages
             .reference
             .and_then(|member| cluster_of(&survey.members[member]));
         // The members of a cluster on other nodes are not part of this recovery.
         let are_related = survey.are_clusters_related();
-        let other_databases = members
-            .filter(|(member, lineage)| {
-                *lineage == Lineage::Different
-                    && cluster_of(member).is_none_or(|id| are_related || Some(id) == cluster)
-            })
-            .filter_map(|(member, _)| member.sound_database());
-        membership.other_entries = other_databases
+        let is_this_cluster = |id| are_related || Some(id) == cluster;
+        std::iter::zip(&survey.members, &lineages.by_member)
+            .filter(|(_, lineage)| **lineage == Lineage::Different)
+            .filter(|(member, _)| cluster_of(member).is_none_or(is_this_cluster))
+            .filter_map(|(member, _)| member.sound_database())
             .chain(&survey.snapshot)
             .flat_map(|database| &database.members)
             .chain(survey.salvage.iter().flat_map(|salvage| &salvage.members))
-            .filter(|entry| !membership.removed.contains(&entry.id))
-            .collect();
-        membership
+            .filter(|entry| !self.removed.contains(&entry.id))
+            .collect()
     }
 
     fn changes(&self) -> Vec<&'s MemberChange> {
@@ -120,13 +118,16 @@ impl<'s> Membership<'s> {
         let applied = self.database.map(|database| database.state.applied_index);
         let changes = self.changes();
         let commit = self.logs.iter().map(|log| log.commit().index).max();
+        let is_committed = |change: &MemberChange| Some(change.position.index) <= commit;
+        let removals = changes.iter().filter(|it| it.kind == ChangeKind::Remove);
+        let committed_removals = Vec::from_iter(removals.filter(|it| is_committed(it)));
         for change in &changes {
             let id = MemberId(change.member_id);
             let is_pending = Some(change.position.index) > applied;
             let entry = self.entries.iter_mut().find(|entry| entry.id == id);
             match (change.kind, entry) {
                 // etcd 3.5.1 to 3.5.19 never store an update in the database.
-                (ChangeKind::Update, Some(entry)) if Some(change.position.index) <= commit => {
+                (ChangeKind::Update, Some(entry)) if is_committed(change) => {
                     entry.peer_urls.clone_from(&change.peer_urls);
                 }
                 // The database also records removals by `--force-new-cluster`, which had no quorum.
@@ -134,11 +135,7 @@ impl<'s> Membership<'s> {
                 (ChangeKind::AddVoter | ChangeKind::AddLearner, None)
                     if is_pending && !self.removed.contains(&id) =>
                 {
-                    let mut removals = changes.iter().filter(|c| c.kind == ChangeKind::Remove);
-                    let is_removed = removals.any(|removal| {
-                        removal.member_id == id.0 && Some(removal.position.index) <= commit
-                    });
-                    if is_removed {
+                    if committed_removals.iter().any(|it| it.member_id == id.0) {
                         self.removed.push(id);
                     } else {
                         self.entries.push(ListedMember {
@@ -263,16 +260,16 @@ impl<'s> Membership<'s> {
             if never_started.clone().any(has_its_url) {
                 excluded.push(position);
                 continue;
-            } else if self.entry_of(member).is_some() {
-                continue;
             }
             // A node without files at a listed address is one from which a member has moved.
             let has_its_address = |entry: &ListedMember| member.has_any_peer_url(&entry.peer_urls);
             let has_moved = !member.has_files && self.entries.iter().any(has_its_address);
-            // The member is not listed. It was not left out if it moved, was removed by a quorum or
-            // appears in a logged change. Without a sound database, the list proves nothing.
+            // Without a sound database, it proves nothing that a member is not listed.
+            if self.entry_of(member).is_some() || has_moved || self.database.is_none() {
+                continue;
+            }
+            // An unlisted member was not left out if a quorum removed it, or a logged change names it.
             match member.wal_member_id() {
-                _ if has_moved || self.database.is_none() => {}
                 Some(id) if self.removed.contains(&id) => {}
                 Some(_) => excluded.push(position),
                 None if self.other_entries.iter().copied().any(has_its_address) => {
@@ -282,9 +279,17 @@ impl<'s> Membership<'s> {
                 None => unexplained.push(position),
             }
         }
-        // `unexplained` machines appear in no list or log. Settings often still name machines that
-        // were removed, so each removed id without a known address excuses one. An earlier
-        // recovery, which adds `REVISION_BUMP` to the revision, excuses all.
+        if !self.may_be_former_members(unexplained.len(), &changes) {
+            excluded.extend(unexplained);
+        }
+        excluded.sort_unstable();
+        excluded
+    }
+
+    /// Whether `count` machines that appear in no list or log may all be former members, which settings
+    /// often still name. Each removed id without a known address accounts for one. An earlier recovery,
+    /// which adds `REVISION_BUMP` to the revision, accounts for all.
+    fn may_be_former_members(&self, count: usize, changes: &[&MemberChange]) -> bool {
         let is_recovered = self.database.map(|db| db.state.revision) >= Some(REVISION_BUMP);
         let removed_without_address = self.removed.iter().filter(|id| {
             let mut members = self.survey.members.iter();
@@ -292,10 +297,6 @@ impl<'s> Membership<'s> {
             !members.any(|member| member.wal_member_id() == Some(**id))
                 && !with_address.any(|change| change.member_id == id.0)
         });
-        if !is_recovered && unexplained.len() > removed_without_address.count() {
-            excluded.extend(unexplained);
-        }
-        excluded.sort_unstable();
-        excluded
+        is_recovered || count <= removed_without_address.count()
     }
 }

@@ -88,19 +88,11 @@ impl ClusterView<'_> {
 
 /// Puts `repair_precaution` before all advice that could let a member without data start.
 pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut [Finding]) {
-    let is_storage_fault = |it: &Finding| it.id == "perm" || it.id == "disk-full";
     let mut precautions = Vec::new();
     for member in &view.members {
         let subject = member.subject();
-        let is_member_fault = |it: &Finding| it.subject == subject && is_storage_fault(it);
-        // A member whose data directory was not read may also be empty, so it gets a warning.
         let Some(precaution) = view.repair_precaution(member) else {
-            if findings.iter().any(is_member_fault) {
-                let needs_warning = |it: &Finding| it.id == LOST.id || is_member_fault(it);
-                for finding in findings.iter_mut().filter(|it| needs_warning(it)) {
-                    finding.remedy.text.extend(view.unread_data_warning(member));
-                }
-            }
+            warn_if_data_is_unread(view, member, findings);
             continue;
         };
         let fault_ids: Vec<_> = findings
@@ -109,10 +101,8 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
             .map(|it| it.id.clone())
             .collect();
         // Replace the usual remedy, which starts every member with the fault, even this empty one.
-        for finding in findings
-            .iter_mut()
-            .filter(|it| is_outage_cause(it) && fault_ids.contains(&it.id))
-        {
+        let has_same_fault = |it: &Finding| is_outage_cause(it) && fault_ids.contains(&it.id);
+        for finding in findings.iter_mut().filter(|it| has_same_fault(it)) {
             let text = "Correct this fault without starting etcd, and then check the members' files with the dry run.";
             finding.remedy = Remedy::new(text, [view.recover_dry_run_command()]);
         }
@@ -126,6 +116,26 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
         for finding in findings.iter_mut().filter(|it| may_repair(it, subject)) {
             finding.remedy.text.insert_str(0, &precaution.text);
             prepend_commands(&mut finding.remedy, &precaution.commands);
+        }
+    }
+}
+
+/// Whether the finding comes from the log signature for a denied permission or a full disk.
+fn is_storage_fault(finding: &Finding) -> bool {
+    finding.id == "perm" || finding.id == "disk-full"
+}
+
+/// Adds a warning for a member with a storage fault whose data directory was not read, and may be empty.
+fn warn_if_data_is_unread(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    findings: &mut [Finding],
+) {
+    let is_member_fault = |it: &Finding| it.subject == member.subject() && is_storage_fault(it);
+    if findings.iter().any(is_member_fault) {
+        let needs_warning = |it: &Finding| it.id == LOST.id || is_member_fault(it);
+        for finding in findings.iter_mut().filter(|it| needs_warning(it)) {
+            finding.remedy.text.extend(view.unread_data_warning(member));
         }
     }
 }

@@ -39,16 +39,12 @@ pub(super) const AFTER_SEPARATE_RESTORES: &[&str] = &[
 /// Raises the cause of an outage to critical, and hides its symptoms.
 pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     // The remedy for a member whose address has changed also adds it to the certificates.
-    let moved_members: Vec<_> = findings
-        .iter()
-        .filter(|f| f.id == addresses::MOVED.id)
-        .map(|finding| finding.subject.clone())
-        .collect();
-    hide_consequences(
-        findings,
-        |f| f.id == addresses::MOVED.id,
-        |f| f.id == certificates::MISSING_ADDRESS.id && moved_members.contains(&f.subject),
-    );
+    let is_move = |it: &Finding| it.id == addresses::MOVED.id;
+    let moves = findings.iter().filter(|it| is_move(it));
+    let moved_members = Vec::from_iter(moves.map(|it| it.subject.clone()));
+    hide_consequences(findings, is_move, |it| {
+        it.id == certificates::MISSING_ADDRESS.id && moved_members.contains(&it.subject)
+    });
     if cause(view, findings).is_none() {
         return;
     }
@@ -66,25 +62,25 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
 /// Returns the finding that explains why no member serves clients. Every voter must have one of the
 /// `OUTAGE_CAUSES`, still answer, or be waiting for a quorum.
 pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Option<&'f Finding> {
-    let causes = findings.iter().filter(|finding| is_outage_cause(finding));
-    let is_explained = |member: &MemberView<'_>| {
-        // An OOM kill counts only if the member restarts by itself. Otherwise, its files must be checked
-        // before it is started.
-        let stays_down = member.process_state() == ProcessState::Exited;
-        let mut member_causes = causes
-            .clone()
-            .filter(|cause| cause.subject == member.subject());
-        member.answers_as_listed
-            || view.waits_for_quorum(member)
-            || (member_causes.any(|cause| cause.id != process::OOM.id || !stays_down)
-                && !member.has_lost_its_data()
-                && !member.has_no_data())
+    let first_cause = findings.iter().find(|it| is_outage_cause(it))?;
+    let is_explained = |it: &MemberView<'_>| {
+        it.answers_as_listed || view.waits_for_quorum(it) || returns_after_repair(it, findings)
     };
     let is_list_unknown = view.quorum.voters == 0;
     let may_be_voter = |member: &&MemberView<'_>| member.is_voter() || is_list_unknown;
     let mut voters = view.members.iter().filter(may_be_voter);
     let is_outage = !view.quorum_holds() && !view.is_slow() && voters.all(is_explained);
-    causes.clone().next().filter(|_| is_outage)
+    is_outage.then_some(first_cause)
+}
+
+/// Whether the member has one of the `OUTAGE_CAUSES`, and still has its data. An OOM kill counts only if
+/// the member restarts by itself. Otherwise, its files must be checked before it is started.
+fn returns_after_repair(member: &MemberView<'_>, findings: &[Finding]) -> bool {
+    let has_data = !member.has_lost_its_data() && !member.has_no_data();
+    let has_exited = member.process_state() == ProcessState::Exited;
+    let stays_down = |cause: &Finding| cause.id == process::OOM.id && has_exited;
+    let mut own_findings = findings.iter().filter(|it| it.subject == member.subject());
+    has_data && own_findings.any(|it| is_outage_cause(it) && !stays_down(it))
 }
 
 /// Whether the finding may cause an outage. Its rule lowers the rank if the fault does not stop the member.

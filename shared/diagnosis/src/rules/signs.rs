@@ -75,69 +75,46 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
 
 /// Whether the cluster has a fault that no measurement would explain better, such as a stopped member.
 pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
-    let has_node_access = matches!(view.observation.access.via, Via::Ssh | Via::Local);
-    // A member that hangs or has no leader can be measured only on its node. `answers_as_listed`
-    // means that it responds with the ids in the member list.
-    let can_measure = |member: &MemberView<'_>| {
-        let timeout_error =
-            member.no_response_error(&[ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout]);
-        match member.answers_as_listed {
-            true => has_node_access || member.health.is_healthy() || member.leader().is_some(),
-            false => {
-                has_node_access
-                    && timeout_error.is_some()
-                    && process_state(member.observed) == Some(ProcessState::Running)
-            }
-        }
-    };
-    if !view.listed().all(|(_, member)| can_measure(member))
+    let findings = || merge_by_cause(view, view.check_all());
+    !view.listed().all(|(_, member)| can_measure(view, member))
         || !view.alarms().is_empty()
         || view.has_diverged()
-    {
-        return true;
+        || findings().iter().any(is_fault_other_than_slowness)
+}
+
+/// A member that hangs or has no leader can be measured only on its node. `answers_as_listed`
+/// means that it responds with the ids in the member list.
+fn can_measure(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    let has_node_access = matches!(view.observation.access.via, Via::Ssh | Via::Local);
+    if member.answers_as_listed {
+        return has_node_access || member.health.is_healthy() || member.leader().is_some();
     }
-    // A serious cause is a known fault, unless it is slowness or could result from slowness.
+    let timeouts = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
+    let is_running = process_state(member.observed) == Some(ProcessState::Running);
+    has_node_access && is_running && member.no_response_error(&timeouts).is_some()
+}
+
+/// Whether the finding is a serious cause that is neither slowness nor a possible result of it.
+fn is_fault_other_than_slowness(finding: &Finding) -> bool {
     let slowness_rules = [
         disk::SLOW.id,
         disk::COMMIT_SLOW.id,
         load::SLOW_APPLIES.id,
+        quorum_loss::LOST.id,
         learners::STALLED.id,
     ];
-    merge_by_cause(view, view.check_all())
-        .iter()
-        .any(|finding| {
-            let id = finding.id.as_str();
-            // Ignore log lines about rejected connections, because any client can cause them.
-            let signature = etcd_logs::catalogue().ok().and_then(|all| all.get(id));
-            let is_about_connection =
-                signature.is_some_and(|it| it.origin == etcd_logs::Origin::Connection);
-            finding.rank >= rank::CAUSE
-                && !is_about_connection
-                && finding.severity >= Severity::Degraded
-                && id != quorum_loss::LOST.id
-                && !slowness_rules.contains(&id)
-                && !SLOW_SIGNATURES.contains(&id)
-        })
+    let id = finding.id.as_str();
+    // Ignore log lines about rejected connections, because any client can cause them.
+    let signature = etcd_logs::catalogue().ok().and_then(|all| all.get(id));
+    let is_about_connection =
+        signature.is_some_and(|it| it.origin == etcd_logs::Origin::Connection);
+    let is_serious_cause = finding.rank >= rank::CAUSE && finding.severity >= Severity::Degraded;
+    let may_be_slowness = slowness_rules.contains(&id) || SLOW_SIGNATURES.contains(&id);
+    is_serious_cause && !is_about_connection && !may_be_slowness
 }
 
 /// Whether any member's health, raft state, timings or log suggest that it is slow or cut off.
 fn has_lagging_member(view: &ClusterView<'_>) -> bool {
-    let has_logged_slowness = |member: &MemberView<'_>| {
-        let lines = logged_within(view, member, RECENT_SECONDS);
-        lines.iter().any(|log_finding| {
-            (SLOW_SIGNATURES.contains(&log_finding.id.as_str())
-                || log_finding.id == "peer-unhealthy")
-                && log_finding.count >= 3
-        })
-    };
-    let has_slow_round_trip = |member: &MemberView<'_>| {
-        let mut trips = view.listed().filter_map(|(peer, _)| {
-            let to_peer = format!("To=\"{}\"", peer.id);
-            let metrics = member.observed.metrics.value()?;
-            timing(metrics, ROUND_TRIP_METRIC, &to_peer)
-        });
-        trips.any(|trip| trip.mean() > load::SLOW_ROUND_TRIP_SECONDS)
-    };
     let mut findings = Vec::new();
     for family in [consistency::FAMILY, load::FAMILY] {
         (family.check)(view, &mut findings);
@@ -148,16 +125,6 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
         consistency::NO_LEADER.id,
         load::PEER_DISCONNECTED.id,
     ];
-    // A link that fails in one direction keeps losing and regaining its connection.
-    let is_flapping = |member: &MemberView<'_>| {
-        let log = member.log();
-        let mut resolved_problems = log.into_iter().flat_map(|log| &log.diagnosis.earlier);
-        resolved_problems.any(|log_finding| {
-            log_finding.id == "peer-unhealthy"
-                && log_finding.count >= 3
-                && age_seconds(view, member, log_finding).is_some_and(|age| age <= PEER_LOG_SECONDS)
-        })
-    };
     let is_lag = |finding: &Finding| lag_rules.contains(&finding.id.as_str());
     findings.iter().any(is_lag)
         || view.listed().any(|(_, member)| {
@@ -165,10 +132,30 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
                 // `kubectl exec` starts a process for each request, so its times say little.
                 || (member.responds_slowly() && view.observation.access.via != Via::ApiExec)
                 || has_delayed_answer(view, member)
-                || has_slow_round_trip(member)
-                || has_logged_slowness(member)
-                || is_flapping(member)
+                || has_slow_round_trip(view, member)
+                || has_logged_lag(view, member)
         })
+}
+
+fn has_slow_round_trip(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    let mut trips = view.listed().filter_map(|(peer, _)| {
+        let metrics = member.observed.metrics.value()?;
+        timing(metrics, ROUND_TRIP_METRIC, &format!("To=\"{}\"", peer.id))
+    });
+    trips.any(|trip| trip.mean() > load::SLOW_ROUND_TRIP_SECONDS)
+}
+
+/// Whether the member has recently logged slowness or an unhealthy peer, at least three times.
+fn has_logged_lag(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    let is_lag = |id: &str| SLOW_SIGNATURES.contains(&id) || id == "peer-unhealthy";
+    let recent = logged_within(view, member, RECENT_SECONDS);
+    // A link that fails in one direction keeps losing and regaining its connection, so it can look resolved.
+    let log = member.log();
+    let resolved = log.iter().flat_map(|log| &log.diagnosis.earlier);
+    let is_flapping = resolved
+        .filter(|it| it.id == "peer-unhealthy" && it.count >= 3)
+        .any(|it| age_seconds(view, member, it).is_some_and(|age| age <= PEER_LOG_SECONDS));
+    is_flapping || recent.iter().any(|it| is_lag(&it.id) && it.count >= 3)
 }
 
 /// Whether a request that needs a quorum took much longer than one that does not, or the member

@@ -72,6 +72,30 @@ fn strip_scheme(url: &str) -> &str {
     url.split_once("://").map_or(url, |(_, address)| address)
 }
 
+/// Returns the leader with the highest term. A member without a leader reports the ID 0.
+fn newest_named_leader(answers: &[&Answer]) -> Option<MemberId> {
+    let statuses = answers.iter().filter_map(|answer| answer.status());
+    let named = statuses.filter(|status| ![UNNAMED_LEADER, MemberId(0)].contains(&status.leader));
+    Some(named.max_by_key(|status| status.raft_term)?.leader)
+}
+
+/// Gives the member the state that etcdctl shows (`new`), unless the `logged` state contradicts it.
+fn reconcile(member: &mut SavedMember, logged: Option<&SavedState>, new: SavedState, text: String) {
+    match logged {
+        Some(SavedState::Down | SavedState::NoLeader) if new.shows_leader() => member.set_state(
+            SavedState::Conflicting,
+            "has a leader according to etcdctl, but its log ends with a failure",
+        ),
+        Some(SavedState::Unreachable) if new.shows_leader() => member.set_state(
+            SavedState::Conflicting,
+            "answered etcdctl, but is unreachable according to a peer's log",
+        ),
+        // Otherwise, a failure in the member's own log takes precedence.
+        Some(SavedState::Down | SavedState::NoLeader | SavedState::NotServing) => {}
+        _ => member.set_state(new, text),
+    }
+}
+
 impl Roster {
     pub(super) fn add_member_list(&mut self, list: &[ListedMember]) {
         for listed in list {
@@ -87,13 +111,7 @@ impl Roster {
     /// member whose log and answer disagree becomes `Conflicting`.
     pub(super) fn add_answers(&mut self, answers: &[&Answer]) {
         let logged_states = Vec::from_iter(self.members.iter().map(|member| member.state));
-        let statuses_naming_leader = answers
-            .iter()
-            .filter_map(|answer| answer.status())
-            .filter(|status| ![UNNAMED_LEADER, MemberId(0)].contains(&status.leader));
-        let newest_leader = statuses_naming_leader
-            .max_by_key(|status| status.raft_term)
-            .map(|status| status.leader);
+        let newest_leader = newest_named_leader(answers).unwrap_or(UNNAMED_LEADER);
         let mut states = Vec::from_iter(answers.iter().filter_map(|it| Some((*it, it.state()?))));
         // Apply failed connections first, so that an answer on another node overwrites them.
         states.sort_by_key(|(_, (state, _))| *state != SavedState::Unreachable);
@@ -109,29 +127,12 @@ impl Roster {
             member.is_voter &= id.is_some() || logged_states.is_empty();
             if let Some(status) = answer.status() {
                 member.is_voter &= !status.is_learner;
-                let leader = match newest_leader {
-                    Some(newest) if status.leader == UNNAMED_LEADER => newest,
-                    _ => status.leader,
-                };
-                member.status = Some(Status {
-                    leader,
-                    ..status.clone()
-                });
+                let status = member.status.insert(status.clone());
+                if status.leader == UNNAMED_LEADER {
+                    status.leader = newest_leader;
+                }
             }
-            match logged_states.get(member_index) {
-                Some(SavedState::Down | SavedState::NoLeader) if state.shows_leader() => member
-                    .set_state(
-                        SavedState::Conflicting,
-                        "has a leader according to etcdctl, but its log ends with a failure",
-                    ),
-                Some(SavedState::Unreachable) if state.shows_leader() => member.set_state(
-                    SavedState::Conflicting,
-                    "answered etcdctl, but is unreachable according to a peer's log",
-                ),
-                // Otherwise, a failure in the member's own log takes precedence.
-                Some(SavedState::Down | SavedState::NoLeader | SavedState::NotServing) => {}
-                _ => member.set_state(state, detail),
-            }
+            reconcile(member, logged_states.get(member_index), state, detail);
         }
         // etcdctl may have run earlier or on an isolated node, so it cannot disprove the logs' leader.
         if !self.shows_leader() {

@@ -70,6 +70,19 @@ fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
         && lost_peers(peer).any(|(id, loss)| log.id == Some(id.0) && are_concurrent(loss))
 }
 
+/// Whether `log` neither reports the connection that `witness` lost nor continues after that `failure`.
+/// A running peer would have logged the broken connection too.
+fn is_silent_about(log: &MemberLog, witness: &MemberLog, failure: &Finding) -> bool {
+    !cannot_reach(log, witness) && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
+}
+
+/// Recognises RKE2's journal by the lines that another program wrote about etcd. Its etcd lines are from a
+/// temporary etcd, so a pod's log is preferred.
+fn is_rke2_journal(log: &MemberLog) -> bool {
+    let stats = &log.diagnosis.window.stats;
+    stats.wrapper == Some(Wrapper::Journald) && stats.second_hand_lines > 0
+}
+
 /// Prefers the name that etcd logged, unless it is etcd's default. The file name is the last resort.
 pub(super) fn member_name(log: &MemberLog) -> &str {
     let logged_name = log.diagnosis.identity.name.as_ref();
@@ -99,19 +112,12 @@ impl Roster {
             }
             self.is_complete = true;
         }
+        let preference = |log: &MemberLog| (!is_rke2_journal(log), end_time(log));
         let mut latest = LatestLogs::new();
         for log in logs {
             let latest_log = latest
                 .entry(self.index_or_insert(log.id.map(MemberId), member_name(log)))
                 .or_insert(log);
-            // Prefer a pod's log to RKE2's journal, whose etcd lines are from a temporary etcd.
-            // `second_hand_lines`, which another program wrote about etcd, identify that journal.
-            let preference = |log: &MemberLog| {
-                let stats = &log.diagnosis.window.stats;
-                let is_shared_journal =
-                    stats.wrapper == Some(Wrapper::Journald) && stats.second_hand_lines > 0;
-                (!is_shared_journal, end_time(log))
-            };
             if preference(log) > preference(latest_log) {
                 *latest_log = log;
             }
@@ -217,11 +223,7 @@ impl Roster {
             for (id, failure) in lost_peers(witness) {
                 let position = self.index_or_insert(Some(id), &id.to_string());
                 let log = latest.get(&position);
-                // A running peer would have logged the broken connection too.
-                let is_silent = |log: &MemberLog| {
-                    !cannot_reach(log, witness)
-                        && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
-                };
+                let is_silent = |log: &MemberLog| is_silent_about(log, witness, failure);
                 // A witness without a leader may itself be isolated, so it cannot overrule `Working`.
                 let is_witness_cut_off = witness.diagnosis.no_leader_finding().is_some();
                 let member = &mut self.members[position];
@@ -237,21 +239,22 @@ impl Roster {
                     }
                     member.set_state(SavedState::Unreachable, detail);
                 }
-                if log.is_some() || is_witness_cut_off {
-                    continue;
+                if log.is_none() && !is_witness_cut_off {
+                    let mut silent_logs = latest.clone();
+                    silent_logs.retain(|_, log| is_silent(log) && lost_peers(log).next().is_none());
+                    self.doubt_members_without_id(&silent_logs, id);
                 }
-                // No log has the lost peer's ID, so a log without an ID may be that peer's.
-                for (other_position, other) in latest {
-                    let member = &mut self.members[*other_position];
-                    if member.id.is_none()
-                        && member.state == SavedState::Working
-                        && lost_peers(other).next().is_none()
-                        && is_silent(other)
-                    {
-                        let detail = format!("has a log without a member ID, and may be {id}");
-                        member.set_state(SavedState::Unknown, detail);
-                    }
-                }
+            }
+        }
+    }
+
+    /// Handles a lost peer whose ID is in no log. Any of `silent_logs` without an ID may be that peer's.
+    fn doubt_members_without_id(&mut self, silent_logs: &LatestLogs<'_>, lost_peer: MemberId) {
+        for position in silent_logs.keys() {
+            let member = &mut self.members[*position];
+            if member.id.is_none() && member.state == SavedState::Working {
+                let detail = format!("has a log without a member ID, and may be {lost_peer}");
+                member.set_state(SavedState::Unknown, detail);
             }
         }
     }

@@ -55,30 +55,12 @@ impl ClusterView<'_> {
             .voters()
             .filter(|m| m.answers_as_listed && select(m))
             .collect();
-        // Group the members by compact revision, and then by hash.
-        let mut compactions: BTreeMap<i64, BTreeMap<u32, Group<'_>>> = BTreeMap::new();
-        for member in &members {
-            if let Some(hash) = member.observed.hash_kv.value()
-                && Some(hash.revision) == self.observation.hash_revision
-                && hash.header.member_id == member.id()
-            {
-                let groups = compactions.entry(hash.compact_revision).or_default();
-                let (_, group) = groups.entry(hash.hash).or_insert((*hash, Vec::new()));
-                group.push(member);
-            }
-        }
-        // Use one compact revision: one that reveals a difference, or else that with most members.
-        let chosen = compactions.into_values().max_by_key(|groups| {
-            let compared: usize = groups.values().map(|(_, group)| group.len()).sum();
-            (groups.len() > 1, compared)
-        });
         // Split members with equal hashes if their current revisions show that their data differs.
         let mut groups: Vec<Group<'_>> = Vec::new();
-        for (hash, members) in chosen.unwrap_or_default().into_values() {
+        for (hash, members) in self.group_by_hash(&members) {
             for member in members {
-                let agrees =
-                    |group: &&mut Group<'_>| group.1.iter().all(|m| !self.data_differs(m, member));
-                match groups.iter_mut().find(agrees) {
+                let agrees = |other: &&MemberView<'_>| !self.data_differs(other, member);
+                match groups.iter_mut().find(|(_, it)| it.iter().all(agrees)) {
                     Some((_, group)) => group.push(member),
                     None => groups.push((hash, vec![member])),
                 }
@@ -91,17 +73,36 @@ impl ClusterView<'_> {
             .filter(|member| compared.iter().all(|m| m.id() != member.id()))
             .map(|member| (member, why_not_compared(&member.observed.hash_kv)))
             .collect();
-        let agreeing = groups.first().map_or(0, |(_, group)| group.len());
-        let minority = compared
-            .into_iter()
-            .skip(agreeing)
-            .filter(|_| agreeing >= self.quorum.quorum)
-            .collect();
+        let minority = match groups.first().map(|(_, largest)| largest.len()) {
+            Some(agreeing) if agreeing >= self.quorum.quorum => compared[agreeing..].to_vec(),
+            _ => Vec::new(),
+        };
         HashComparison {
             groups,
             missing,
             minority,
         }
+    }
+
+    /// Groups the members by hash, and leaves out those whose hashes are not comparable.
+    fn group_by_hash<'v>(&self, members: &[&'v MemberView<'v>]) -> Vec<Group<'v>> {
+        let mut by_compaction: BTreeMap<i64, BTreeMap<u32, Group<'_>>> = BTreeMap::new();
+        for member in members {
+            if let Some(hash) = member.observed.hash_kv.value()
+                && Some(hash.revision) == self.observation.hash_revision
+                && hash.header.member_id == member.id()
+            {
+                let groups = by_compaction.entry(hash.compact_revision).or_default();
+                let (_, group) = groups.entry(hash.hash).or_insert((*hash, Vec::new()));
+                group.push(member);
+            }
+        }
+        // Use one compact revision: one that reveals a difference, or else that with most members.
+        let chosen = by_compaction.into_values().max_by_key(|groups| {
+            let compared: usize = groups.values().map(|(_, group)| group.len()).sum();
+            (groups.len() > 1, compared)
+        });
+        chosen.unwrap_or_default().into_values().collect()
     }
 
     /// Whether every voter is known to hold the same data.

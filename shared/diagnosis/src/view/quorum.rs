@@ -2,10 +2,8 @@
 
 //! Computes the quorum size and the fault tolerance, and finds the leader that a majority follows.
 
-use std::collections::BTreeMap;
-
 use crate::model::{
-    MemberHealth, MemberId, MemberObservation, Observation, ProbeErrorKind, QuorumFacts,
+    MemberHealth, MemberId, MemberObservation, Observation, ProbeErrorKind, QuorumFacts, Status,
 };
 
 /// Voters that must agree: ⌊voters/2⌋ + 1, and 0 where there are none.
@@ -52,34 +50,31 @@ pub(crate) fn quorum_facts<'a>(
 /// CheckQuorum) within an election timeout. The status is requested again after failed reads, by which
 /// time that timeout has passed.
 pub fn majority_leader(observation: &Observation) -> Option<MemberId> {
-    let voters = observation.listed().filter(|(l, _)| !l.is_learner);
-    let mut followers: BTreeMap<(MemberId, u64), usize> = BTreeMap::new();
-    let mut voter_count = 0;
-    for (_, member) in voters {
-        voter_count += 1;
-        let Some(status) = member.status.value() else {
-            continue;
-        };
-        let has_listed_identity = super::health::answers_as_listed(observation, member);
-        let earlier_read = member.serializable_read.value();
-        let is_term_stable =
-            earlier_read.is_none_or(|read| read.header.raft_term == status.raft_term);
-        // A rejected read, for example without a login, is no evidence of slowness.
-        let was_not_rejected = member.linearizable_read.error().is_none_or(|error| {
-            matches!(
-                error.kind,
-                ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader
-            )
-        });
-        if has_listed_identity && is_term_stable && was_not_rejected && status.leader.0 != 0 {
-            *followers
-                .entry((status.leader, status.raft_term))
-                .or_default() += 1;
-        }
-    }
-    let mut followed = followers.into_iter();
-    let quorum = quorum_size(voter_count);
-    followed
-        .find(|(_, followers)| *followers >= quorum)
-        .map(|((leader, _), _)| leader)
+    let voters = Vec::from_iter(observation.listed().filter(|(entry, _)| !entry.is_learner));
+    let statuses = voters
+        .iter()
+        .map(|(_, it)| credible_status(observation, it));
+    let statuses = Vec::from_iter(statuses.flatten());
+    let has_majority = |status: &&Status| {
+        let agrees = |it: &Status| it.leader == status.leader && it.raft_term == status.raft_term;
+        statuses.iter().filter(|it| agrees(it)).count() >= quorum_size(voters.len())
+    };
+    Some(statuses.iter().copied().find(has_majority)?.leader)
+}
+
+/// Returns the member's status if it names a leader, and the member's other answers cast no doubt on it.
+fn credible_status<'a>(
+    observation: &Observation,
+    member: &'a MemberObservation,
+) -> Option<&'a Status> {
+    use ProbeErrorKind::{NoAnswer, NoLeader};
+    let status = member.status.value()?;
+    let has_leader = status.leader != MemberId(0);
+    let has_listed_identity = super::health::answers_as_listed(observation, member);
+    let earlier_read = member.serializable_read.value();
+    let is_term_stable = earlier_read.is_none_or(|read| read.header.raft_term == status.raft_term);
+    // A rejected read, for example without a login, is no evidence of slowness.
+    let read_error = member.linearizable_read.error();
+    let was_rejected = read_error.is_some_and(|it| !matches!(it.kind, NoAnswer | NoLeader));
+    (has_leader && has_listed_identity && is_term_stable && !was_rejected).then_some(status)
 }

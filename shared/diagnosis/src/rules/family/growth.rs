@@ -94,6 +94,10 @@ fn value(sample: &MetricSample, name: &str) -> Option<f64> {
     sample.values.get(name).copied()
 }
 
+fn increase(before: &MetricSample, now: &MetricSample, name: &str) -> Option<f64> {
+    Some(value(now, name)? - value(before, name)?)
+}
+
 /// Returns the seconds for which etcd had run at the time of `sample`, by the member's own clock.
 fn uptime(member: &MemberView<'_>, sample: &MetricSample) -> Option<f64> {
     let now =
@@ -106,18 +110,15 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     let metrics = member.observed.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
-    let change = |name| Some(value(now, name)? - value(before, name)?);
     let quota = member.reported_quota_bytes()? as f64;
     let used = value(now, USED_BYTES)?;
-    let puts = change(PUTS)?;
-    // Over a short time, compactions and long reads distort the size in use. So the growth is clamped: at
-    // least the bytes written, and at most 1.5 times that plus the overhead of each put.
-    let growth_bytes = match (change(USED_BYTES)?, change(PUT_BYTES)) {
-        (growth_bytes, Some(written)) if seconds < HISTORY_SECONDS => growth_bytes
-            .max(written)
-            .min(written * 1.5 + puts * RECORD_BYTES),
-        (growth_bytes, _) => growth_bytes,
-    };
+    let puts = increase(before, now, PUTS)?;
+    let mut growth_bytes = increase(before, now, USED_BYTES)?;
+    // Over a short time, compactions and long reads distort the size in use, so the writes bound the growth.
+    if let Some(written) = increase(before, now, PUT_BYTES).filter(|_| seconds < HISTORY_SECONDS) {
+        let written_with_overhead = written * 1.5 + puts * RECORD_BYTES;
+        growth_bytes = growth_bytes.max(written).min(written_with_overhead);
+    }
     // Fewer than three writes are too few to estimate a rate.
     if seconds <= 0.0 || puts < 3.0 || growth_bytes < MIN_GROWTH_BYTES {
         return None;
@@ -125,25 +126,18 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     let (free_bytes, rate) = ((quota - used).max(0.0), growth_bytes / seconds);
     let was_never_compacted = value(now, COMPACT_REVISION).is_some_and(|it| it <= 0.0)
         && uptime(member, now) > Some(HISTORY_SECONDS);
-    // All growth counts if no compaction comes before the quota is reached. Otherwise, only what survives
-    // a compaction counts: the long-term trend or the new keys, whichever is larger.
-    let sustained_rate = if free_bytes <= rate * HISTORY_SECONDS
+    let fills_before_compaction = free_bytes <= rate * HISTORY_SECONDS
         || was_never_compacted
-        || not_compacted(view, member).is_some()
-    {
+        || not_compacted(view, member).is_some();
+    let sustained_rate = if fills_before_compaction {
         rate
     } else {
-        let new_keys = change(KEYS)?;
-        let new_key_rate = rate * (new_keys / puts).min(1.0);
-        // A few new keys may be one deployment, so they count only if they are very large.
-        let is_steady = new_keys >= 10.0 || (new_keys >= 3.0 && new_key_rate * HOUR > free_bytes);
-        let oldest_sample = metrics.earlier.as_ref().unwrap_or(before);
-        let trend = trend(oldest_sample, now).unwrap_or(0.0);
-        let steady_key_rate = if is_steady { new_key_rate } else { 0.0 };
-        trend.min(rate).max(steady_key_rate)
+        // Only what survives a compaction counts: the long-term trend or the new keys, whichever is larger.
+        let trend = trend(metrics.earlier.as_ref().unwrap_or(before), now).unwrap_or(0.0);
+        let key_rate = new_key_rate(rate, increase(before, now, KEYS)?, puts, free_bytes);
+        trend.min(rate).max(key_rate)
     };
-    let seconds_left = Some(free_bytes / sustained_rate)
-        .filter(|seconds_left| *seconds_left < FORECAST_SECONDS)?;
+    let seconds_left = Some(free_bytes / sustained_rate).filter(|it| *it < FORECAST_SECONDS)?;
     let bytes = |bytes: f64| human_bytes(bytes as i64);
     let cause = format!(
         "at {} a second, it reaches its quota in about {}",
@@ -162,11 +156,19 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     Some((seconds_left, finding))
 }
 
+/// Returns the part of `total_rate`, in bytes per second, that comes from steadily added keys.
+fn new_key_rate(total_rate: f64, new_keys: f64, puts: f64, free_bytes: f64) -> f64 {
+    let rate = total_rate * (new_keys / puts).min(1.0);
+    // A few new keys may be one deployment, so they count only if they are very large.
+    let is_steady = new_keys >= 10.0 || (new_keys >= 3.0 && rate * HOUR > free_bytes);
+    if is_steady { rate } else { 0.0 }
+}
+
 /// Returns the growth per second since `before`, minus the writes of the last `HISTORY_SECONDS`, which a
 /// compaction may still remove. Returns `None` if the period is shorter or nothing is left.
 fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
-    let rate = |name| Some((value(now, name)? - value(before, name)?) / seconds);
+    let rate = |name| Some(increase(before, now, name)? / seconds);
     Some(rate(USED_BYTES)? - rate(PUT_BYTES)? * HISTORY_SECONDS / seconds)
         .filter(|it| seconds > HISTORY_SECONDS && *it > 0.0)
 }
@@ -189,25 +191,20 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
     let retention = process.and_then(|it| it.config.get("auto-compaction-retention"));
     let has_retention = retention.is_some_and(|it| it != "0");
     let serves_kubernetes = view.observation.distribution().is_some();
-    let is_overdue = match serves_kubernetes {
-        _ if has_retention => false,
-        true => age > HOUR / 2.0,
-        false => {
-            age > 2.0 * HOUR
-                && value(now, USED_BYTES)? * 10.0 >= member.reported_quota_bytes()? as f64
-        }
+    let is_overdue = if serves_kubernetes {
+        age > HOUR / 2.0
+    } else {
+        age > 2.0 * HOUR && value(now, USED_BYTES)? * 10.0 >= member.reported_quota_bytes()? as f64
     };
-    (is_overdue && stored_revisions >= 10_000.0).then(|| {
-        let cause = format!(
-            "nothing was compacted for at least {}",
-            format_duration(age)
-        );
-        let evidence =
-            format!("{stored_revisions} revisions are stored after revision {compacted}");
-        NOT_COMPACTED
-            .finding(Subject::Cluster, cause)
-            .with_member_evidence("metrics", member, evidence)
-    })
+    let has_long_history = stored_revisions >= 10_000.0;
+    if has_retention || !is_overdue || !has_long_history {
+        return None;
+    }
+    let age = format_duration(age);
+    let cause = format!("nothing was compacted for at least {age}");
+    let evidence = format!("{stored_revisions} revisions are stored after revision {compacted}");
+    let finding = NOT_COMPACTED.finding(Subject::Cluster, cause);
+    Some(finding.with_member_evidence("metrics", member, evidence))
 }
 
 /// Whether the metrics suggest growth, so that the check should sample them again after a few seconds.

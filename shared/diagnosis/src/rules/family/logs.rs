@@ -74,8 +74,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Reports one message of an unhealthy member, ranked by how well it explains the failure. The
-/// member's finding with the highest rank is shown as the cause.
+/// Reports one message of an unhealthy member. The finding with the highest rank is shown as the cause.
 fn unhealthy_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -88,33 +87,8 @@ fn unhealthy_finding(
         finding.severity = Severity::Info;
         return finding.with_rank(rank::SYMPTOM);
     }
-    // If the member was stopped deliberately, earlier errors do not explain why it is down.
-    let was_stopped = log.diagnosis.state == MemberState::Stopped;
-    // Only a working member logs these, so they do not explain why it stopped working.
-    let was_still_working = ["slow-heartbeat", "expensive-read"].contains(&id(log_finding))
-        && !log.is_crash_cause(log_finding);
-    // Slowness does not explain a failed connection, and an outage also slows reads that wait for peers.
-    let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
-    let is_slowness_irrelevant = id(log_finding).starts_with("slow-")
-        && (view.waits_for_quorum(member)
-            || member.process_state() == ProcessState::Exited
-            || member.no_response_error(&out_of_reach).is_some());
-    // The offsets order these among the other rules' causes. The line that crashed etcd outranks most.
-    let rank = if was_stopped || was_still_working || is_slowness_irrelevant {
-        rank::SYMPTOM
-    } else if waits_for_its_disk(member, log, log_finding) {
-        rank::CAUSE + 3
-    } else if concerns_other_members(log_finding, member.health.is_healthy()) {
-        rank::SYMPTOM
-    } else if log.is_crash_cause(log_finding) {
-        rank::CAUSE + 24
-    } else if is_cause(log, log_finding) {
-        rank::CAUSE + 10
-    } else {
-        rank::CAUSE + 2
-    };
     finding.severity = Severity::Degraded;
-    finding.rank = rank;
+    finding.rank = rank_as_explanation(view, member, log, log_finding);
     // Both sides log a mismatch, and this member's response shows that it has the cluster's id.
     if log_finding.id == identity::CLUSTER_ID_MISMATCH.id && member.answers_as_listed {
         return finding
@@ -129,6 +103,40 @@ fn unhealthy_finding(
         finding.cause += &format!("; {why}");
     }
     add_catalogue_remedy(view, member, log_finding, finding)
+}
+
+/// Ranks a message by how well it explains why the member is unhealthy.
+fn rank_as_explanation(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    log: &LogReading,
+    log_finding: &LogFinding,
+) -> u8 {
+    // If the member was stopped deliberately, earlier errors do not explain why it is down.
+    let was_stopped = log.diagnosis.state == MemberState::Stopped;
+    // Only a working member logs these, so they do not explain why it stopped working.
+    let was_still_working = ["slow-heartbeat", "expensive-read"].contains(&id(log_finding))
+        && !log.is_crash_cause(log_finding);
+    // Slowness does not explain a failed connection, and an outage also slows reads that wait for peers.
+    let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
+    let is_slowness_irrelevant = id(log_finding).starts_with("slow-")
+        && (view.waits_for_quorum(member)
+            || member.process_state() == ProcessState::Exited
+            || member.no_response_error(&out_of_reach).is_some());
+    // The offsets order these among the other rules' causes. The line that crashed etcd outranks most.
+    if was_stopped || was_still_working || is_slowness_irrelevant {
+        rank::SYMPTOM
+    } else if waits_for_its_disk(member, log, log_finding) {
+        rank::CAUSE + 3
+    } else if concerns_other_members(log_finding, member.health.is_healthy()) {
+        rank::SYMPTOM
+    } else if log.is_crash_cause(log_finding) {
+        rank::CAUSE + 24
+    } else if is_cause(log, log_finding) {
+        rank::CAUSE + 10
+    } else {
+        rank::CAUSE + 2
+    }
 }
 
 /// Whether the finding is harmless by itself, such as unexpected files in the data directory.
@@ -160,12 +168,13 @@ fn healthy_finding(
     log: &LogReading,
     log_finding: &LogFinding,
 ) -> Option<Finding> {
-    let is_resolved =
+    let would_prevent_serving =
         log_finding.severity == LogSeverity::Fatal || STARTUP_SIGNATURES.contains(&id(log_finding));
     // etcd 3.6 and later do not log that a mismatch was resolved, so live answers take precedence.
     let has_live_answer =
         member.observed.hash_kv.value().is_some() || member.observed.alarms.value().is_some();
-    let is_resolved = is_resolved || (id(log_finding) == "hash-divergence" && has_live_answer);
+    let is_resolved =
+        would_prevent_serving || (id(log_finding) == "hash-divergence" && has_live_answer);
     if is_resolved
         || concerns_other_members(log_finding, member.health.is_healthy())
         || ALARM_SIGNATURES.contains(&id(log_finding))

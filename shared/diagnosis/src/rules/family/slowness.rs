@@ -5,7 +5,7 @@
 //! `bottlenecks` finds the causes on a node, and `links` those in the network.
 
 use super::{bottlenecks, consistency, disk, health_pages, links, load, quorum_loss};
-use crate::model::{Finding, Severity};
+use crate::model::{Finding, Severity, Subject};
 use crate::rules::earlier::SLOW_EARLIER;
 use crate::rules::histogram::{since_process_start, timing};
 use crate::rules::latency::{ELECTIONS_METRIC, Latency, ROUND_TRIP_METRIC, format_duration};
@@ -84,47 +84,50 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let clients_time_out = view.alarms().is_empty() && findings.iter().any(times_out);
     let slow_subjects = Vec::from_iter(causes.iter().map(|cause| cause.subject.clone()));
     for (index, cause) in causes.iter_mut().enumerate() {
-        let subject_latency = latencies
-            .iter()
-            .find(|it| it.member.subject() == cause.subject);
+        let mut measured = latencies.iter().map(|latency| latency.member);
+        let member = measured.find(|it| it.subject() == cause.subject);
         // Without a measured member and a known cause, the finding explains nothing and hides no symptom.
-        let Some(subject_latency) = subject_latency.filter(|_| cause.id != UNDETERMINED.id) else {
+        let Some(member) = member.filter(|_| cause.id != UNDETERMINED.id) else {
             continue;
         };
-        set_rank(cause, subject_latency.member, clients_time_out);
+        set_rank(cause, member, clients_time_out);
         // A second cause on one member must not be merged into the first.
         if slow_subjects[..index].contains(&cause.subject) {
             cause.rank = rank::INDEPENDENT + 9;
         }
-        let symptoms = findings.extract_if(.., |finding| {
-            let id = finding.id.as_str();
-            CLUSTER_SYMPTOMS.contains(&id)
-                || (has_link_fault && LINK_SYMPTOMS.contains(&id))
-                || ((finding.subject == cause.subject || finding.severity == Severity::Info)
-                    && SAME_MEMBER_SYMPTOMS.contains(&id))
-        });
+        let symptoms = findings.extract_if(.., |it| is_symptom(it, &cause.subject, has_link_fault));
         let ids = symptoms.map(|finding| finding.id);
         cause.echoes.extend(ids.filter(|id| *id != SLOW_EARLIER.id));
-        // All followers of a slow leader wait, so any measured member without a cause counts as fast.
-        let is_fast = |member: &MemberView<'_>| {
-            !slow_subjects.contains(&member.subject())
-                && Latency::from_member(member).is_some_and(|latency| latency.metrics.is_some())
-        };
         // Another leader would cure neither a client's expensive requests nor a faulty link.
-        if is_leader(view, subject_latency.member)
-            && cause.id != bottlenecks::EXPENSIVE.id
-            && !has_link_fault
-            && let Some((successor, command)) = view.move_leader_command(is_fast)
-        {
-            let move_advice = format!(
-                "Every write waits for this leader, so move the leadership to {} first. ",
-                successor.label()
-            );
-            cause.remedy.text.insert_str(0, &move_advice);
-            cause.remedy.commands.insert(0, command);
+        if is_leader(view, member) && cause.id != bottlenecks::EXPENSIVE.id && !has_link_fault {
+            advise_moving_leader(view, cause, &slow_subjects);
         }
     }
     findings.extend(causes);
+}
+
+/// Whether a cause that was measured on `slow_member` explains `finding`.
+fn is_symptom(finding: &Finding, slow_member: &Subject, has_link_fault: bool) -> bool {
+    let id = finding.id.as_str();
+    let is_own_or_minor = finding.subject == *slow_member || finding.severity == Severity::Info;
+    CLUSTER_SYMPTOMS.contains(&id)
+        || (has_link_fault && LINK_SYMPTOMS.contains(&id))
+        || (is_own_or_minor && SAME_MEMBER_SYMPTOMS.contains(&id))
+}
+
+fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjects: &[Subject]) {
+    // All followers of a slow leader wait, so any measured member without a cause counts as fast.
+    let is_fast = |member: &MemberView<'_>| {
+        !slow_subjects.contains(&member.subject())
+            && Latency::from_member(member).is_some_and(|latency| latency.metrics.is_some())
+    };
+    if let Some((successor, command)) = view.move_leader_command(is_fast) {
+        let name = successor.label();
+        let advice =
+            format!("Every write waits for this leader, so move the leadership to {name} first. ");
+        cause.remedy.text.insert_str(0, &advice);
+        cause.remedy.commands.insert(0, command);
+    }
 }
 
 fn is_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
@@ -176,12 +179,8 @@ fn with_member_comparison(
     finding: Finding,
 ) -> Finding {
     let mut rows = Vec::from_iter(latencies);
-    rows.sort_by_key(|latency| {
-        (
-            latency.member.subject() != finding.subject,
-            !is_leader(view, latency.member),
-        )
-    });
+    let is_subject = |member: &MemberView<'_>| member.subject() == finding.subject;
+    rows.sort_by_key(|row| (!is_subject(row.member), !is_leader(view, row.member)));
     rows.iter().fold(finding, |finding, latency| {
         let mut source = latency.member.label().to_owned();
         if is_leader(view, latency.member) {
