@@ -283,7 +283,7 @@ fn the_scanner_finds_in_a_whole_log_what_it_finds_in_a_line() {
         let raw = catalogue.matching_texts(&alone);
         let reasons: BTreeSet<&str> = raw
             .iter()
-            .filter(|(s, text)| !s.texts[*text].wrapper)
+            .filter(|(s, text)| !s.texts[*text].is_generic)
             .map(|(s, _)| s.id.as_str())
             .collect();
         let log = format!("{}{}\n{filler}", filler.repeat(100), sample.line);

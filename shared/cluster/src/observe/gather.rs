@@ -13,7 +13,7 @@ use diagnosis::model::{
 };
 use etcd_api::Endpoint;
 use etcd_api::config::endpoints_from_config;
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -23,12 +23,10 @@ use super::assign::{PeerTls, assign, endpoints_by_member};
 use super::http_listener::HttpListeners;
 use super::process_match::peer_endpoints;
 use super::recheck::{self, RecheckReason};
-use super::{
-    EndpointProbes, FirstResponse, Prober, SampleCache, named, neighbours, peer_traffic,
-    reference_list,
-};
+use super::reference_list::{self, ReferenceList};
+use super::{EndpointProbes, FirstResponse, Prober, SampleCache, named, neighbours, peer_traffic};
 use crate::access::nodes::message_with_source;
-use crate::access::{Access, SourceResult};
+use crate::access::{Access, ExpectedCluster, SourceResult};
 
 /// How long to wait for more answers after the first before choosing the revision for HashKV. A
 /// member that answers later is asked for the same revision.
@@ -72,21 +70,13 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     collector.run(access).await;
     settings.nodes.check_connections()?;
 
-    // Decide which cluster and member list the report is about.
-    let (processes, probes) = (&mut collector.processes, &mut collector.probes);
     if !settings.include_other_clusters {
-        let exclusion_note =
+        let (processes, probes) = (&mut collector.processes, &mut collector.probes);
+        let note =
             neighbours::exclude_other_clusters(&target, &expected.members, processes, probes);
-        collector.notes.extend(exclusion_note);
+        collector.notes.extend(note);
     }
-    let mut list =
-        reference_list::choose(&collector.probes, &collector.processes, &expected.members);
-    if let Some(reason) = recheck::reason_for(&list, &collector.probes) {
-        collector.recheck(reason).await;
-        list = reference_list::choose(&collector.probes, &collector.processes, &expected.members);
-    }
-    let note = reference_list::replaced_cluster_note(&list, &collector.probes, &expected);
-    collector.notes.extend(note);
+    let list = collector.choose_member_list(&expected).await;
 
     // Match the results to the members.
     let unresponsive: Vec<Endpoint> = collector
@@ -172,7 +162,7 @@ struct Collector {
     /// The client and peer endpoints whose probes have started.
     probed_addresses: HashSet<String>,
     /// The number of endpoints whose gRPC calls have not finished.
-    pending: usize,
+    awaited_responses: usize,
     /// Each endpoint's gRPC results. They arrive before its HTTP results, so further probes start early.
     responses: Vec<Arc<FirstResponse>>,
     response_sender: mpsc::UnboundedSender<FirstResponse>,
@@ -202,7 +192,7 @@ impl Collector {
             wants_hashes: !options.without_hash,
             tasks: JoinSet::new(),
             probed_addresses: HashSet::new(),
-            pending: 0,
+            awaited_responses: 0,
             responses: Vec::new(),
             response_sender,
             response_receiver,
@@ -234,10 +224,9 @@ impl Collector {
             while let Ok(response) = self.response_receiver.try_recv() {
                 self.record_response(response);
             }
-            let hash_deadline = self.hash_deadline;
-            let needs_hash_revision =
-                self.wants_hashes && self.hash_revisions.is_none() && hash_deadline.is_some();
-            let is_idle = self.tasks.is_empty() && !needs_hash_revision;
+            let needs_revisions = self.wants_hashes && self.hash_revisions.is_none();
+            let hash_deadline = self.hash_deadline.filter(|_| needs_revisions);
+            let is_idle = self.tasks.is_empty() && hash_deadline.is_none();
             if is_idle && !awaits_processes && kubernetes.is_none() {
                 break;
             }
@@ -245,24 +234,13 @@ impl Collector {
             if is_idle && awaits_processes {
                 access.silent_hosts.mark_silent(self.silent_hosts());
             }
-            if needs_hash_revision && self.pending == 0 {
+            if hash_deadline.is_some() && self.awaited_responses == 0 {
                 self.choose_revisions_and_hash();
                 continue;
             }
-            let hash_wait = async {
-                match hash_deadline {
-                    Some(deadline) if needs_hash_revision => {
-                        tokio::time::sleep_until(deadline).await
-                    }
-                    _ => std::future::pending().await,
-                }
-            };
-            let kube = async {
-                match &mut kubernetes {
-                    Some(receiver) => receiver.recv().await,
-                    None => std::future::pending().await,
-                }
-            };
+            // Each is `None` if there is nothing to wait for, which disables its branch below.
+            let hash_wait = OptionFuture::from(hash_deadline.map(tokio::time::sleep_until));
+            let kube = OptionFuture::from(kubernetes.as_mut().map(|receiver| receiver.recv()));
             tokio::select! {
                 Some(finished) = self.tasks.join_next() => {
                     // Tasks are never aborted, and a panic ends the program (`error::report_panics`).
@@ -275,11 +253,11 @@ impl Collector {
                     Some(result) => self.record_process(result),
                     None => awaits_processes = false,
                 },
-                result = kube => {
+                Some(result) = kube => {
                     self.record_kubernetes(result);
                     kubernetes = None;
                 }
-                () = hash_wait => self.choose_revisions_and_hash(),
+                Some(()) = hash_wait => self.choose_revisions_and_hash(),
             }
         }
     }
@@ -287,7 +265,7 @@ impl Collector {
     fn probe(&mut self, endpoint: Endpoint) {
         if self.probed_addresses.insert(endpoint.authority()) {
             let prober = self.prober.clone();
-            self.pending += 1;
+            self.awaited_responses += 1;
             let response_sender = self.response_sender.clone();
             self.tasks.spawn(async move {
                 // The receiver is only dropped after the observation has ended.
@@ -330,7 +308,7 @@ impl Collector {
 
     /// Records an endpoint's gRPC result, and starts the probes that follow from it.
     fn record_response(&mut self, response: FirstResponse) {
-        self.pending = self.pending.saturating_sub(1);
+        self.awaited_responses = self.awaited_responses.saturating_sub(1);
         self.probe_members(&response.members);
         if response.header.is_some() && self.hash_deadline.is_none() {
             self.hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
@@ -367,6 +345,18 @@ impl Collector {
         unresponsive
             .map(|probes| probes.endpoint.host.clone())
             .collect()
+    }
+
+    /// Chooses the member list that the report is about, and probes again if the answers call for it.
+    async fn choose_member_list(&mut self, expected: &ExpectedCluster) -> ReferenceList {
+        let mut list = reference_list::choose(&self.probes, &self.processes, &expected.members);
+        if let Some(reason) = recheck::reason_for(&list, &self.probes) {
+            self.recheck(reason).await;
+            list = reference_list::choose(&self.probes, &self.processes, &expected.members);
+        }
+        let note = reference_list::replaced_cluster_note(&list, &self.probes, expected);
+        self.notes.extend(note);
+        list
     }
 
     /// Probes the members again and replaces their results.
@@ -422,17 +412,13 @@ impl Collector {
 
     /// Chooses a revision that all responding members of a cluster have reached, and requests their hashes.
     fn choose_revisions_and_hash(&mut self) {
-        let headers = |is_alone: bool| {
-            let members = self
-                .responses
-                .iter()
-                .filter(move |response| (response.members.len() == 1) == is_alone);
-            members.filter_map(|response| response.header)
-        };
+        let (alone, with_peers): (Vec<_>, Vec<_>) =
+            self.responses.iter().partition(|it| it.members.len() == 1);
         // A member that started over alone can have the cluster's id, and a revision that the others have
         // compacted. So its revision is used only if no other member of that cluster answers.
-        let mut revisions = common_revisions(headers(/* is_alone */ true));
-        revisions.extend(common_revisions(headers(/* is_alone */ false)));
+        let mut revisions = common_revisions(alone.iter().filter_map(|it| it.header));
+        let preferred = common_revisions(with_peers.iter().filter_map(|it| it.header));
+        revisions.extend(preferred);
         for response in self.responses.clone() {
             let cluster = response.header.map(|header| header.cluster_id);
             if let Some(revision) = cluster.and_then(|cluster| revisions.get(&cluster)) {

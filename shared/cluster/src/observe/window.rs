@@ -91,7 +91,12 @@ pub(super) async fn add(
             value.earlier = value.before.replace(previous);
         }
     }
-    // A stalled member may be in a long disk sync. Sample it once a second, until its metrics show that.
+    resample_stalled_members(observation, listeners).await;
+    observation.taken_at = Timestamp::now();
+}
+
+/// Samples each stalled member once a second, until its metrics show the long disk sync that it may be in.
+async fn resample_stalled_members(observation: &mut Observation, listeners: &HttpListeners<'_>) {
     for _ in 0..STALL_SECONDS {
         let stalled = signs::stalled_members(&ClusterView::new(observation));
         let members = observation.members.iter_mut();
@@ -109,7 +114,6 @@ pub(super) async fn add(
             break;
         }
     }
-    observation.taken_at = Timestamp::now();
 }
 
 fn machine_of(nodes: &DiscoveredNodes, member: &MemberObservation) -> Option<Arc<dyn Machine>> {

@@ -115,8 +115,8 @@ pub struct MessagePattern {
     #[serde(default)]
     pub whole: bool,
     /// The message only wraps another error. If the line also matches another signature, that one counts.
-    #[serde(default)]
-    pub wrapper: bool,
+    #[serde(default, rename = "wrapper")]
+    pub is_generic: bool,
     /// The text counts only on a fatal or panic line, because running members also log it.
     #[serde(default)]
     pub fatal_only: bool,
@@ -170,8 +170,8 @@ pub struct Signature {
     #[serde(default)]
     pub explained_by: Vec<String>,
     /// The events that resolve the problem.
-    #[serde(default = "ready")]
-    pub over_when: Vec<ResolvingEvent>,
+    #[serde(default = "ready", rename = "over_when")]
+    pub resolved_by: Vec<ResolvingEvent>,
     /// Issues such as `etcd#10722`, source files and documents.
     pub references: Vec<String>,
     pub texts: Vec<MessagePattern>,
@@ -190,7 +190,7 @@ impl Signature {
     /// Whether the signature reports an alarm. Alarms are stored in the database, so they survive a restart.
     pub(crate) fn is_alarm(&self) -> bool {
         // Disarming also resolves `hash-divergence`, which is a fault in the data and not itself an alarm.
-        self.over_when.contains(&ResolvingEvent::Disarm) && self.origin != Origin::Data
+        self.resolved_by.contains(&ResolvingEvent::Disarm) && self.origin != Origin::Data
     }
 }
 

@@ -40,66 +40,61 @@ const MAX_RETRY_GAP: SignedDuration = SignedDuration::from_secs(1);
 
 type SignatureHit<'d> = (&'d Signature, &'d Hit);
 
+#[derive(Default)]
 struct Triage<'d> {
     current: Vec<SignatureHit<'d>>,
     /// Too small, rare or old to act on.
-    noted: Vec<SignatureHit<'d>>,
-    /// Resolved before the end of the log.
-    earlier: Vec<SignatureHit<'d>>,
+    minor: Vec<SignatureHit<'d>>,
+    resolved: Vec<SignatureHit<'d>>,
 }
 
 impl Catalogue {
     /// Chooses the cause and the verdict. The result depends only on the scan.
     pub fn diagnose(&self, scan: &Scan) -> LogDiagnosis {
-        self.diagnose_hits(
-            scan,
-            &self.triage(scan, |hit| is_rejected_health_check(hit, scan)),
-        )
+        self.diagnose_hits(scan, |hit| is_rejected_health_check(hit, scan))
     }
 
     /// Like [`Self::diagnose`], but for a log that the user saved. In a short excerpt, a few
     /// rejected connections may stand for many, so they are not dismissed as health checks.
     pub(super) fn diagnose_possible_excerpt(&self, scan: &Scan) -> LogDiagnosis {
         let is_health_check = |hit: &Hit| !is_excerpt(scan) && is_rejected_health_check(hit, scan);
-        self.diagnose_hits(scan, &self.triage(scan, is_health_check))
+        self.diagnose_hits(scan, is_health_check)
     }
 
     /// Sorts the hits of the diagnosed run by relevance. One that a health check caused is at most minor.
     fn triage<'d>(&'d self, scan: &'d Scan, is_health_check: impl Fn(&Hit) -> bool) -> Triage<'d> {
-        let (mut current, mut noted, mut earlier) = (Vec::new(), Vec::new(), Vec::new());
+        let mut hits = Triage::default();
         for (signature, hit) in self.with_signatures(&scan.hits) {
             let is_resolved = hit.over && !is_leader_flapping(signature, hit, scan);
             if is_resolved || has_stopped_repeating(signature, hit, scan) {
-                earlier.push((signature, hit));
+                hits.resolved.push((signature, hit));
             } else if is_health_check(hit)
                 || (is_minor(signature, hit, scan) && !is_stall_before_exit(hit, scan))
             {
-                noted.push((signature, hit));
+                hits.minor.push((signature, hit));
             } else {
-                current.push((signature, hit));
+                hits.current.push((signature, hit));
             }
         }
 
         if is_excerpt(scan) {
             // An excerpt is too short to show how often something happens, so rare hits can count too.
-            let has_no_other_evidence = current.is_empty() && !state::shows_a_working_member(scan);
-            current.extend(noted.extract_if(.., |(signature, hit)| {
+            let has_no_other_evidence =
+                hits.current.is_empty() && !state::shows_a_working_member(scan);
+            let relevant = hits.minor.extract_if(.., |(signature, hit)| {
                 signature.severity > Severity::Info
                     && !is_health_check(hit)
                     && !is_stale(signature, hit, scan)
                     && (has_no_other_evidence || took_at_least_a_second(hit))
-            }));
+            });
+            hits.current.extend(relevant);
         }
-
-        Triage {
-            current,
-            noted,
-            earlier,
-        }
+        hits
     }
 
     /// Chooses the cause among the current hits, and separates its symptoms from independent problems.
-    fn diagnose_hits(&self, scan: &Scan, hits: &Triage<'_>) -> LogDiagnosis {
+    fn diagnose_hits(&self, scan: &Scan, is_health_check: impl Fn(&Hit) -> bool) -> LogDiagnosis {
+        let hits = self.triage(scan, is_health_check);
         let current = &hits.current;
         let to_finding =
             |(signature, hit): &SignatureHit<'_>| signature_finding(signature, hit, scan);
@@ -130,7 +125,7 @@ impl Catalogue {
             .partition(|problem| is_symptom(problem));
 
         let verdict = state::verdict(scan).max(verdict(cause.as_ref(), current));
-        let mut earlier = to_findings(&hits.earlier);
+        let mut earlier = to_findings(&hits.resolved);
         let of_earlier_runs = to_findings(&self.with_signatures(&scan.earlier));
         merge_earlier(&mut earlier, of_earlier_runs);
         LogDiagnosis {
@@ -139,7 +134,7 @@ impl Catalogue {
             cause,
             echoes: to_findings(&echoes),
             others: to_findings(&others),
-            noted: to_findings(&hits.noted),
+            noted: to_findings(&hits.minor),
             earlier,
             notes: notes(scan, verdict, cause_signature),
             panics: scan.panics.clone(),
@@ -202,25 +197,24 @@ fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
         let candidates = current.iter().filter(|(s, hit)| keep(s, hit));
         root_cause(&Vec::from_iter(candidates.map(|(s, _)| *s)), &all)
     };
-    // An exit gives no reason if systemd reported it, or if its lines match only symptoms. `failure.ids` are
-    // the signatures in those lines. They are all symptoms whenever the first search below finds nothing.
-    let gives_no_reason = failure.writer == ExitReporter::Supervisor || !failure.ids.is_empty();
-    // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
-    let blames_etcd =
-        failure.writer == ExitReporter::Host && failure.evidence.text.contains("etcd");
     cause_among(&|s, _| is_in_exit_lines(s, scan) && !s.echo)
         // etcd often fails in an unrelated place after a write error.
         .or_else(|| cause_among(&|s, _| matches!(s.id.as_str(), "disk-full" | "disk-ro")))
         .or_else(|| {
-            cause_among(&|s, hit| {
-                let ranks_as_cause = s.rank < *CONSEQUENCE_RANKS.start();
-                (gives_no_reason || (blames_etcd && ranks_as_cause))
-                    && !s.echo
-                    && s.rank < FIRST_HARMLESS_RANK
-                    && is_shortly_before(hit, failure, scan)
-            })
+            cause_among(&|s, hit| may_explain(s, failure) && is_shortly_before(hit, failure, scan))
         })
         .or_else(|| cause_among(&|s, _| is_in_exit_lines(s, scan)))
+}
+
+/// Whether an earlier problem may explain an exit whose own lines show no cause.
+fn may_explain(problem: &Signature, exit: &Failure) -> bool {
+    // systemd knows no reason, and any signatures in the exit lines (`ids`) are only symptoms.
+    let gives_no_reason = exit.reporter == ExitReporter::Supervisor || !exit.ids.is_empty();
+    // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
+    let blames_etcd = exit.reporter == ExitReporter::Host && exit.evidence.text.contains("etcd");
+    let ranks_as_cause = problem.rank < *CONSEQUENCE_RANKS.start();
+    let is_harmful = problem.rank < FIRST_HARMLESS_RANK;
+    is_harmful && !problem.echo && (gives_no_reason || (blames_etcd && ranks_as_cause))
 }
 
 fn is_in_exit_lines(signature: &Signature, scan: &Scan) -> bool {
@@ -239,7 +233,7 @@ fn is_shortly_before(hit: &Hit, failure: &Failure, scan: &Scan) -> bool {
 fn is_stall_before_exit(hit: &Hit, scan: &Scan) -> bool {
     hit.id == "slow-fsync"
         && scan.run.failure.as_ref().is_some_and(|failure| {
-            failure.writer != ExitReporter::Etcd && is_shortly_before(hit, failure, scan)
+            failure.reporter != ExitReporter::Etcd && is_shortly_before(hit, failure, scan)
         })
 }
 

@@ -70,7 +70,7 @@ pub(super) fn has_mostly_waited(scan: &Scan) -> bool {
 /// Returns the finding for an exit that no signature explains.
 pub(super) fn unrecognized_exit_finding(failure: &Failure) -> Finding {
     let message = failure.error.as_ref().unwrap_or(&failure.evidence.text);
-    let (summary, remedy, reference) = match failure.writer {
+    let (summary, remedy, reference) = match failure.reporter {
         ExitReporter::Etcd => (
             "etcd exited with an unrecognized error",
             "Read the preceding log lines, and search etcd's issue tracker for the error.",

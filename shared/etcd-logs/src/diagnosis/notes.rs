@@ -120,7 +120,7 @@ fn alarm_note(scan: &Scan) -> Option<Note> {
         && !shows_any(&["alarm-raised"]);
     let is_rancher = scan.stats.platform == Some(Platform::Rancher);
     // On k3s and RKE2, the line in which the server accepts its member shows that NOSPACE has ended.
-    let is_uncertain = scan.run.alarm_unconfirmed || (has_unlogged_alarm && !is_rancher);
+    let is_uncertain = scan.run.awaits_disarm || (has_unlogged_alarm && !is_rancher);
     let text = "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:";
     is_uncertain.then(|| note(text, check_cluster_command(scan)))
 }

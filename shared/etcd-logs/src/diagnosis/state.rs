@@ -29,7 +29,7 @@ pub(super) fn verdict(scan: &Scan) -> Verdict {
     let is_inconclusive = is_mostly_unrecognized(scan)
         || run.unreadable_warnings > 0
         || run.unmatched_error.is_some()
-        || run.alarm_unconfirmed;
+        || run.awaits_disarm;
     match state(run) {
         MemberState::Crashed => Verdict::Damaged,
         _ if is_looping && run.ready_line.is_none() => Verdict::Damaged,
@@ -68,16 +68,20 @@ pub(super) fn exit_note(run: &RunSummary) -> Option<ExitNote> {
     let exit_matches = |id: &str| failure.ids.iter().any(|known| known == id);
     // Exit code 137 is 128 plus SIGKILL, and Go exits with 2 after a panic.
     let was_killed = exit_matches("oom") || exit_matches("unit-killed");
-    let (kind, code, text) = if was_killed && !failure.panicked && !failure.fatal {
+    let (kind, code, text) = if was_killed && !failure.panicked && !failure.has_fatal_level {
         (ExitKind::Killed, Some(137), "etcd was killed")
     } else if exit_matches("member-removed") {
         let text = "etcd exited because the member was removed";
         // The exit code is 1 if etcd logged the removal as fatal, and 0 otherwise.
-        (ExitKind::Removed, Some(u8::from(failure.fatal)), text)
+        (
+            ExitKind::Removed,
+            Some(u8::from(failure.has_fatal_level)),
+            text,
+        )
     } else if failure.panicked {
         (ExitKind::Panic, Some(2), "etcd panicked")
     } else {
-        match failure.writer {
+        match failure.reporter {
             ExitReporter::Etcd => (ExitKind::Fatal, Some(1), "etcd exited with a fatal error"),
             ExitReporter::Host => (
                 ExitKind::Fatal,

@@ -8,6 +8,7 @@
 
 use super::run::Run;
 use super::scanner::Scanner;
+use super::types::{Identity, LogStats};
 use crate::catalogue::Event;
 
 /// Concurrent goroutines can write their lines this far out of order.
@@ -75,24 +76,30 @@ impl Scanner<'_> {
         } else {
             self.run.append(self.catalogue, later.run, overlaps);
         }
+        self.add_stats(later.stats);
+        self.merge_identity(later.identity);
+    }
 
-        let (stats, later_stats) = (&mut self.stats, later.stats);
-        stats.lines += later_stats.lines;
-        stats.bytes += later_stats.bytes;
-        stats.cut_lines += later_stats.cut_lines;
-        stats.recognized_lines += later_stats.recognized_lines;
-        stats.unrecognized_lines += later_stats.unrecognized_lines;
-        stats.starts += later_stats.starts;
-        stats.crashes += later_stats.crashes;
-        stats.second_hand_lines += later_stats.second_hand_lines;
-        stats.platform = stats.platform.or(later_stats.platform);
-        let first_times = [stats.first_time, later_stats.first_time];
+    fn add_stats(&mut self, later: LogStats) {
+        let stats = &mut self.stats;
+        stats.lines += later.lines;
+        stats.bytes += later.bytes;
+        stats.cut_lines += later.cut_lines;
+        stats.recognized_lines += later.recognized_lines;
+        stats.unrecognized_lines += later.unrecognized_lines;
+        stats.starts += later.starts;
+        stats.crashes += later.crashes;
+        stats.second_hand_lines += later.second_hand_lines;
+        stats.platform = stats.platform.or(later.platform);
+        let first_times = [stats.first_time, later.first_time];
         stats.first_time = first_times.into_iter().flatten().min();
-        stats.last_time = stats.last_time.max(later_stats.last_time);
-        stats.format = stats.format.or(later_stats.format);
-        stats.wrapper = stats.wrapper.or(later_stats.wrapper);
+        stats.last_time = stats.last_time.max(later.last_time);
+        stats.format = stats.format.or(later.format);
+        stats.wrapper = stats.wrapper.or(later.wrapper);
+    }
 
-        let (identity, newer) = (&mut self.identity, later.identity);
+    fn merge_identity(&mut self, newer: Identity) {
+        let identity = &mut self.identity;
         for (slot, value) in [
             (&mut identity.name, newer.name),
             (&mut identity.member_id, newer.member_id),

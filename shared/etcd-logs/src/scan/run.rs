@@ -146,7 +146,7 @@ impl Run {
         earlier.active.0 = rest;
         let newer_tallies = std::mem::replace(&mut self.active, Tallies(alarms));
         self.active.absorb(newer_tallies);
-        self.summary.alarm_unconfirmed |= earlier.summary.alarm_unconfirmed;
+        self.summary.awaits_disarm |= earlier.summary.awaits_disarm;
     }
 
     /// Adds a later segment of the same run. `overlaps` means that it starts before this one ends.
@@ -166,7 +166,7 @@ impl Run {
 
         // Take over the problems. Those after a shutdown signal are expected and therefore dropped, unless
         // `later` became ready or crashed.
-        self.summary.alarm_unconfirmed |= later.summary.alarm_unconfirmed;
+        self.summary.awaits_disarm |= later.summary.awaits_disarm;
         if self.summary.signal.is_none() || later.has_outcome() {
             self.active.absorb(later.active);
             self.unknown_errors.append(later.unknown_errors);
@@ -283,7 +283,7 @@ impl Run {
     ) {
         match event {
             ResolvingEvent::Disarm | ResolvingEvent::Datastore => {
-                self.summary.alarm_unconfirmed = false
+                self.summary.awaits_disarm = false
             }
             // etcd 3.4 logs the broken streams of a restarting peer as errors.
             ResolvingEvent::Peer => {
@@ -301,7 +301,7 @@ impl Run {
         let mut ended = Vec::new();
         for (&index, tally) in &mut self.active.0 {
             let signature = &catalogue.signatures()[index];
-            let is_ended_by_event = signature.over_when.contains(&event) && !signature.persists;
+            let is_ended_by_event = signature.resolved_by.contains(&event) && !signature.persists;
             let has_recurred = until.is_some() && tally.last_time() > until;
             if is_ended_by_event && !has_recurred && peer.is_none_or(|id| tally.resolve_peer(id)) {
                 ended.push(index);
@@ -311,7 +311,7 @@ impl Run {
             if let Some(tally) = self.active.0.remove(&index) {
                 self.resolved.merge(index, tally);
                 // Freed space does not prove that the NOSPACE alarm was disarmed.
-                self.summary.alarm_unconfirmed |= event == ResolvingEvent::Defragmented;
+                self.summary.awaits_disarm |= event == ResolvingEvent::Defragmented;
             }
         }
     }

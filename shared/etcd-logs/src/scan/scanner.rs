@@ -66,8 +66,7 @@ impl Catalogue {
                     meta: &line.meta,
                     candidates: &self.candidates(&line.text),
                 };
-                let reject_other_members = false;
-                scanner.scan_line(&line, reject_other_members);
+                scanner.scan_line(&line, /* reject_other_members */ false);
             }
         }
         (scanner.stats.lines, scanner.stats.bytes) = (number, bytes);
@@ -110,9 +109,10 @@ pub(crate) struct Scanner<'c> {
     has_late_wrapper_times: bool,
     /// Whether messages lack a time and level, as when systemd starts etcd 3.4.
     pub(super) has_bare_messages: bool,
-    /// The last bare message that matched nothing, preceded by `stats.lines` at that point. It may explain
-    /// an exit that systemd reports in the next line.
-    pub(super) last_bare_message: (u64, String),
+    /// The last bare message that matched nothing. It may explain an exit that systemd reports next.
+    pub(super) last_bare_message: String,
+    /// The value of `stats.lines` at that message.
+    pub(super) last_bare_line: u64,
     /// The functions of a crash are being collected.
     pub(super) is_in_stack_trace: bool,
     /// The current line's matches. The buffer is reused.
@@ -137,7 +137,8 @@ impl<'c> Scanner<'c> {
             time: None,
             has_late_wrapper_times: false,
             has_bare_messages: false,
-            last_bare_message: (0, String::new()),
+            last_bare_message: String::new(),
+            last_bare_line: 0,
             is_in_stack_trace: false,
             line_matches: Vec::new(),
         }
@@ -221,30 +222,33 @@ impl<'c> Scanner<'c> {
                 }
             }
             self.run.summary.last_line = line.number;
-            matched |= self.match_signatures(line, &record);
+            matched |= self.apply_signatures(line, &record);
         }
         let recognized = matched || self.is_about_etcd(line, &record);
         self.stats.recognized_lines += u64::from(recognized);
         self.stats.unrecognized_lines += u64::from(!recognized);
-        let is_other_program = if record.header.format == Format::Plain {
-            // etcd's own plain lines have a source location, unless this log has bare messages.
-            let is_quoted_error = matched && !self.has_bare_messages && !line.text.contains(".go:");
-            let is_other_program = producer.is_other_program_about_etcd() || is_quoted_error;
-            if !is_other_program {
-                self.check_signs_of_work(line.text);
-            }
-            is_other_program
-        } else {
-            // etcd's client library writes this in the format of the server.
-            record.message.starts_with("retrying of ")
-        };
-        self.stats.second_hand_lines += u64::from(recognized && is_other_program);
+        if self.is_second_hand(line, &record, matched) {
+            self.stats.second_hand_lines += u64::from(recognized);
+        } else if record.header.format == Format::Plain {
+            self.check_signs_of_work(line.text);
+        }
         let is_unexplained = !matched && self.run.summary.signal.is_none();
         if is_unexplained {
             self.record_unmatched_line(line.number, &record, producer);
         }
         self.count_if_cut(line, &record, is_unexplained);
         None
+    }
+
+    /// Whether a program other than etcd wrote the line. `matched` means that the catalogue knows it.
+    fn is_second_hand(&self, line: &Line<'_>, record: &Record<'_>, matched: bool) -> bool {
+        if record.header.format != Format::Plain {
+            // etcd's client library writes this in the format of the server.
+            return record.message.starts_with("retrying of ");
+        }
+        // etcd's own plain lines have a source location, unless this log has bare messages.
+        let is_quoted_error = matched && !self.has_bare_messages && !line.text.contains(".go:");
+        line.meta.producer.is_other_program_about_etcd() || is_quoted_error
     }
 
     /// Whether the format or the producer of a line shows that it concerns etcd.
@@ -296,8 +300,8 @@ impl<'c> Scanner<'c> {
                 run.unmatched_error = Some(evidence.text);
             }
         } else if producer == Producer::Etcd && record.header.format == Format::Plain {
-            self.last_bare_message.0 = self.stats.lines;
-            truncate(&record.message, 1024).clone_into(&mut self.last_bare_message.1);
+            self.last_bare_line = self.stats.lines;
+            truncate(&record.message, 1024).clone_into(&mut self.last_bare_message);
         }
     }
 
@@ -360,6 +364,22 @@ impl<'c> Scanner<'c> {
         }
     }
 
+    /// Takes the previous run if it crashed and the log ends before the last start shows a result.
+    fn take_crash_before_restart(&mut self) -> Option<Run> {
+        let is_inconclusive = |index: usize| {
+            let signature = &self.catalogue.signatures()[index];
+            signature.persists || signature.is_alarm() || signature.severity < Severity::Warning
+        };
+        if self.run.has_outcome() || !self.run.active.signature_indexes().all(is_inconclusive) {
+            return None;
+        }
+        let mut crashed_run = self.previous_run.take_if(|run| run.crashed())?;
+        // Move the alarms back to the crashed run, whose older events must not end them.
+        crashed_run.resolutions.clear();
+        crashed_run.inherit_alarms(self.catalogue, &mut self.run);
+        Some(crashed_run)
+    }
+
     /// Chooses the run to diagnose, and returns its problems apart from those of earlier runs.
     pub(crate) fn finish(mut self) -> Scan {
         const RESOLVED: bool = true;
@@ -370,27 +390,10 @@ impl<'c> Scanner<'c> {
         if self.stats.starts == 1 {
             self.previous_run = self.lines_before_start.take();
         }
-        // If the log ends before the last start shows a result, diagnose the crash before it.
-        let is_inconclusive = |index: usize| {
-            let signature = &catalogue.signatures()[index];
-            signature.persists || signature.is_alarm() || signature.severity < Severity::Warning
-        };
-        let is_undecided =
-            !self.run.has_outcome() && self.run.active.signature_indexes().all(is_inconclusive);
-        let crashed_run = self
-            .previous_run
-            .take_if(|run| is_undecided && run.crashed());
-        let restarting = crashed_run.is_some();
         self.restarts.add(&self.run);
-        let mut run = match crashed_run {
-            Some(mut crashed_run) => {
-                // Move the alarms back to the crashed run, whose older events must not end them.
-                crashed_run.resolutions.clear();
-                crashed_run.inherit_alarms(catalogue, &mut self.run);
-                crashed_run
-            }
-            None => self.run,
-        };
+        let crashed_run = self.take_crash_before_restart();
+        let restarting = crashed_run.is_some();
+        let mut run = crashed_run.unwrap_or(self.run);
         let is_serving = run.summary.ready_line.is_some() && run.summary.signal.is_none();
         let restart_loop = self.restarts.current_loop(self.stats.last_time, is_serving);
         // A crash is reported with its own cause instead.

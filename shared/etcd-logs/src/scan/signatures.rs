@@ -3,8 +3,7 @@
 //! Counts the signatures (known problems) in each log line, and records the line with which a
 //! process exits. A *run* is the part of the log from one start of etcd to the next.
 //!
-//! A line's *producer* is the program that wrote it. `Client` is a Kubernetes component, `Supervisor` is
-//! systemd, and `Rancher` stands for k3s and RKE2. A signature's *texts* are the patterns of its messages.
+//! A signature's *texts* are the patterns of its messages. A *failure* is an abnormal exit of the process.
 
 use std::borrow::Cow;
 
@@ -23,7 +22,7 @@ use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
 
 /// The catalogue gives the problems that always end etcd a `rank` up to this, whatever their log level.
-const LAST_FATAL_RANK: u8 = 20;
+const LAST_EXIT_RANK: u8 = 20;
 /// The catalogue's group of signatures about member and cluster IDs.
 const IDENTITY_GROUP: char = 'E';
 /// The catalogue's group of signatures about TLS, the network and the operating system.
@@ -33,96 +32,115 @@ const MAX_PANICS: usize = 4;
 /// How long after one defragmentation the NOSPACE alarm may stay active without being a problem.
 const DISARM_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
+/// What the search for signatures shows about a line, apart from the matches to count.
+#[derive(Default)]
+struct LineFacts {
+    /// The member ID that a pattern captured.
+    peer: Option<String>,
+    has_problem_that_ends_etcd: bool,
+    /// The line reports an alarm that is being repaired, which is not counted.
+    has_expected_alarm: bool,
+}
+
 impl Scanner<'_> {
-    /// Counts the signatures in a line, and returns whether there are any.
-    pub(super) fn match_signatures(&mut self, line: &Line<'_>, record: &Record<'_>) -> bool {
+    /// Records the problems and the exit that a line reports. Returns whether the line matched a
+    /// signature, even one that was expected and therefore not counted.
+    pub(super) fn apply_signatures(&mut self, line: &Line<'_>, record: &Record<'_>) -> bool {
         let mut matches = std::mem::take(&mut self.line_matches);
-        matches.clear();
-        let mut peer = None;
-        let producer = line.meta.producer;
-        // An old API server panics like this when etcd does not answer.
-        let is_client = producer == Producer::Client
-            || self.stats.starts == 0 && record.message == "panic: context deadline exceeded";
-        // Only k3s runs the Kubernetes components in etcd's process.
-        let is_fatal = record.header.is_fatal()
-            && (!is_client || self.stats.platform == Some(Platform::Rancher));
-        let mut ends_process = is_fatal;
-        let mut is_expected = false;
-
-        // Try the patterns that the quick search for their literal text has selected.
-        for candidate in line.candidates {
-            let Candidate::Signature(signature, text_index) = *candidate else {
-                continue;
-            };
-            let entry = &self.catalogue.signatures()[signature];
-            // A client's fatal problem, or an OS error with which k3s or RKE2 exits, is not etcd's.
-            let is_not_about_etcd = match producer {
-                Producer::Client => entry.severity == Severity::Fatal,
-                Producer::RancherExit => entry.texts[text_index].kind == TextKind::Os,
-                _ => false,
-            };
-            let mut capture = |name, value: &str| {
-                if name == "peer" {
-                    peer = Some(Cow::Owned(value.to_owned()));
-                }
-            };
-            let is_match = matches_record(&entry.texts[text_index], record, &mut capture)
-                || matches_fragment(&entry.texts[text_index], record);
-            if is_not_about_etcd || !is_match {
-                continue;
-            }
-            if self.is_pending_disarm(entry, record) {
-                is_expected = true;
-                continue;
-            }
-            ends_process |= entry.severity == Severity::Fatal && entry.rank <= LAST_FATAL_RANK;
-            let wrapper = entry.texts[text_index].wrapper;
-            match matches
-                .iter_mut()
-                .find(|known| known.signature == signature)
-            {
-                Some(known) => known.wrapper &= wrapper,
-                None => matches.push(SignatureMatch {
-                    signature,
-                    text: text_index,
-                    wrapper,
-                }),
-            }
-        }
-        // Drop the generic messages (wrappers) if the line also matched a specific reason.
-        if matches.len() > 1 && matches.iter().any(|matched| !matched.wrapper) {
-            matches.retain(|matched| !matched.wrapper);
-        }
-
-        // Record the exit and count the matches, except for the errors that are expected during a shutdown.
-        if self.run.summary.signal.is_none() || is_fatal {
-            if ends_process {
-                let writer = match producer {
-                    Producer::Supervisor => ExitReporter::Supervisor,
-                    _ if producer.is_other_program_about_etcd() => ExitReporter::Host,
-                    _ => ExitReporter::Etcd,
-                };
-                self.record_failure(line.number, record, &matches, writer);
+        let facts = self.find_matches(line, record, &mut matches);
+        let announces_exit = self.announces_exit(line, record);
+        // Errors are expected during the shutdown that follows a signal.
+        let is_orderly_shutdown = self.run.summary.signal.is_some() && !announces_exit;
+        if !is_orderly_shutdown {
+            if announces_exit || facts.has_problem_that_ends_etcd {
+                self.record_failure(line.number, record, &matches, exit_reporter(line));
             } else {
                 self.run.continued_after_failure |= record.header.format.is_structured();
             }
+            let mut peer = facts.peer.map(Cow::Owned);
             if peer.is_none() && record.header.format.is_zap() {
                 peer = PEER_FIELDS.iter().find_map(|name| record.field(name));
             }
             self.count_matches(line, record, &matches, peer.as_deref());
         }
         self.line_matches = matches;
-        is_expected || !self.line_matches.is_empty()
+        facts.has_expected_alarm || !self.line_matches.is_empty()
+    }
+
+    /// Replaces the contents of `matches` with one entry for each signature to count in the line.
+    fn find_matches(
+        &self,
+        line: &Line<'_>,
+        record: &Record<'_>,
+        matches: &mut Vec<SignatureMatch>,
+    ) -> LineFacts {
+        matches.clear();
+        let mut facts = LineFacts::default();
+        // Try the patterns that the quick search for their literal text has selected.
+        for candidate in line.candidates {
+            let Candidate::Signature(index, text_index) = *candidate else {
+                continue;
+            };
+            let signature = &self.catalogue.signatures()[index];
+            let text = &signature.texts[text_index];
+            // A client's fatal problem, or an OS error with which k3s or RKE2 exits, is not etcd's.
+            let is_about_etcd = match line.meta.producer {
+                Producer::Client => signature.severity != Severity::Fatal,
+                Producer::RancherExit => text.kind != TextKind::Os,
+                _ => true,
+            };
+            let mut capture = |name, value: &str| {
+                if name == "peer" {
+                    facts.peer = Some(value.to_owned());
+                }
+            };
+            let is_match =
+                matches_record(text, record, &mut capture) || matches_fragment(text, record);
+            if !is_match || !is_about_etcd {
+                continue;
+            }
+            if self.is_expected_alarm(signature, record) {
+                facts.has_expected_alarm = true;
+                continue;
+            }
+            facts.has_problem_that_ends_etcd |=
+                signature.severity == Severity::Fatal && signature.rank <= LAST_EXIT_RANK;
+            match matches.iter_mut().find(|known| known.signature == index) {
+                Some(known) => known.is_generic &= text.is_generic,
+                None => matches.push(SignatureMatch {
+                    signature: index,
+                    text: text_index,
+                    is_generic: text.is_generic,
+                }),
+            }
+        }
+        // A generic message only introduces another error, so drop it if that error matched too.
+        if matches.len() > 1 && matches.iter().any(|matched| !matched.is_generic) {
+            matches.retain(|matched| !matched.is_generic);
+        }
+        facts
+    }
+
+    /// Whether the line's log level, `panic` or `fatal`, shows that etcd's process exits.
+    fn announces_exit(&self, line: &Line<'_>, record: &Record<'_>) -> bool {
+        // An old API server panics like this when etcd does not answer.
+        let is_from_kubernetes = line.meta.producer == Producer::Client
+            || self.stats.starts == 0 && record.message == "panic: context deadline exceeded";
+        // Only k3s, a Rancher platform, runs the Kubernetes components in etcd's process.
+        let shares_process = self.stats.platform == Some(Platform::Rancher);
+        record.header.is_fatal() && (!is_from_kubernetes || shares_process)
     }
 
     /// Whether a line reports NOSPACE shortly after a defragmentation. The alarm stays active until
     /// every member is defragmented, so such a line does not show that the repair failed.
-    fn is_pending_disarm(&self, signature: &Signature, record: &Record<'_>) -> bool {
+    fn is_expected_alarm(&self, signature: &Signature, record: &Record<'_>) -> bool {
         let is_recent =
             |(now, then): (Timestamp, Timestamp)| now.duration_since(then) < DISARM_DELAY;
         let defragmented_at = || self.run.resolution_time(ResolvingEvent::Defragmented);
-        self.run.summary.alarm_unconfirmed
-            && signature.over_when.contains(&ResolvingEvent::Defragmented)
+        self.run.summary.awaits_disarm
+            && signature
+                .resolved_by
+                .contains(&ResolvingEvent::Defragmented)
             && !record.message.contains("raising alarm")
             && self.time.zip(defragmented_at()).is_some_and(is_recent)
     }
@@ -137,22 +155,16 @@ impl Scanner<'_> {
     }
 
     /// Records a line after which the process exits. `matches` holds the signatures in that line.
-    /// Consecutive fatal lines form one failure, whose evidence is the first of them.
+    /// Consecutive lines of this kind form one failure, whose evidence is the first of them.
     pub(super) fn record_failure(
         &mut self,
         line_number: u64,
         record: &Record<'_>,
         matches: &[SignatureMatch],
-        writer: ExitReporter,
+        reporter: ExitReporter,
     ) {
         let header = record.header;
         let evidence = self.evidence(line_number, record);
-        // systemd can log an exit before etcd's last lines, so forget a failure without a reason.
-        let lacks_reason = |known: &mut Failure| {
-            known.evidence.text.is_empty()
-                || known.writer == ExitReporter::Supervisor && known.ids.is_empty()
-        };
-        self.run.summary.failure.take_if(lacks_reason);
         if header.format == Format::GoPanic {
             self.is_in_stack_trace = true;
             if self.run.panics.len() < MAX_PANICS {
@@ -162,36 +174,46 @@ impl Scanner<'_> {
                 });
             }
         }
-        // The process outlived any earlier fatal line, so this line begins a new failure.
-        if self.run.continued_after_failure {
-            self.run.continued_after_failure = false;
-            // etcd 3.5.30 logs "listener failed" after it learns that it was removed. Within a run, an
-            // unexplained failure does not replace an explained one.
-            let explained = |existing: &Failure| !existing.ids.is_empty() && matches.is_empty();
-            if !self.run.summary.failure.as_ref().is_some_and(explained) {
-                self.run.summary.failure = None;
-            }
-        }
+        self.forget_superseded_failure(matches);
         // etcd 3.4 logs a fatal error without a level, so use the line before systemd's exit line.
-        let (line_count, message) = &self.last_bare_message;
+        let message = &self.last_bare_message;
         let follows_message =
-            writer == ExitReporter::Supervisor && line_count + 1 == self.stats.lines;
+            reporter == ExitReporter::Supervisor && self.last_bare_line + 1 == self.stats.lines;
         let last_message = Some(message.into()).filter(|_| follows_message && !message.is_empty());
         let error = record.field("error").or(last_message);
         let failure = self.run.summary.failure.get_or_insert_with(|| Failure {
             evidence: evidence.clone(),
             error: error.map(|error| sanitize(&error)),
-            writer,
+            reporter,
             panicked: false,
-            fatal: false,
+            has_fatal_level: false,
             ids: Vec::new(),
         });
         failure.panicked |= header.format == Format::GoPanic;
-        failure.fatal |= header.level == Some(Level::Fatal);
+        failure.has_fatal_level |= header.level == Some(Level::Fatal);
         for matched in matches {
             let id = &self.catalogue.signatures()[matched.signature].id;
             if !failure.ids.contains(id) {
                 failure.ids.push(id.clone());
+            }
+        }
+    }
+
+    /// Forgets the recorded failure if a new line with these `matches` describes the exit better.
+    fn forget_superseded_failure(&mut self, matches: &[SignatureMatch]) {
+        // systemd can log an exit before etcd's last lines, so forget a failure without a reason.
+        let lacks_reason = |known: &mut Failure| {
+            known.evidence.text.is_empty()
+                || known.reporter == ExitReporter::Supervisor && known.ids.is_empty()
+        };
+        self.run.summary.failure.take_if(lacks_reason);
+        // The process outlived any earlier failure, so this line begins a new one.
+        if std::mem::take(&mut self.run.continued_after_failure) {
+            // etcd 3.5.30 logs "listener failed" after it learns that it was removed. Within a run, an
+            // unexplained failure does not replace an explained one.
+            let explained = |existing: &Failure| !existing.ids.is_empty() && matches.is_empty();
+            if !self.run.summary.failure.as_ref().is_some_and(explained) {
+                self.run.summary.failure = None;
             }
         }
     }
@@ -280,6 +302,15 @@ impl Scanner<'_> {
             ),
             _ => {}
         }
+    }
+}
+
+/// Returns who reports the exit in `line`: systemd (`Supervisor`), k3s or RKE2 (`Host`), or etcd.
+fn exit_reporter(line: &Line<'_>) -> ExitReporter {
+    match line.meta.producer {
+        Producer::Supervisor => ExitReporter::Supervisor,
+        program if program.is_other_program_about_etcd() => ExitReporter::Host,
+        _ => ExitReporter::Etcd,
     }
 }
 

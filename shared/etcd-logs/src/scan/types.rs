@@ -86,12 +86,12 @@ pub struct Failure {
     pub evidence: Evidence,
     /// The line's `error` field. If systemd wrote the line, this is etcd's last message.
     pub error: Option<String>,
-    /// Who wrote the fatal line.
-    pub writer: ExitReporter,
+    #[serde(rename = "writer")]
+    pub reporter: ExitReporter,
     /// Whether the line is a Go crash or was followed by one.
     pub panicked: bool,
-    /// Whether the line has the level `fatal`.
-    pub fatal: bool,
+    #[serde(rename = "fatal")]
+    pub has_fatal_level: bool,
     /// The signatures in the lines that report this exit.
     pub ids: Vec<String>,
 }
@@ -118,7 +118,8 @@ pub struct RunSummary {
     /// Whether a line shows a working member, such as a compaction or an elected leader.
     pub works: bool,
     /// Space was freed after a NOSPACE alarm, but this release does not log whether it was disarmed.
-    pub alarm_unconfirmed: bool,
+    #[serde(rename = "alarm_unconfirmed")]
+    pub awaits_disarm: bool,
     /// Set if the process exited abnormally.
     pub failure: Option<Failure>,
 }
@@ -228,6 +229,6 @@ pub(super) struct SignatureMatch {
     pub(super) signature: usize,
     /// The index of the matching pattern in the signature.
     pub(super) text: usize,
-    /// Whether the matched message only wraps another error.
-    pub(super) wrapper: bool,
+    /// Whether the matched message only introduces another error.
+    pub(super) is_generic: bool,
 }

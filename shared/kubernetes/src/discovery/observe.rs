@@ -2,7 +2,7 @@
 
 //! Lists the nodes and pods through the API, and finds etcd among them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use diagnosis::model::{EtcdDeploymentSummary, KubernetesObservation};
 use futures_util::future::join_all;
@@ -64,10 +64,8 @@ pub async fn observe(
         if let Some(provider) = managed_by(&objects).filter(|_| target.in_fleet) {
             return Err(KubeError::Managed { provider });
         }
-        let (extra_pods, failure_notes) = application_pods(target).await;
-        if extra_pods.is_empty() {
-            notes.extend(failure_notes);
-        } else {
+        let extra_pods = application_pods(target, &mut notes).await;
+        if !extra_pods.is_empty() {
             objects.pods.extend(extra_pods);
             if let Some(fallback) = discovery {
                 notes.extend(fallback.deployment.notes);
@@ -187,31 +185,25 @@ async fn control_plane_pods(
     }
 }
 
-/// Lists the etcd pods of operators and charts in all namespaces, with a note if a request failed.
-async fn application_pods(target: &KubeTarget) -> (Vec<Pod>, Vec<String>) {
+/// Lists the etcd pods of operators and charts in all namespaces. If it finds none, it notes the first error.
+async fn application_pods(target: &KubeTarget, notes: &mut Vec<String>) -> Vec<Pod> {
     let requests = APPLICATION_SELECTORS.iter().map(|labels| async move {
         let pods: Api<Pod> = Api::all(target.client.clone());
         pods.list(&ListParams::default().labels(labels)).await
     });
-    let mut all_pods: Vec<Pod> = Vec::new();
-    let mut notes = Vec::new();
+    let (mut all_pods, mut first_error) = (Vec::new(), None);
     for answer in join_all(requests).await {
         match answer {
-            Ok(list) => {
-                for pod in list.items {
-                    // A pod can match several selectors.
-                    let uid = &pod.metadata.uid;
-                    if !all_pods.iter().any(|known| known.metadata.uid == *uid) {
-                        all_pods.push(pod);
-                    }
-                }
-            }
-            Err(error) if notes.is_empty() => {
-                let error = target.request_error("etcd pods of any namespace", &error);
-                notes.push(error.to_string());
-            }
-            Err(_) => {}
+            Ok(list) => all_pods.extend(list.items),
+            Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    (all_pods, notes)
+    if let Some(error) = first_error.filter(|_| all_pods.is_empty()) {
+        let error = target.request_error("etcd pods of any namespace", &error);
+        notes.push(error.to_string());
+    }
+    // A pod can match several selectors.
+    let mut seen = BTreeSet::new();
+    all_pods.retain(|pod: &Pod| seen.insert(pod.metadata.uid.clone()));
+    all_pods
 }

@@ -10,6 +10,8 @@ use memchr::memmem;
 use super::row::{Row, alarm_kind, parse_alarms};
 use super::{json, text};
 
+const NO_MEMBER: MemberId = MemberId(0);
+
 /// Whether `text` may contain etcdctl's output. This quick test rules out almost every log.
 pub(crate) fn may_be_etcdctl_output(text: &[u8]) -> bool {
     const MARKERS: &[&str] = &[
@@ -53,7 +55,7 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
             rows.extend(json_rows);
             (length, has_json) = (bytes, true);
         } else if line.starts_with('{') && line.contains("retrying of unary invoker failed") {
-            // etcdctl's own log line has the real reason for a failed request, which `add_row` looks up.
+            // etcdctl's own log line has the real reason for a failed request, which is looked up below.
             retries.push(line);
         } else if text::parse_line(line, &mut rows).is_none() && !is_prompt_or_summary(line) {
             other_text.push_str(raw.trim_end_matches('\n'));
@@ -104,17 +106,17 @@ fn answer_for(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
     &mut output.answers[position]
 }
 
+/// Returns why a request to `endpoint` failed. etcdctl reports most failures as a timeout, and logs the
+/// real reason in `retries`, where the target ends with `/HOST:PORT"` and the reason follows `transport: `.
+fn real_reason(endpoint: &str, error: String, retries: &[&str]) -> String {
+    let target = format!("/{}\"", endpoint.rsplit('/').next().unwrap_or(endpoint));
+    let mut lines = retries.iter().filter(|line| line.contains(&target));
+    let reason = lines.find_map(|line| line.split_once("transport: ")?.1.split(['\\', '"']).next());
+    reason.map_or(error, sanitize)
+}
+
 /// Adds a result to `output`. It replaces an earlier one for the same member or endpoint.
 fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
-    // etcdctl reports most failures as a timeout, and logs the real reason separately. `retries` are those
-    // log lines, in which the target ends with `/HOST:PORT"` and the reason follows `transport: `.
-    let explain = |endpoint: &str, error: String| {
-        let target = format!("/{}\"", endpoint.rsplit('/').next().unwrap_or(endpoint));
-        let endpoint_retries = retries.iter().filter(|line| line.contains(&target));
-        let mut reasons = endpoint_retries
-            .filter_map(|line| line.split_once("transport: ")?.1.split(['\\', '"']).next());
-        reasons.next().map_or(error, sanitize)
-    };
     match row {
         Row::Member(member) => {
             output.members.retain(|existing| existing.id != member.id);
@@ -122,26 +124,26 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
         }
         Row::Alarm(alarm) => output.alarms.push(alarm),
         Row::Status(endpoint, status) => {
-            let mut status = status.map_err(|error| explain(&endpoint, error));
+            let mut status = status.map_err(|error| real_reason(&endpoint, error, retries));
             if let Ok(status) = &mut status {
                 let errors = status.errors.join(" ");
                 output.alarms.extend(parse_alarms(&errors));
-                // In a table, only this error shows that a follower has no leader. The ID 0 means none.
+                // In a table, only this error shows that a follower has no leader.
                 if errors.contains("no leader") {
-                    status.leader = MemberId(0);
+                    status.leader = NO_MEMBER;
                 }
             }
             answer_for(output, endpoint).status = Some(status);
         }
         Row::Health(endpoint, health) => {
-            let mut health = health.map_err(|error| explain(&endpoint, error));
+            let mut health = health.map_err(|error| real_reason(&endpoint, error, retries));
             // etcdctl looks for alarms only after its read has succeeded, so the endpoint counts as healthy.
-            // etcdctl does not name the alarm's member. The ID 0 means unknown.
+            // etcdctl does not name the alarm's member.
             if let Err(error) = &health
                 && let Some(kinds) = error.strip_prefix("Active Alarm(s):")
             {
                 let alarms = kinds.split_whitespace().map(|kind| Alarm {
-                    member_id: MemberId(0),
+                    member_id: NO_MEMBER,
                     kind: alarm_kind(kind),
                 });
                 output.alarms.extend(alarms);
@@ -159,9 +161,9 @@ pub(crate) fn merge(output: &mut EtcdctlOutput, file: EtcdctlOutput) -> Result<(
     }
     let alarms = &mut output.alarms;
     alarms.extend(file.alarms);
-    // An alarm without a member (ID 0) sorts last, and is dropped if there is another of its kind.
+    // An alarm without a member sorts last, and is dropped if there is another of its kind.
     alarms.sort_unstable_by_key(|alarm| (alarm.kind, std::cmp::Reverse(alarm.member_id)));
-    alarms.dedup_by(|next, kept| next == kept || (next.kind == kept.kind && next.member_id.0 == 0));
+    alarms.dedup_by(|it, kept| it == kept || (it.kind == kept.kind && it.member_id == NO_MEMBER));
     for new in file.answers {
         let existing = answer_for(output, new.endpoint);
         existing.status = new.status.or(existing.status.take());

@@ -21,6 +21,13 @@ use super::{helper, reach};
 use crate::access::Settings;
 use crate::access::nodes::client_certificate;
 
+const GENERAL_ADVICE: &str = "no client certificate for etcd was given or found. Use --ssh USER@{address}, \
+    pass --cacert, --cert and --key, or run this command on a control-plane node with `--via local`. \
+    If Docker runs etcd, --docker-host ssh://root@{address} also works";
+/// k3s embeds etcd, so the general advice does not apply to it.
+const K3S_ADVICE: &str = "k3s keeps etcd and its certificates on its servers: run `sudo kubectl-etcd_health` \
+    on one, or read them through the API with `--via api-helper --helper-image IMAGE`";
+
 /// How to reach the members that were found through the Kubernetes API.
 pub struct ApiAccess {
     pub via: Via,
@@ -37,8 +44,17 @@ pub struct ApiAccess {
 impl ApiAccess {
     /// Uses direct connections with these certificates.
     pub fn direct(tls: TlsMaterial, settings: &Settings) -> Self {
-        let has_certificate = tls.cert.is_some();
-        note_missing_certificate(Self::new(tls), settings, has_certificate)
+        Self::new(tls).advise_if_no_certificate(settings, GENERAL_ADVICE)
+    }
+
+    /// Adds a note if there is no client certificate. With neither a CA nor a password, it also skips
+    /// TLS verification: no secret is sent, and the server's error says more than "unknown CA".
+    fn advise_if_no_certificate(mut self, settings: &Settings, advice: &str) -> Self {
+        if self.tls.cert.is_none() {
+            self.tls.insecure |= self.tls.ca.is_none() && settings.login.is_none();
+            self.notes.push(advice.to_owned());
+        }
+        self
     }
 
     fn new(tls: TlsMaterial) -> Self {
@@ -81,13 +97,11 @@ pub async fn open(
     if settings.via == Some(Via::ApiExec) {
         return with_etcdctl(settings, etcdctl, access);
     }
-    // Obtain a client certificate.
     let is_plain_http =
         etcd.endpoints.iter().all(|endpoint| !endpoint.tls) && !etcd.endpoints.is_empty();
-    // Plain HTTP needs no certificate, so it counts as having one.
-    let mut has_certificate = access.tls.cert.is_some() || is_plain_http;
+    let mut needs_certificate = access.tls.cert.is_none() && !is_plain_http;
     let mut read_error = None;
-    if !has_certificate && etcd.placement != Placement::External {
+    if needs_certificate && etcd.placement != Placement::External {
         // Start etcdctl now, so that its answers are ready if no certificate can be read. Skip it
         // with an etcd password, which it cannot be given, and in a repair, which has a helper pod.
         if settings.via.is_none() && settings.login.is_none() && !settings.is_repair {
@@ -103,59 +117,56 @@ pub async fn open(
                     "client certificate read from pod {}/{} into memory",
                     pod.namespace, pod.name
                 ));
-                has_certificate = true;
+                needs_certificate = false;
             }
             Err(why) => read_error = Some(why),
         }
     }
-    // Use the method in `--via`, or else the first that can work.
-    match settings.via {
-        Some(Via::Api) => return Ok(note_missing_certificate(access, settings, has_certificate)),
-        Some(Via::ApiPortforward) if !has_certificate => {
-            return Err(ShownError::unknown(
-                "no client certificate for etcd was given, and none could be read from its pods",
-            )
-            .caused_by(read_error.unwrap_or_default())
-            .with_hint("pass `--cacert`, `--cert` and `--key`, or use `--via api-exec`"));
-        }
-        Some(Via::ApiPortforward) => return Ok(with_port_forward(access, target, discovery)),
-        _ => {}
+    if needs_certificate {
+        return without_certificate(settings, etcd, etcdctl, access, read_error);
     }
-    if has_certificate {
-        if etcd.pods.is_empty()
-            || reach::is_reachable(&etcd.endpoints, &access.tls, settings.dial_timeout).await?
-        {
-            return Ok(access);
-        }
-        return Ok(with_port_forward(access, target, discovery));
-    }
-    // There is no certificate, so only the etcdctl in the pods can still query the members.
-    access.notes.extend(read_error);
-    if etcd.pods.iter().any(EtcdPod::is_running) && settings.login.is_none() {
-        return with_etcdctl(settings, etcdctl, access);
-    }
-    let mut access = note_missing_certificate(access, settings, has_certificate);
-    if etcd.distribution == Some(Distribution::K3s) {
-        // k3s embeds etcd, so replace the general advice that `note_missing_certificate` just added.
-        access.notes.pop();
-        access.notes.push(
-            "k3s keeps etcd and its certificates on its servers: run `sudo kubectl-etcd_health` on one, or \
-             read them through the API with `--via api-helper --helper-image IMAGE`"
-                .to_owned(),
-        );
+    let connects_directly = match settings.via {
+        Some(Via::Api) => true,
+        Some(Via::ApiPortforward) => false,
+        _ if etcd.pods.is_empty() => true,
+        _ => reach::is_reachable(&etcd.endpoints, &access.tls, settings.dial_timeout).await?,
+    };
+    if !connects_directly {
+        access.via = Via::ApiPortforward;
+        let streams = PodStreams::new(target, discovery, /* helper */ None);
+        access.streams = Some(Arc::new(streams));
     }
     Ok(access)
 }
 
-fn with_port_forward(
+/// Falls back to the etcdctl in the pods, which alone can query the members without a certificate.
+/// If that is impossible or `--via` rules it out, it explains how to supply a certificate.
+fn without_certificate(
+    settings: &Settings,
+    etcd: &EtcdDeployment,
+    etcdctl: PodEtcdctl,
     mut access: ApiAccess,
-    target: &Arc<KubeTarget>,
-    discovery: &ApiDiscovery,
-) -> ApiAccess {
-    access.via = Via::ApiPortforward;
-    let streams = PodStreams::new(target, discovery, /* helper */ None);
-    access.streams = Some(Arc::new(streams));
-    access
+    read_error: Option<String>,
+) -> Result<ApiAccess, ShownError> {
+    if settings.via == Some(Via::Api) {
+        return Ok(access.advise_if_no_certificate(settings, GENERAL_ADVICE));
+    }
+    if settings.via == Some(Via::ApiPortforward) {
+        return Err(ShownError::unknown(
+            "no client certificate for etcd was given, and none could be read from its pods",
+        )
+        .caused_by(read_error.unwrap_or_default())
+        .with_hint("pass `--cacert`, `--cert` and `--key`, or use `--via api-exec`"));
+    }
+    access.notes.extend(read_error);
+    if etcd.pods.iter().any(EtcdPod::is_running) && settings.login.is_none() {
+        return with_etcdctl(settings, etcdctl, access);
+    }
+    let advice = match etcd.distribution {
+        Some(Distribution::K3s) => K3S_ADVICE,
+        _ => GENERAL_ADVICE,
+    };
+    Ok(access.advise_if_no_certificate(settings, advice))
 }
 
 /// Starts a helper pod, which supplies its node's certificates and reaches members without a pod.
@@ -166,7 +177,6 @@ async fn with_helper_pod(
     given_tls: TlsMaterial,
 ) -> Result<ApiAccess, ShownError> {
     let helper = helper::open(settings, target, discovery, &given_tls).await?;
-    let has_certificate = helper.tls.cert.is_some();
     let streams = PodStreams::new(target, discovery, Some(helper.pod));
     let note = format!("using a temporary helper pod on node {}", helper.node);
     let access = ApiAccess {
@@ -177,7 +187,7 @@ async fn with_helper_pod(
         manifest_folders: helper.manifests.into_iter().collect(),
         notes: vec![note],
     };
-    Ok(note_missing_certificate(access, settings, has_certificate))
+    Ok(access.advise_if_no_certificate(settings, GENERAL_ADVICE))
 }
 
 fn with_etcdctl(
@@ -195,25 +205,6 @@ fn with_etcdctl(
     access.via = Via::ApiExec;
     access.etcdctl = Some(etcdctl);
     Ok(access)
-}
-
-/// Adds a note if there is no client certificate. With neither a CA nor a password, it also skips
-/// TLS verification: no secret is sent, and the server's error says more than "unknown CA".
-fn note_missing_certificate(
-    mut access: ApiAccess,
-    settings: &Settings,
-    has_certificate: bool,
-) -> ApiAccess {
-    if !has_certificate {
-        access.tls.insecure |= access.tls.ca.is_none() && settings.login.is_none();
-        access.notes.push(
-            "no client certificate for etcd was given or found. Use --ssh USER@{address}, pass --cacert, --cert \
-             and --key, or run this command on a control-plane node with `--via local`. If Docker runs \
-             etcd, --docker-host ssh://root@{address} also works"
-                .to_owned(),
-        );
-    }
-    access
 }
 
 /// Reads a client certificate from the pods, or returns the reason why none provides one. The first

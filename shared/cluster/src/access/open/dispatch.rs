@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base::error::ShownError;
 use diagnosis::model::Via;
 use futures_util::future::LocalBoxFuture;
-use kubernetes::{KubeLogin, current_context};
+use kubernetes::{KubeError, KubeLogin, current_context};
 
 use super::Access;
 use super::choose::{MethodInputs, choose};
@@ -65,17 +65,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         has_local_etcd: local.is_some() && local_tls_error.is_none(),
         ..inputs
     });
-    // A broken kubeconfig is reported only if no method applies, or if the chosen one needs it.
-    let via = match (via, kubeconfig_error) {
-        (Err(no_method), Some(error)) => {
-            let error = ShownError::from(error);
-            let combined = no_method.caused_by(error.message());
-            let hints = error.hints().iter();
-            return Err(hints.fold(combined, |combined, hint| combined.with_hint(hint)));
-        }
-        (Ok(via), Some(error)) if needs_kubernetes(&settings, via) => return Err(error.into()),
-        (via, _) => via?,
-    };
+    let via = check_kubeconfig(via, kubeconfig_error, &settings)?;
     let is_automatic = settings.via.is_none() && !settings.has_kube_flags;
     let fallback_reason = local_tls_error.filter(|_| via == Via::Api && is_automatic);
     let fallback_note = fallback_reason.map(|error| {
@@ -104,6 +94,22 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         Via::Local => opener.open_local(local).await,
         Via::Ssh => opener.open_ssh().await,
         _ => opener.open_api(local).await,
+    }
+}
+
+/// Returns the choice. It reports a broken kubeconfig only if no method applies or the chosen one needs it.
+fn check_kubeconfig(
+    choice: Result<Via, ShownError>,
+    kubeconfig_error: Option<KubeError>,
+    settings: &Settings,
+) -> Result<Via, ShownError> {
+    match (choice, kubeconfig_error.map(ShownError::from)) {
+        (Err(no_method), Some(error)) => {
+            let combined = no_method.caused_by(error.message());
+            Err(error.hints().iter().fold(combined, ShownError::with_hint))
+        }
+        (Ok(via), Some(error)) if needs_kubernetes(settings, via) => Err(error),
+        (choice, _) => choice,
     }
 }
 

@@ -153,14 +153,7 @@ async fn find_processes(
         }
     }
     // Prefer the endpoints that the processes use to those in the installation's files.
-    let configs: Vec<_> = processes.iter().map(|process| &process.config).collect();
-    let is_target = in_target_cluster(&configs, &options.ports);
-    let mut endpoints = Vec::new();
-    for (config, is_target) in configs.into_iter().zip(is_target) {
-        if is_target {
-            endpoints.extend(endpoints_from_config(config));
-        }
-    }
+    let mut endpoints = target_endpoints(&processes, &options.ports);
     if endpoints.is_empty() {
         endpoints = configured;
     }
@@ -171,4 +164,17 @@ async fn find_processes(
         engine_failure,
         manifest_folder,
     }
+}
+
+/// Returns the endpoints of the processes in the target cluster, which `ports` helps to identify.
+fn target_endpoints(processes: &[ProcessObservation], ports: &[u16]) -> Vec<Endpoint> {
+    let configs: Vec<_> = processes.iter().map(|process| &process.config).collect();
+    let is_target = in_target_cluster(&configs, ports);
+    let mut endpoints = Vec::new();
+    for (config, is_target) in configs.into_iter().zip(is_target) {
+        if is_target {
+            endpoints.extend(endpoints_from_config(config));
+        }
+    }
+    endpoints
 }
