@@ -36,6 +36,24 @@ pub(crate) enum AuthState {
     Lost,
 }
 
+/// Versions of authentication data sort by age, because every change but `auth enable` raises the revision.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct AuthVersion {
+    revision: u64,
+    is_enabled: bool,
+}
+
+fn auth_version(buckets: &SmallBuckets) -> AuthVersion {
+    AuthVersion {
+        revision: buckets.auth_revision().max(REVISION_WITHOUT_USERS),
+        is_enabled: buckets.is_auth_enabled(),
+    }
+}
+
+fn is_same_version(a: &AuthCopy<'_>, b: &AuthCopy<'_>) -> bool {
+    auth_version(&a.buckets) == auth_version(&b.buckets)
+}
+
 /// The authentication data under one version of a database's list of buckets.
 struct AuthCopy<'a> {
     list: &'a BucketList,
@@ -83,14 +101,10 @@ fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     if is_repeated || rivals.all(|copy| copy.agrees_with(first)) {
         return Some(first.buckets.clone());
     }
-    let count_agreeing = |copy: &&&AuthCopy<'_>| {
-        let agreeing = copies.iter().filter(|other| other.agrees_with(copy));
-        agreeing.count()
-    };
-    let winner = trusted.rev().max_by_key(count_agreeing);
-    let winner = winner
-        .filter(|winner| trust == Trust::PreviousMeta && 2 * count_agreeing(winner) > copies.len());
-    winner.map(|winner| winner.buckets.clone())
+    let votes = |copy| copies.iter().filter(|it| it.agrees_with(copy)).count();
+    let winner = trusted.rev().max_by_key(|copy| votes(copy))?;
+    let has_majority = 2 * votes(winner) > copies.len();
+    (has_majority && trust == Trust::PreviousMeta).then(|| winner.buckets.clone())
 }
 
 /// Returns the entries around position `applied` that leave the authentication data unchanged.
@@ -107,7 +121,7 @@ struct Candidate<'a> {
     /// The number of log entries that the base contains with this copy.
     applied: usize,
     /// The positions in the log between which the cluster had this data, if they are certain.
-    exact_range: Option<Range<usize>>,
+    dated_range: Option<Range<usize>>,
 }
 
 /// Accepts `copy` if it is credible, and the log does not change the data between it and the base. `applied`
@@ -123,12 +137,10 @@ fn check_against_log<'a>(
     let unchanged = unchanged_auth_range(&log.entries, entries_in_copy);
     let applied = entries_in_copy.clamp(*applied.start(), *applied.end());
     // An anchored write took effect, so its header shows the authentication revision of that time.
-    let write = anchors
-        .iter()
-        .rfind(|anchor| unchanged.contains(&anchor.entry));
+    let write = anchors.iter().rfind(|a| unchanged.contains(&a.entry));
     // etcd 3.4 can commit an authentication change without its index. So the index dates the copy
     // only if no change follows, or if a write comes before the next change.
-    let is_exact = consistent_index <= log.last_index()
+    let is_dated = consistent_index <= log.last_index()
         && (unchanged.end == log.entries.len()
             || write.is_some_and(|write| write.entry >= entries_in_copy));
     let (is_enabled, revision) = (copy.buckets.is_auth_enabled(), copy.buckets.auth_revision());
@@ -140,14 +152,14 @@ fn check_against_log<'a>(
     // The weaker the trust in a copy, the more support it needs from the log.
     let is_credible = match trust {
         Trust::Unlinked => is_confirmed == Some(true),
-        Trust::HasVerifiedTree => is_confirmed != Some(false) || !is_exact,
+        Trust::HasVerifiedTree => is_confirmed != Some(false) || !is_dated,
         Trust::PreviousMeta | Trust::CurrentMeta => true,
     };
     let holds_at_base = (unchanged.start..=unchanged.end).contains(&applied);
     (is_credible && holds_at_base).then_some(Candidate {
         copy,
         applied,
-        exact_range: is_exact.then_some(unchanged),
+        dated_range: is_dated.then_some(unchanged),
     })
 }
 
@@ -171,8 +183,8 @@ pub(crate) fn buckets_at(
     });
     // Compare the best copy with those of the same period or, if it cannot be dated, of the same version.
     let best = ranked.first()?;
-    let must_agree = ranked.iter().filter(|other| match best.exact_range {
-        Some(_) => other.exact_range == best.exact_range,
+    let must_agree = ranked.iter().filter(|other| match best.dated_range {
+        Some(_) => other.dated_range == best.dated_range,
         None => is_same_version(&best.copy, &other.copy),
     });
     // The last part of a damaged log can begin after every other copy, which must still agree.
@@ -181,17 +193,6 @@ pub(crate) fn buckets_at(
         .filter(|other| other.list.trust > Trust::Unlinked && is_same_version(&best.copy, other));
     let copies: Vec<_> = must_agree.map(|other| &other.copy).chain(earlier).collect();
     Some((best.applied, agreed_buckets(&copies)?))
-}
-
-/// Returns the *version* of authentication data: its revision and whether it is enabled. Versions sort by
-/// age, because every change but `auth enable` raises the revision.
-fn auth_version(buckets: &SmallBuckets) -> (u64, bool) {
-    let revision = buckets.auth_revision().max(REVISION_WITHOUT_USERS);
-    (revision, buckets.is_auth_enabled())
-}
-
-fn is_same_version(a: &AuthCopy<'_>, b: &AuthCopy<'_>) -> bool {
-    auth_version(&a.buckets) == auth_version(&b.buckets)
 }
 
 /// The newest small buckets of `database` with their index, for a base that no log continues.
@@ -240,10 +241,10 @@ pub(crate) struct AuthRequirements {
     enabled_revision: Option<u64>,
     /// The revision with which the last request of a user was sent.
     sent_revision: u64,
-    /// The highest [`auth_version`] with which a database ends, and that database.
-    newest: Option<((u64, bool), PathBuf)>,
+    /// The highest version with which a database ends, and that database.
+    newest: Option<(AuthVersion, PathBuf)>,
     /// Whether the user passed `--auth-was-off`.
-    was_off: bool,
+    user_says_off: bool,
 }
 
 impl AuthRequirements {
@@ -251,7 +252,7 @@ impl AuthRequirements {
     /// have been off at the raft index `off_at`. `was_off` is the user's `--auth-was-off`.
     pub fn from_inputs(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
         let newer_copy = last_committed_buckets(inputs)
-            .filter(|copy| matches!(state, AuthState::AtIndex(known) if copy.0 > known));
+            .filter(|(index, _)| matches!(state, AuthState::AtIndex(known) if *index > known));
         if let Some((index, _)) = newer_copy {
             state = AuthState::AtIndex(index);
         }
@@ -276,23 +277,15 @@ impl AuthRequirements {
             Request::Auth { enables, .. } => enables.filter(|enables| !enables || is_lost),
             _ => None,
         });
-        let lists = inputs
-            .authoritative_databases()
-            .flat_map(|db| db.bucket_lists.iter().map(move |list| (db, list)));
-        let lists = lists
-            .filter(|(_, list)| list.trust > Trust::Unlinked && list.consistent_index >= off_at);
-        let enabled = lists
-            .map(|(db, list)| list.small_buckets(&db.bolt))
-            .filter(SmallBuckets::is_auth_enabled);
         Self {
             newest: newest_version(inputs),
             newer_buckets: newer_copy.map(|(_, buckets)| buckets),
             is_lost,
             is_uncertain,
             is_enabled_in_log: logged_setting == Some(true),
-            enabled_revision: enabled.map(|buckets| buckets.auth_revision()).max(),
+            enabled_revision: highest_enabled_revision(inputs, off_at),
             sent_revision: sent_revisions.find(|revision| *revision > 0).unwrap_or(0),
-            was_off,
+            user_says_off: was_off,
         }
     }
 
@@ -300,35 +293,43 @@ impl AuthRequirements {
     /// off without proof. `result` is `None` if the replay has yet to change the data.
     pub fn check(&self, result: Option<&SmallBuckets>) -> Result<(), SalvageError> {
         let result = self.newer_buckets.as_ref().or(result);
-        let (is_enabled, revision) =
-            result.map_or((false, 0), |r| (r.is_auth_enabled(), r.auth_revision()));
+        if result.is_none() && !self.is_lost {
+            // The pending replay is checked when it ends.
+            return Ok(());
+        }
         // Refuse to discard newer data, unless both that data and the user say that authentication was off.
-        if let Some((version @ (_, is_enabled_in_newest), path)) = &self.newest
-            && result.is_some_and(|result| auth_version(result) < *version)
+        if let Some((newest, path)) = &self.newest
+            && result.is_some_and(|result| auth_version(result) < *newest)
             && !self.is_lost
-            && (*is_enabled_in_newest || !self.was_off)
+            && (newest.is_enabled || !self.user_says_off)
         {
             return Err(SalvageError::NewerAuthData { path: path.clone() });
         }
+        let is_enabled = result.is_some_and(SmallBuckets::is_auth_enabled);
+        let revision = result.map_or(0, SmallBuckets::auth_revision);
         // Disabling raises the revision, so data that is on at the same revision is newer.
         let was_on = self.is_enabled_in_log || self.enabled_revision >= Some(revision);
-        let is_outdated = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
-        // A result with authentication on needs current data. One with it off needs current data or
-        // `--auth-was-off`, and no file may show that it was on. A pending replay is checked when it ends.
-        let is_known = match is_enabled {
-            _ if result.is_none() && !self.is_lost => true,
-            true => !self.is_lost && !is_outdated,
-            false => {
-                !was_on && (self.was_off || !(self.is_lost || self.is_uncertain || is_outdated))
-            }
-        };
-        match is_known {
-            true => Ok(()),
-            false => Err(SalvageError::AuthUnreadable {
-                was_on: was_on || is_enabled,
-            }),
+        let has_newer_request = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
+        let is_current = !self.is_lost && !has_newer_request;
+        let may_be_off = !was_on && (self.user_says_off || (is_current && !self.is_uncertain));
+        match is_enabled {
+            true if !is_current => Err(SalvageError::AuthUnreadable { was_on: true }),
+            false if !may_be_off => Err(SalvageError::AuthUnreadable { was_on }),
+            _ => Ok(()),
         }
     }
+}
+
+/// The highest revision at which a database has authentication on, from the raft index `since` onwards.
+fn highest_enabled_revision(inputs: &Inputs, since: u64) -> Option<u64> {
+    let copies = inputs.authoritative_databases().flat_map(|db| {
+        db.bucket_lists
+            .iter()
+            .filter(|list| list.trust > Trust::Unlinked && list.consistent_index >= since)
+            .map(|list| list.small_buckets(&db.bolt))
+    });
+    let enabled = copies.filter(SmallBuckets::is_auth_enabled);
+    enabled.map(|buckets| buckets.auth_revision()).max()
 }
 
 /// The small buckets with the highest index among the databases with an intact meta page, and that index.
@@ -353,8 +354,8 @@ fn last_readable_index(logs: &[Log], mut index: u64) -> u64 {
     index
 }
 
-/// Returns the highest [`auth_version`] with which a database ends, and that database's path.
-fn newest_version(inputs: &Inputs) -> Option<((u64, bool), PathBuf)> {
+/// Returns the highest version with which a database ends, and that database's path.
+fn newest_version(inputs: &Inputs) -> Option<(AuthVersion, PathBuf)> {
     // Skip a backup with older keys: a restore since then may have undone its authentication changes.
     let recent = inputs.databases.iter().filter(|db| {
         db.has_comparable_indexes || db.verified.highest_revision >= inputs.confirmed_revision()
@@ -370,8 +371,7 @@ fn newest_version(inputs: &Inputs) -> Option<((u64, bool), PathBuf)> {
 
 /// The index of the last write that took effect without a user, or 0.
 pub(crate) fn last_anonymous_write(log: &Log, anchors: &[Anchor]) -> u64 {
-    let last = anchors
-        .iter()
-        .rfind(|a| log.entries[a.entry].auth_revision <= REVISION_WITHOUT_USERS);
+    let is_anonymous = |a: &&Anchor| log.entries[a.entry].auth_revision <= REVISION_WITHOUT_USERS;
+    let last = anchors.iter().rfind(is_anonymous);
     last.map_or(0, |anchor| log.index_before_first + anchor.entry as u64 + 1)
 }

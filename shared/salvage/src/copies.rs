@@ -64,7 +64,7 @@ pub(crate) struct FoundRecord<'a> {
     /// Whether the record's content is taken to be wrong.
     pub is_torn: bool,
     /// Whether a verified tree links a damaged copy, and only an unconfirmed copy has this value.
-    pub is_substitute: bool,
+    pub replaces_damaged_copy: bool,
     pub dispute: Dispute,
     /// The best intact copy with another value, if this one is torn or disputed.
     pub alternative: Option<&'a Record>,
@@ -292,7 +292,7 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
             false => best_sourced.source,
         },
         is_torn: !best.is_intact,
-        is_substitute: best_sourced.is_linked() && !best.is_linked() && !best.is_logged,
+        replaces_damaged_copy: best_sourced.is_linked() && !best.is_linked() && !best.is_logged,
         dispute,
         alternative: alternative.map(|variant| variant.record),
         skip_evidence: SkipEvidence::No,

@@ -65,7 +65,8 @@ struct KeyWrite<'a> {
 /// `anchors` pair entries with the revisions they wrote, and `end` stands for the following entry.
 pub(crate) fn guess_key_states(
     entries: &[Entry],
-    (anchors, end): (&[Anchor], Anchor),
+    anchors: &[Anchor],
+    end: Anchor,
     newest: &[Option<FoundRecord<'_>>],
     keys: &KeyInterner,
 ) -> HashMap<KeyId, Guess> {

@@ -270,7 +270,7 @@ impl<'a> History<'a> {
         let later = self.records[start..].iter();
         for found in later.filter(|found| found.is_confirmed()) {
             let is_usable =
-                !found.is_torn && !found.is_substitute && found.dispute < Dispute::Value;
+                !found.is_torn && !found.replaces_damaged_copy && found.dispute < Dispute::Value;
             if !is_usable || is_before(expected, found.record.revision) {
                 break;
             }

@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use crate::base_keys::{BaseKeyInputs, BaseRecord};
 use crate::keys::LeaseId;
 use crate::request::{Action, Request};
-use crate::settle::{BaseKeyInputs, BaseRecord};
 
 /// The time to live of a lease whose record is lost. Kubernetes keeps events for this long.
 const DEFAULT_TTL_SECONDS: i64 = 3600;
@@ -53,7 +53,7 @@ pub(crate) fn base_leases(
             }
             // The replay grants it, so the base does not need it.
             Request::Grant { lease, .. } => drop(not_needed.insert(lease)),
-            _ if position < inputs.applied || !inputs.is_replayed => {}
+            _ if position < inputs.applied || !inputs.can_replay => {}
             _ => {
                 for write in entry.request.writes() {
                     if let Action::Put(Some(content)) = write.action

@@ -19,6 +19,7 @@
 
 mod anchors;
 mod auth;
+mod base_keys;
 mod bolt;
 mod buckets;
 mod copies;
@@ -46,7 +47,6 @@ mod review;
 mod roots;
 mod salvage;
 mod scan;
-mod settle;
 mod snapshot;
 mod stage;
 mod summary;

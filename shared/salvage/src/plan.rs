@@ -14,6 +14,7 @@ use etcd_files::format::Revision;
 
 use crate::anchors::Anchor;
 use crate::auth::{self, AuthState};
+use crate::base_keys::{BaseKeyInputs, BaseKeys, select_base_keys};
 use crate::buckets::{BucketList, SmallBuckets, Trust};
 use crate::copies::{Dispute, RecordEvidence};
 use crate::database::Database;
@@ -27,13 +28,14 @@ use crate::pages::Record;
 use crate::request::Request;
 use crate::review::ReviewReason;
 use crate::salvage::Replay;
-use crate::settle::{BaseKeyInputs, BaseKeys, select_base_keys};
 
 /// Records beyond the end of a log cannot be verified, and are dropped. A log that would cost more
 /// revisions than this is not used.
 const MAX_DROPPED_REVISIONS: i64 = 1000;
 /// The most bases that are tried in one log. Each has a different version of the authentication data.
 const MAX_BASES: usize = 32;
+/// The position of the most advanced log in [`Inputs::logs`].
+const BEST_LOG: usize = 0;
 
 #[derive(Default)]
 pub(crate) struct Plan {
@@ -66,22 +68,6 @@ pub(crate) struct Planner<'a> {
     pub replay: Replay,
 }
 
-fn count_writes(entries: &[Entry]) -> i64 {
-    let writes = entries.iter().filter(|entry| entry.request.changes_keys());
-    writes.count() as i64
-}
-
-/// Whether the pages hold a confirmed put after `anchor` and up to `revision` that no entry asks for.
-fn has_unlogged_put(history: &History<'_>, anchor: &Anchor, revision: i64) -> bool {
-    let [first, end] =
-        [anchor.revision, revision].map(|main| history.position(Revision::first_of(main + 1)));
-    history.records[first..end].iter().any(|found| {
-        found.is_confirmed()
-            && !found.record.revision.is_tombstone
-            && !history.timeline.may_put(found.record)
-    })
-}
-
 impl Planner<'_> {
     /// Tries the last commits, the pages and a whole log, in that order. A plan is *exact* if its keys are
     /// complete and its authentication data is dated. An inexact one is used only if no log can be replayed
@@ -96,8 +82,7 @@ impl Planner<'_> {
         }
         let is_best_log =
             |position: Option<usize>| self.best_logs().any(|(best, _)| position == Some(best));
-        let is_retry = false;
-        let plan = match self.plan_from_pages(is_retry) {
+        let plan = match self.plan_from_pages(/* is_retry */ false) {
             Ok(plan) if is_exact(&plan) && is_best_log(plan.log_position) => return Ok(plan),
             Err(error @ SalvageError::DifferentClusters { .. }) => return Err(error),
             plan => plan,
@@ -148,95 +133,72 @@ impl Planner<'_> {
     fn base_at_commit(&self, history: &History<'_>, list: &BucketList) -> Option<Plan> {
         let (database, index) = (history.primary, list.consistent_index);
         let revision = database.revision();
-        let is_newest = revision >= self.inputs.confirmed_revision();
-        let mut base = Plan {
-            revision,
-            applied_index: index,
-            is_complete: history.complete_until() >= Some(revision),
-            ..Plan::default()
+        let can_replay = self.replay == Replay::Possible;
+        let best_log = self.inputs.logs.first();
+        let continuing_log = best_log.filter(|log| index <= log.last_index());
+        // An older commit is usable only if a replay can bring it close to the newest revision.
+        let catches_up = |log: &Log| {
+            can_replay && self.reaches_highest_revision(revision, log.entries_after(index))
         };
-        let mut auth_data = auth::newest_buckets(self.inputs, database);
-        if let Some(log) = self.inputs.logs.first() {
-            let applied = log.count_until(index.min(log.last_index()))?;
-            let can_replay = self.replay == Replay::Possible;
-            let replay_catches_up = || {
-                index <= log.last_index()
-                    && self.reaches_highest_revision(revision, log.entries_after(index))
-            };
-            // An older commit is usable only if a replay can bring it close to the newest revision.
-            if !(is_newest || (can_replay && replay_catches_up())) {
-                return None;
-            }
-
-            // Check the index against the anchors on both sides of the commit's revision.
-            let anchors = &history.timeline.anchors;
-            let (before, after) =
-                anchors.split_at(anchors.partition_point(|a| a.revision <= revision));
-            if after.first().is_some_and(|next| next.entry < applied) {
-                return None;
-            }
-            if let Some(anchor) = before.last() {
-                let since_anchor = log.entries.get(anchor.entry + 1..applied)?;
-                let logged_writes = count_writes(since_anchor);
-                let stored_revisions = revision - anchor.revision;
-                if logged_writes < stored_revisions || has_unlogged_put(history, anchor, revision) {
-                    // Only a database that is ahead of the log can have records that the log lacks.
-                    if index <= log.last_index() {
-                        return None;
-                    }
-                } else if logged_writes > stored_revisions {
-                    // Some of these requests failed, or their records are lost. A replay shows which.
-                    let anchor_base = self.base_at_anchor(history, /* position */ 0, *anchor);
-                    if can_replay
-                        && !since_anchor.iter().any(|entry| entry.is_overwritten)
-                        && anchor.revision >= history.compact_revision
-                        && anchor_base.auth != AuthState::Lost
-                    {
-                        return Some(Plan {
-                            is_complete: base.is_complete,
-                            ..anchor_base
-                        });
-                    }
-                    let has_damaged_commit = !database.is_sound && database.bolt.meta.is_some();
-                    if index > log.last_index() || has_damaged_commit {
-                        return None;
-                    }
-                }
-            }
-            if index <= log.last_index() {
-                base.log_position = Some(0);
-                auth_data = auth::buckets_at(self.inputs, log, anchors, applied..=applied)
-                    .map(|(_, buckets)| (index, buckets));
-            }
-        } else if !is_newest {
+        if revision < self.inputs.confirmed_revision() && !continuing_log.is_some_and(catches_up) {
             return None;
         }
-
-        // If the file has a later commit whose tree is lost, only a log can make the result complete.
-        let mut lists = database
-            .bucket_lists
-            .iter()
-            .filter(|other| other.trust >= list.trust.min(Trust::PreviousMeta));
-        base.is_complete &=
-            base.log_position.is_some() || lists.all(|other| other.consistent_index <= index);
-
-        // Decide whether the authentication data is as new as the keys.
-        let has_later_records = base.log_position.is_none()
-            && !database.is_sound
-            && history
-                .last_plausible_record(revision)
-                .is_some_and(|last| last.record.revision.main > revision);
-        base.auth = match &auth_data {
-            Some((auth_index, _)) if *auth_index >= index && !has_later_records => {
-                AuthState::AtIndex(index)
+        let is_complete = history.complete_until() >= Some(revision);
+        if let Some(log) = best_log
+            && let IndexFit::ExtraWrites { anchor, entries } = fit_index(history, log, index)?
+        {
+            // Some of these requests failed, or their records are lost. A replay from the anchor shows which.
+            let mut base = self.base_at_anchor(history, BEST_LOG, anchor);
+            let is_replayable = anchor.revision >= history.compact_revision
+                && !entries.iter().any(|entry| entry.is_overwritten);
+            if can_replay && is_replayable && base.auth != AuthState::Lost {
+                base.is_complete = is_complete;
+                return Some(base);
             }
-            Some(_) => AuthState::Outdated,
-            None => AuthState::Lost,
-        };
-        base.buckets = list
-            .small_buckets(&database.bolt)
-            .with_auth_data_of(&auth_data.unwrap_or_default().1);
-        Some(base)
+            let has_damaged_commit = !database.is_sound && database.bolt.meta.is_some();
+            if continuing_log.is_none() || has_damaged_commit {
+                return None;
+            }
+        }
+        // If the file has a later commit whose tree is lost, only a log can make the result complete.
+        let has_later_commit = database.bucket_lists.iter().any(|other| {
+            other.trust >= list.trust.min(Trust::PreviousMeta) && other.consistent_index > index
+        });
+        let auth_data = self.auth_at_commit(history, index, continuing_log);
+        let (auth, auth_buckets) = auth_data.unwrap_or((AuthState::Lost, SmallBuckets::default()));
+        let buckets = list.small_buckets(&database.bolt);
+        Some(Plan {
+            revision,
+            applied_index: index,
+            log_position: continuing_log.map(|_| BEST_LOG),
+            is_complete: is_complete && (continuing_log.is_some() || !has_later_commit),
+            auth,
+            buckets: buckets.with_auth_data_of(&auth_buckets),
+            ..Plan::default()
+        })
+    }
+
+    /// Finds the authentication data for the commit at `index`, and decides whether it is as new as the keys.
+    fn auth_at_commit(
+        &self,
+        history: &History<'_>,
+        index: u64,
+        continuing_log: Option<&Log>,
+    ) -> Option<(AuthState, SmallBuckets)> {
+        if let Some(log) = continuing_log {
+            let (anchors, applied) = (&history.timeline.anchors, log.count_until(index)?);
+            let (_, buckets) = auth::buckets_at(self.inputs, log, anchors, applied..=applied)?;
+            return Some((AuthState::AtIndex(index), buckets));
+        }
+        let (database, revision) = (history.primary, history.primary.revision());
+        let (auth_index, buckets) = auth::newest_buckets(self.inputs, database)?;
+        let last = history.last_plausible_record(revision);
+        let has_later_records =
+            !database.is_sound && last.is_some_and(|last| last.record.revision.main > revision);
+        match auth_index >= index && !has_later_records {
+            true => Some((AuthState::AtIndex(index), buckets)),
+            false => Some((AuthState::Outdated, buckets)),
+        }
     }
 
     /// Plans a replay from the log's first entry, or returns `None` if no log allows one. The base
@@ -258,26 +220,14 @@ impl Planner<'_> {
         };
         if !log.is_restored {
             if let Ok(history) = History::build(self.inputs, None, Some(log)) {
-                // A member whose log was deleted begins a new one beside its old database. Reject
-                // the log if it lacks more than half of the stored puts.
-                let puts = history.records.iter().filter(|found| {
-                    found.evidence >= RecordEvidence::Linked && !found.record.revision.is_tombstone
-                });
-                let last_anchor = history.timeline.anchors.last();
-                let last_logged_revision = last_anchor.map_or(i64::MAX, |anchor| anchor.revision);
-                let puts =
-                    puts.take_while(|found| found.record.revision.main <= last_logged_revision);
-                let unlogged = puts
-                    .clone()
-                    .filter(|found| !history.timeline.may_put(found.record));
-                if 2 * unlogged.count() > puts.count() {
+                // A member whose log was deleted begins a new one beside its old database.
+                if log_lacks_most_puts(&history) {
                     return Ok(None);
                 }
                 self.add_evidence(&history, &mut base);
             }
-            return Ok(self
-                .reaches_highest_revision(1, &log.entries)
-                .then(|| self.flag_overwritten_writes(base)));
+            let is_long_enough = self.reaches_highest_revision(1, &log.entries);
+            return Ok(is_long_enough.then(|| self.flag_overwritten_writes(base)));
         }
         let backups = self.inputs.databases.iter().enumerate();
         let backups =
@@ -315,10 +265,11 @@ impl Planner<'_> {
             // Try one anchor for each version of the authentication data, because some may be lost.
             let mut tried_entries = 0..0;
             let anchors = complete.chain(usable).filter(|anchor| {
-                !tried_entries.contains(&anchor.entry) && {
-                    tried_entries = auth::unchanged_auth_range(&log.entries, anchor.entry);
-                    self.reaches_highest_revision(anchor.revision, &log.entries[anchor.entry + 1..])
+                if tried_entries.contains(&anchor.entry) {
+                    return false;
                 }
+                tried_entries = auth::unchanged_auth_range(&log.entries, anchor.entry);
+                self.reaches_highest_revision(anchor.revision, &log.entries[anchor.entry + 1..])
             });
             let bases = anchors
                 .take(MAX_BASES)
@@ -345,17 +296,16 @@ impl Planner<'_> {
         let same_revision = log.entries[first..].iter().take_while(keeps_revision);
         let last = first + same_revision.count();
         let auth_data = auth::buckets_at(self.inputs, log, &history.timeline.anchors, first..=last);
-        let applied_index =
-            log.index_before_first + auth_data.as_ref().map_or(first, |(count, _)| *count) as u64;
-        let auth = auth_data
-            .as_ref()
-            .map_or(AuthState::Lost, |_| AuthState::AtIndex(applied_index));
-        let mut buckets = auth_data.map(|(_, buckets)| buckets).unwrap_or_default();
+        let index_after = |count: usize| log.index_before_first + count as u64;
+        let (applied, auth, mut buckets) = match auth_data {
+            Some((count, buckets)) => (count, AuthState::AtIndex(index_after(count)), buckets),
+            None => (first, AuthState::Lost, SmallBuckets::default()),
+        };
         // The anchor is a put, which an alarm would have rejected.
         buckets.clear_alarms();
         Plan {
             revision: anchor.revision,
-            applied_index,
+            applied_index: index_after(applied),
             log_position: Some(position),
             buckets,
             auth,
@@ -381,13 +331,18 @@ impl Planner<'_> {
             true => confirmed.max(last.record.revision.main),
             false => confirmed,
         };
-        let auth_data = self
-            .databases_newest_first()
-            .find_map(|db| Some((db, auth::newest_buckets(self.inputs, db)?)));
         let has_reliable_index = |db: &Database| {
             let is_current = db.bucket_lists[0].trust == Trust::CurrentMeta && !db.is_backup();
             db.has_comparable_indexes && (log.is_some() || is_current)
         };
+        let auth_data = self.databases_newest_first().find_map(|db| {
+            let (index, buckets) = auth::newest_buckets(self.inputs, db)?;
+            match has_reliable_index(db) {
+                true => Some((AuthState::AtIndex(index), buckets)),
+                false => Some((AuthState::Outdated, buckets)),
+            }
+        });
+        let (auth, buckets) = auth_data.unwrap_or((AuthState::Lost, SmallBuckets::default()));
         let anchor = log.zip(history.timeline.anchors.last());
         let base = Plan {
             revision: history
@@ -396,14 +351,8 @@ impl Planner<'_> {
             applied_index: anchor.map_or(0, |(log, anchor)| {
                 log.index_before_first + anchor.entry as u64 + 1
             }),
-            auth: match &auth_data {
-                Some((db, (index, _))) if has_reliable_index(db) => AuthState::AtIndex(*index),
-                Some(_) => AuthState::Outdated,
-                None => AuthState::Lost,
-            },
-            buckets: auth_data
-                .map(|(_, (_, buckets))| buckets)
-                .unwrap_or_default(),
+            auth,
+            buckets,
             ..Plan::default()
         };
         Ok(self.add_keys_and_leases(&history, base))
@@ -422,7 +371,7 @@ impl Planner<'_> {
                 .and_then(|log| log.count_until(plan.applied_index))
                 .unwrap_or(0),
             is_complete: plan.is_complete,
-            is_replayed: self.replay == Replay::Possible,
+            can_replay: self.replay == Replay::Possible,
         };
         plan.keys = select_base_keys(&key_inputs);
         if key_inputs.is_complete && !plan.keys.is_confirmed() {
@@ -447,15 +396,13 @@ impl Planner<'_> {
 
     /// Flags the writes that `--force-new-cluster` overwrote. The log cannot show if they applied.
     fn flag_overwritten_writes(&self, mut plan: Plan) -> Plan {
-        let entries = plan.log_position.map_or(&[][..], |log| {
-            self.inputs.logs[log].entries_after(plan.applied_index)
-        });
+        let log = plan.log_position.map(|log| &self.inputs.logs[log]);
+        let entries = log.map_or(&[][..], |log| log.entries_after(plan.applied_index));
         for entry in entries.iter().filter(|entry| entry.is_overwritten) {
             plan.is_complete = false;
             for write in entry.request.writes() {
-                plan.keys
-                    .doubts
-                    .insert(write.key, ReviewReason::Overwritten);
+                let doubts = &mut plan.keys.doubts;
+                doubts.insert(write.key, ReviewReason::Overwritten);
             }
         }
         plan
@@ -473,9 +420,72 @@ impl Planner<'_> {
         plan.last_plausible_record = history
             .last_plausible_record(self.inputs.confirmed_revision())
             .map(|found| *found.record);
-        let log = self.inputs.logs.get(plan.log_position.unwrap_or(0));
+        let log = self.inputs.logs.get(plan.log_position.unwrap_or(BEST_LOG));
         plan.auth_off_index = log.map_or(0, |log| {
             auth::last_anonymous_write(log, &history.timeline.anchors)
         });
     }
+}
+
+/// How the log's entries up to a commit's consistent index compare with the commit's records.
+enum IndexFit<'a> {
+    /// The log gives no reason to doubt the index.
+    Plausible,
+    /// The `entries` between `anchor` and the index have more writes than the commit has revisions for.
+    ExtraWrites {
+        anchor: Anchor,
+        entries: &'a [Entry],
+    },
+}
+
+/// Checks a commit's consistent `index` against the anchors on both sides of its revision. Returns `None` if
+/// the log contradicts the index or begins after it.
+fn fit_index<'a>(history: &History<'_>, log: &'a Log, index: u64) -> Option<IndexFit<'a>> {
+    let (anchors, revision) = (&history.timeline.anchors, history.primary.revision());
+    let applied = log.count_until(index.min(log.last_index()))?;
+    let (before, after) = anchors.split_at(anchors.partition_point(|a| a.revision <= revision));
+    if after.first().is_some_and(|next| next.entry < applied) {
+        return None;
+    }
+    let Some(&anchor) = before.last() else {
+        return Some(IndexFit::Plausible);
+    };
+    let entries = log.entries.get(anchor.entry + 1..applied)?;
+    let (logged_writes, stored_revisions) = (count_writes(entries), revision - anchor.revision);
+    if logged_writes < stored_revisions || has_unlogged_put(history, &anchor, revision) {
+        // Only a database that is ahead of the log can have records that the log lacks.
+        (index > log.last_index()).then_some(IndexFit::Plausible)
+    } else if logged_writes > stored_revisions {
+        Some(IndexFit::ExtraWrites { anchor, entries })
+    } else {
+        Some(IndexFit::Plausible)
+    }
+}
+
+fn count_writes(entries: &[Entry]) -> i64 {
+    let writes = entries.iter().filter(|entry| entry.request.changes_keys());
+    writes.count() as i64
+}
+
+/// Whether the pages hold a confirmed put after `anchor` and up to `revision` that no entry asks for.
+fn has_unlogged_put(history: &History<'_>, anchor: &Anchor, revision: i64) -> bool {
+    let [first, end] =
+        [anchor.revision, revision].map(|main| history.position(Revision::first_of(main + 1)));
+    history.records[first..end].iter().any(|found| {
+        found.is_confirmed()
+            && !found.record.revision.is_tombstone
+            && !history.timeline.may_put(found.record)
+    })
+}
+
+/// Whether the log lacks more than half of the puts that the trees hold up to its last anchor.
+fn log_lacks_most_puts(history: &History<'_>) -> bool {
+    let timeline = &history.timeline;
+    let last_logged_revision = timeline.anchors.last().map_or(i64::MAX, |a| a.revision);
+    let puts = history.records.iter().filter(|found| {
+        found.evidence >= RecordEvidence::Linked && !found.record.revision.is_tombstone
+    });
+    let puts = puts.take_while(|found| found.record.revision.main <= last_logged_revision);
+    let unlogged = puts.clone().filter(|found| !timeline.may_put(found.record));
+    2 * unlogged.count() > puts.count()
 }

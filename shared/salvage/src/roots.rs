@@ -9,6 +9,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ops::Range;
 
 use etcd_files::format::Revision;
 
@@ -43,12 +44,12 @@ struct SubtreeEvidence {
     leaves: usize,
     /// The number of records whose put is in a log, and the highest index of such a put.
     logged_puts: usize,
-    last_index: u64,
+    last_put_index: u64,
     /// The highest revision of a put. Only a put repeats its revision in its value, so only that is
     /// safe from a flipped bit.
     highest_put: i64,
     /// The highest revision of a put or a deletion.
-    highest: i64,
+    highest_record: i64,
     /// The highest revision that is missing inside a leaf.
     compacted: i64,
 }
@@ -58,9 +59,9 @@ impl SubtreeEvidence {
         Self {
             leaves: self.leaves + other.leaves,
             logged_puts: self.logged_puts + other.logged_puts,
-            last_index: self.last_index.max(other.last_index),
+            last_put_index: self.last_put_index.max(other.last_put_index),
             highest_put: self.highest_put.max(other.highest_put),
-            highest: self.highest.max(other.highest),
+            highest_record: self.highest_record.max(other.highest_record),
             compacted: self.compacted.max(other.compacted),
         }
     }
@@ -85,9 +86,8 @@ impl RootVerifier<'_> {
     pub fn verify(&self) -> VerifiedTrees {
         let mut evidence_by_page = HashMap::new();
         let roots = self.candidate_roots(&mut evidence_by_page);
-        let total = roots
-            .iter()
-            .fold(SubtreeEvidence::default(), |total, root| total.add(root.1));
+        let evidence = roots.iter().map(|(_, evidence)| *evidence);
+        let total = evidence.fold(SubtreeEvidence::default(), SubtreeEvidence::add);
         let stored_compaction = self.stored_compaction(&roots);
         let compact_revision = stored_compaction.max(total.compacted);
         // `compact_revision` is proven, but trees are judged by the highest possible compaction.
@@ -96,14 +96,9 @@ impl RootVerifier<'_> {
             .fold(compact_revision, i64::max);
 
         // Walk each tree. A lost page may be replaced by a version whose puts the WAL confirms.
-        let (live_puts, inner_pages) = (self.oldest_live_puts(), self.named_inner_pages());
+        let (live_puts, inner_pages) = (self.oldest_live_puts(), self.listed_inner_pages());
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
-            Some(Node::Leaf { records, .. }) => {
-                let is_logged = |record: usize| self.put_indexes[record] > 0;
-                let is_deletion = |record: usize| self.pages.records[record].revision.is_tombstone;
-                records.clone().all(|r| is_logged(r) || is_deletion(r))
-                    && records.clone().any(is_logged)
-            }
+            Some(Node::Leaf { records, .. }) => self.are_all_puts_logged(records.clone()),
             _ => evidence_by_page
                 .get(&page)
                 .is_some_and(|evidence| evidence.logged_puts > 0),
@@ -127,7 +122,7 @@ impl RootVerifier<'_> {
             (
                 tree.coverage(compaction),
                 tree.first_revision.is_some(),
-                evidence.last_index,
+                evidence.last_put_index,
                 is_current,
                 tree.intact_until(),
                 list_rank,
@@ -142,7 +137,10 @@ impl RootVerifier<'_> {
             ambiguous_keys: BTreeSet::new(),
         };
         for (tree, _) in trees {
-            self.merge_tree(&mut verified, &tree, compaction);
+            self.mark_linked_records(&mut verified, &tree, compaction);
+            if tree.root != verified.tree.root {
+                self.mark_ambiguous_keys(&mut verified, &tree, compaction);
+            }
         }
         verified
     }
@@ -164,20 +162,21 @@ impl RootVerifier<'_> {
     /// covers its list's compact revision, unless that list may be outdated.
     fn extend_last_run(&self, tree: &mut Tree, stored_compaction: i64) {
         let lists = self.lists_with_root(tree.root);
-        let end = lists.map(|list| list.compact_revision).max();
+        let listed_compaction = lists.map(|list| list.compact_revision).max();
+        let may_be_outdated = self.has_meta && !self.is_sound;
         if tree.has_end
-            && let Some((last, end)) = tree.runs.last_mut().zip(end)
+            && let Some((last, listed)) = tree.runs.last_mut().zip(listed_compaction)
         {
-            let end = match self.is_sound || !self.has_meta {
-                true => end.min(stored_compaction),
-                false => 0,
+            let end = match may_be_outdated {
+                true => 0,
+                false => listed.min(stored_compaction),
             };
             last.until = Revision::first_of(last.until.main.max(end) + 1);
         }
     }
 
-    /// Marks the records that `tree` vouches for, and the keys on which the best tree disagrees.
-    fn merge_tree(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
+    /// Marks the records that `tree` vouches for, and raises the highest revision over those that follow it.
+    fn mark_linked_records(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
         let (records, best) = (&self.pages.records, &verified.tree);
         let (is_best, intact) = (tree.root == best.root, best.intact_until());
         for position in tree.records() {
@@ -190,11 +189,14 @@ impl RootVerifier<'_> {
                 verified.highest_revision += 1;
             }
         }
-        // Compare the keys that exist at the compaction, if `tree` is intact up to there.
+    }
+
+    /// Notes the keys that differ from the best tree's at the compaction, if `tree` is intact up to there.
+    fn mark_ambiguous_keys(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
+        let (records, best) = (&self.pages.records, &verified.tree);
         let is_compactable = |position: &usize| records[*position].revision.main <= compaction;
         let [in_best, in_tree] = [best, tree].map(|tree| tree.records().take_while(is_compactable));
-        if is_best || tree.intact_until().main <= compaction || in_best.clone().eq(in_tree.clone())
-        {
+        if tree.intact_until().main <= compaction || in_best.clone().eq(in_tree.clone()) {
             return;
         }
         let [in_best, in_tree] = [in_best, in_tree].map(|positions| {
@@ -238,7 +240,7 @@ impl RootVerifier<'_> {
         };
         let most_leaves = max_over_roots(|evidence| evidence.leaves as u64);
         let most_logged = max_over_roots(|evidence| evidence.logged_puts as u64);
-        let last_index = max_over_roots(|evidence| evidence.last_index);
+        let last_put_index = max_over_roots(|evidence| evidence.last_put_index);
         let newest_list = self.lists.first();
         let current = newest_list.filter(|list| list.trust == Trust::CurrentMeta);
         let current = current.and_then(|list| list.key_root);
@@ -250,14 +252,14 @@ impl RootVerifier<'_> {
         roots.retain(|(page, evidence)| {
             let is_logged = evidence.logged_puts > 0
                 && (2 * evidence.logged_puts as u64 >= most_logged
-                    || evidence.last_index == last_index);
+                    || evidence.last_put_index == last_put_index);
             let is_current =
                 current == Some(*page) && (most_logged == 0 || evidence.logged_puts > 0);
             let is_large = 2 * evidence.leaves as u64 >= most_leaves;
             evidence.leaves > 0 && (is_logged || is_current || is_large)
         });
-        if self.is_sound && roots.iter().any(|root| Some(root.0) == current) {
-            roots.retain(|root| Some(root.0) == current);
+        if self.is_sound && roots.iter().any(|(page, _)| Some(*page) == current) {
+            roots.retain(|(page, _)| Some(*page) == current);
         }
         roots.sort_by_key(|(page, evidence)| Reverse((evidence.leaves, *page)));
         roots.truncate(MAX_ROOTS);
@@ -274,30 +276,7 @@ impl RootVerifier<'_> {
         let mut evidence = SubtreeEvidence::default();
         match self.pages.nodes.get(&page).filter(|_| depth < MAX_DEPTH) {
             None => {}
-            Some(Node::Leaf { records, .. }) => {
-                evidence.leaves = 1;
-                let mut previous = None;
-                for position in records.clone() {
-                    let (record, index) =
-                        (&self.pages.records[position], self.put_indexes[position]);
-                    let Revision {
-                        main, is_tombstone, ..
-                    } = record.revision;
-                    evidence.logged_puts += usize::from(index > 0);
-                    evidence.last_index = evidence.last_index.max(index);
-                    let skips = previous
-                        .replace(main)
-                        .is_some_and(|previous| main > previous + 1);
-                    evidence.highest = main;
-                    if !is_tombstone {
-                        evidence.highest_put = main;
-                        // A skipped revision, or the empty record of `--bump-revision`, shows a compaction.
-                        if (skips && !record.follows_gap) || record.bytes == 0 {
-                            evidence.compacted = main - 1;
-                        }
-                    }
-                }
-            }
+            Some(Node::Leaf { records, .. }) => return self.leaf_evidence(records.clone()),
             Some(Node::Branch(_)) if cache.contains_key(&page) => return cache[&page],
             Some(Node::Branch(children)) => {
                 for (child_index, &(entry, child)) in children.iter().enumerate() {
@@ -312,6 +291,36 @@ impl RootVerifier<'_> {
         evidence
     }
 
+    fn leaf_evidence(&self, positions: Range<usize>) -> SubtreeEvidence {
+        let mut evidence = SubtreeEvidence::default();
+        let mut previous = None;
+        for position in positions {
+            let (record, index) = (&self.pages.records[position], self.put_indexes[position]);
+            let main = record.revision.main;
+            evidence.logged_puts += usize::from(index > 0);
+            evidence.last_put_index = evidence.last_put_index.max(index);
+            evidence.highest_record = main;
+            if !record.revision.is_tombstone {
+                evidence.highest_put = main;
+                // A skipped revision, or the empty record of `--bump-revision`, shows a compaction.
+                let skips_revision = previous.is_some_and(|previous| main > previous + 1);
+                if (skips_revision && !record.follows_gap) || record.bytes == 0 {
+                    evidence.compacted = main - 1;
+                }
+            }
+            previous = Some(main);
+        }
+        evidence.leaves = 1;
+        evidence
+    }
+
+    /// Whether these records include a put, and a log has each of their puts.
+    fn are_all_puts_logged(&self, mut positions: Range<usize>) -> bool {
+        let is_logged = |record: usize| self.put_indexes[record] > 0;
+        let is_deletion = |record: usize| self.pages.records[record].revision.is_tombstone;
+        positions.clone().all(|r| is_logged(r) || is_deletion(r)) && positions.any(is_logged)
+    }
+
     /// Returns the highest stored compact revision that a meta page, its tree or the log supports.
     fn stored_compaction(&self, roots: &[(u64, SubtreeEvidence)]) -> i64 {
         let lists = self.lists.iter();
@@ -319,7 +328,7 @@ impl RootVerifier<'_> {
         let tree_lists = roots.iter().flat_map(|(page, evidence)| {
             self.lists_with_root(*page).filter(|list| {
                 !self.is_sound
-                    && (list.compact_revision <= evidence.highest
+                    && (list.compact_revision <= evidence.highest_record
                         || self.compactions.contains(&list.compact_revision))
             })
         });
@@ -341,18 +350,9 @@ impl RootVerifier<'_> {
         let node = self.pages.nodes.get(&tree.root)?;
         let (first, _) = self.pages.revision_range(node)?;
         let earlier_leaves = live_puts.partition_point(|revision| *revision < first);
-        // A list belongs to the tree's commit if its consistent index covers the tree's last logged put, and
-        // no later put that this file holds.
-        let is_same_commit = |list: &BucketList| {
-            let later = evidence.last_index + 1..=list.consistent_index;
-            (self.is_sound && list.trust == Trust::CurrentMeta)
-                || ((evidence.logged_puts > 0 || !self.has_meta)
-                    && evidence.last_index <= list.consistent_index
-                    && !self.put_indexes.iter().any(|index| later.contains(index)))
-        };
+        let is_leftmost_branch = node.is_branch() && earlier_leaves < MIN_SIBLING_LEAVES;
         let is_listed_as_root = self.lists_with_root(tree.root).take(MAX_ROOTS).any(|list| {
-            (node.is_branch() && earlier_leaves < MIN_SIBLING_LEAVES)
-                || (!tree.has_gap && is_same_commit(list))
+            is_leftmost_branch || (!tree.has_gap && self.is_same_commit(list, evidence))
         });
         let no_branch_starts_earlier = || {
             let branches = self.pages.nodes.values().filter(|node| node.is_branch());
@@ -363,6 +363,18 @@ impl RootVerifier<'_> {
         let has_start = first_record.is_none_or(|record| !record.follows_gap);
         (has_start && (is_listed_as_root || (earlier_leaves == 0 && no_branch_starts_earlier())))
             .then_some(first)
+    }
+
+    /// Whether `list` belongs to the commit of the tree with this `evidence`. It does if its consistent index
+    /// covers the tree's last logged put, and no later put that this file holds.
+    fn is_same_commit(&self, list: &BucketList, evidence: SubtreeEvidence) -> bool {
+        if self.is_sound && list.trust == Trust::CurrentMeta {
+            return true;
+        }
+        let later = evidence.last_put_index + 1..=list.consistent_index;
+        (evidence.logged_puts > 0 || !self.has_meta)
+            && evidence.last_put_index <= list.consistent_index
+            && !self.put_indexes.iter().any(|index| later.contains(index))
     }
 
     /// For each leaf, its oldest put that no page shows to be replaced or deleted. Sorted.
@@ -383,17 +395,16 @@ impl RootVerifier<'_> {
     }
 
     /// The pages that a list names as the root, although a branch links them after another child.
-    fn named_inner_pages(&self) -> HashSet<u64> {
+    fn listed_inner_pages(&self) -> HashSet<u64> {
         let listed_roots: HashSet<_> = self.lists.iter().filter_map(|list| list.key_root).collect();
-        let fits = |child: &&(Revision, u64)| self.pages.fits_parent_range(child.1, child.0, None);
         let children = self.pages.nodes.values().flat_map(|node| match node {
             Node::Branch(children) => &children[1..],
             Node::Leaf { .. } => &[],
         });
         children
-            .filter(|child| listed_roots.contains(&child.1))
-            .filter(fits)
-            .map(|child| child.1)
+            .filter(|(_, page)| listed_roots.contains(page))
+            .filter(|(first, page)| self.pages.fits_parent_range(*page, *first, None))
+            .map(|(_, page)| *page)
             .collect()
     }
 }

@@ -19,13 +19,13 @@ use etcd_files::{Alarm, BOOTSTRAP_TERM, CheckPhase, Progress};
 use prost::Message;
 
 use crate::ProgressCallback;
+use crate::base_keys::{BaseRecord, Origin};
 use crate::bolt::{BoltFile, BoltWriter, BucketRecords, BucketWriter};
 use crate::buckets::{AUTH_BUCKETS, FINISHED_COMPACTION, Lease, SCHEDULED_COMPACTION};
 use crate::error::SalvageError;
 use crate::past_reads::encode_failing_reads;
 use crate::request::{Request, put_value};
 use crate::salvage::Salvage;
-use crate::settle::{BaseRecord, Origin};
 use crate::snapshot::create_private_file;
 
 /// The files that [`Salvage::stage`] writes, below its directory.

@@ -7,10 +7,10 @@ use std::fs;
 
 use etcd_files::format::{KeyValue, Revision};
 
+use crate::base_keys::Origin;
 use crate::bolt::{BoltWriter, BucketRecords};
 use crate::buckets::{AUTH_BUCKETS, SCHEDULED_COMPACTION};
 use crate::review::ReviewReason;
-use crate::settle::Origin;
 use crate::{Options, Replay, Salvage};
 
 const PAGE: usize = 4096;

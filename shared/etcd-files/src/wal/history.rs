@@ -2,6 +2,9 @@
 
 //! What a log records about its cluster's past, in a form that can be compared with other logs.
 //! An entry is *held* if it is in `WalHistory::entries`, the log's last stretch without a gap.
+//!
+//! The history also shows the two risks of a member whose data was wiped: it may have voted while it had no
+//! data, and it may still lack entries that it confirmed before. `FirstDataArrival` tracks both.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,16 +23,19 @@ pub struct WalHistory {
     offset: u64,
     entries: Vec<LogEntry>,
     /// The latest snapshot that a leader sent in place of entries.
-    received: Option<EntryPosition>,
+    #[serde(rename = "received")]
+    leader_snapshot: Option<EntryPosition>,
     commit: EntryPosition,
     /// The member's current term, from its latest state record.
     term: u64,
     member_changes: Vec<MemberChange>,
     /// The term in which each member first announced itself.
-    started: BTreeMap<u64, u64>,
+    #[serde(rename = "started")]
+    first_start_terms: BTreeMap<u64, u64>,
     arrival: FirstDataArrival,
     /// The terms in which the member voted for another while it had no data.
-    blank_votes: BTreeSet<u64>,
+    #[serde(rename = "blank_votes")]
+    votes_without_data: BTreeSet<u64>,
 }
 
 /// An entry without its content.
@@ -95,15 +101,16 @@ pub enum ChangeKind {
     ForcedRemove,
 }
 
-/// When the member first received data from a leader.
+/// When the member first received data from a leader. The last three states follow each other in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 enum FirstDataArrival {
-    /// The start of the log was purged.
+    /// The start of the log was purged, so this state never changes.
     #[default]
     Unknown,
     NotYet,
     /// Data has arrived, but the leader's term is in the state record that etcd writes after the entries.
-    BeforeNextState,
+    #[serde(rename = "BeforeNextState")]
+    TermPending,
     InTerm(u64),
 }
 
@@ -127,11 +134,11 @@ impl WalHistory {
         let changes = &mut self.member_changes;
         changes.truncate(changes.partition_point(|change| change.position.index < index));
         if self.arrival == FirstDataArrival::NotYet && entry.term > BOOTSTRAP_TERM {
-            self.arrival = FirstDataArrival::BeforeNextState;
+            self.arrival = FirstDataArrival::TermPending;
             if !self.entries.is_empty() {
                 // Only bootstrap entries precede this one, so it is from the cluster's first leader. No
                 // member had data until that election, so the votes up to its term are harmless.
-                self.blank_votes.retain(|term| *term > entry.term);
+                self.votes_without_data.retain(|term| *term > entry.term);
             }
         }
         self.entries.push(entry);
@@ -144,7 +151,7 @@ impl WalHistory {
 
     /// Records that a member announced its client URLs, which it does at every start.
     pub fn add_member_start(&mut self, member_id: u64, term: u64) {
-        self.started.entry(member_id).or_insert(term);
+        self.first_start_terms.entry(member_id).or_insert(term);
     }
 
     /// Adds a state record, which holds raft's `HardState`: the term, the vote and the commit index.
@@ -158,9 +165,9 @@ impl WalHistory {
         }
         match self.arrival {
             FirstDataArrival::NotYet if has_voted_for_another => {
-                self.blank_votes.insert(term);
+                self.votes_without_data.insert(term);
             }
-            FirstDataArrival::BeforeNextState => self.arrival = FirstDataArrival::InTerm(term),
+            FirstDataArrival::TermPending => self.arrival = FirstDataArrival::InTerm(term),
             _ => {}
         }
     }
@@ -174,9 +181,9 @@ impl WalHistory {
             return;
         }
         self.restart_after(snapshot.index);
-        self.received = Some(snapshot);
+        self.leader_snapshot = Some(snapshot);
         if self.arrival == FirstDataArrival::NotYet {
-            self.arrival = FirstDataArrival::BeforeNextState;
+            self.arrival = FirstDataArrival::TermPending;
         }
     }
 
@@ -209,7 +216,7 @@ impl WalHistory {
         EntryPosition {
             index: self.offset.saturating_add(self.entries.len() as u64),
             term: last_term
-                .or(self.received.map(|snapshot| snapshot.term))
+                .or(self.leader_snapshot.map(|snapshot| snapshot.term))
                 .unwrap_or(0),
         }
     }
@@ -226,7 +233,7 @@ impl WalHistory {
 
     /// The term in which the log first shows `member_id` starting.
     pub fn first_start_term(&self, member_id: u64) -> Option<u64> {
-        self.started.get(&member_id).copied()
+        self.first_start_terms.get(&member_id).copied()
     }
 
     /// Whether the log's last entry is from the term in which the member first received data, or
@@ -236,7 +243,7 @@ impl WalHistory {
         match self.arrival {
             FirstDataArrival::Unknown => end_term > BOOTSTRAP_TERM,
             FirstDataArrival::NotYet => false,
-            FirstDataArrival::BeforeNextState => end_term >= self.term,
+            FirstDataArrival::TermPending => end_term >= self.term,
             FirstDataArrival::InTerm(term) => end_term >= term,
         }
     }
@@ -244,7 +251,7 @@ impl WalHistory {
     /// The first term in which this member voted while it had no data but the cluster did. After a
     /// wipe, that vote can elect a leader that lacks acknowledged writes.
     pub fn first_vote_without_data(&self) -> Option<u64> {
-        self.blank_votes.first().copied()
+        self.votes_without_data.first().copied()
     }
 
     /// Whether any held entry is a client's write.
