@@ -44,6 +44,8 @@ pub fn full_database() {
     });
 
     // The alarm counts free pages too, so filling alone can leave the live data below the quota.
+    // These writes can grow the file to over twice their size, so they need a larger quota.
+    set_quota(&lab, "67108864");
     assert!((0..7).all(|name| data.put(name)));
     set_quota(&lab, "6291456");
     data.fill(1);
