@@ -82,6 +82,11 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         verdict = Verdict::Unknown;
         summary += "; a log is inconclusive";
     }
+    let wiped = logs.iter().filter(|log| log.diagnosis.identity.was_wiped());
+    let wiped = Vec::from_iter(wiped.map(member_name)).join(", ");
+    if !wiped.is_empty() {
+        summary += &format!("; {wiped} restarted without data, so keep every other member's data");
+    }
     Conclusion {
         verdict,
         summary,

@@ -14,7 +14,7 @@ signatures:
       the cluster has lost its quorum, or this member is cut off from the others.
     remedy: >-
       Check the other members. If they have no leader either, the quorum is lost: start the members
-      that are down, or restore the connections between them. If a majority cannot be brought
+      that are down if they still have their data, or restore the connections between them. If a majority cannot be brought
       back, `kubectl etcd-replace recover` restores the cluster from the remaining data.
     command: "kubectl etcd-replace recover --dry-run"
     repeats_seconds: 30

@@ -124,7 +124,10 @@ impl Catalogue {
             .filter(|(signature, _)| Some(&signature.id) != cause_id.as_ref())
             .partition(|problem| is_symptom(problem));
 
-        let verdict = state::verdict(scan).max(verdict(cause.as_ref(), current));
+        let mut verdict = state::verdict(scan).max(verdict(cause.as_ref(), current));
+        if scan.identity.was_wiped() {
+            verdict = verdict.max(Verdict::Unknown);
+        }
         let mut earlier = to_findings(&hits.resolved);
         let of_earlier_runs = to_findings(&self.with_signatures(&scan.earlier));
         merge_earlier(&mut earlier, of_earlier_runs);

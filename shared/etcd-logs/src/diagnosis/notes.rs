@@ -23,6 +23,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
     let notes = [
         incomplete_log_note(scan),
         unknown_state_note(scan, verdict),
+        wiped_note(scan),
         stopped_note(scan),
         unknown_error_note(scan, verdict),
         salvage_note(scan, cause),
@@ -70,6 +71,13 @@ fn unknown_state_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
     let text = "Nothing in the log shows a working member, such as becoming ready, a leader or a compaction. Save a longer log, or check the cluster:";
     let lacks_evidence = verdict == Verdict::Unknown && !shows_a_working_member(scan);
     lacks_evidence.then(|| note(text, check_cluster_command(scan)))
+}
+
+/// A wiped member can work and still have other data than its peers.
+fn wiped_note(scan: &Scan) -> Option<Note> {
+    let text = "This member started with an empty data directory under an ID that it had used before, so it may lack data. Keep the other members' data directories, and compare the members:";
+    (scan.identity.was_wiped() && !has_crashed(scan))
+        .then(|| note(text, check_cluster_command(scan)))
 }
 
 /// Points to the supervisor's log, because etcd does not log who sent it a signal.

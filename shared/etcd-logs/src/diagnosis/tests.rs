@@ -61,3 +61,27 @@ fn no_failed_member_becomes_sound_without_one_signature() {
     }
     assert!(wrongly_sound.is_empty(), "{}", wrongly_sound.join("\n"));
 }
+
+#[test]
+fn only_an_empty_start_under_the_same_id_counts_as_a_wipe() {
+    let verdict = |second_start: &str| {
+        let run = |minute: u8, start: &str| {
+            let lines = [
+                "etcdmain: etcd Version: 3.4.23",
+                &format!("etcdserver: {start} in cluster c1"),
+                "embed: ready to serve client requests",
+            ];
+            lines
+                .map(|line| format!("2026-11-22 07:{minute}:00.000000 I | {line}\n"))
+                .concat()
+        };
+        let log = run(10, "starting member a1") + &run(40, second_start);
+        let catalogue = catalogue().unwrap();
+        catalogue
+            .diagnose(&catalogue.scan_reader(log.as_bytes()).unwrap())
+            .verdict
+    };
+    assert_eq!(verdict("starting member a1"), Verdict::Unknown);
+    assert_eq!(verdict("restarting member a1"), Verdict::Sound);
+    assert_eq!(verdict("starting member a2"), Verdict::Sound);
+}

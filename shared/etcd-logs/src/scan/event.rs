@@ -21,6 +21,9 @@ use crate::error::MAX_MEMBERS;
 use crate::format::Record;
 use crate::line::{Format, sanitize};
 
+/// How etcd announces a start without a write-ahead log. With one, it says "restarting".
+const EMPTY_START_MESSAGES: [&str; 2] = ["starting member ", "starting local member"];
+
 impl Scanner<'_> {
     /// Whether the scanner can skip this candidate. A healthy member keeps logging successful hash checks and
     /// compactions (`Consistent`). After the first, they matter only if there is a problem to resolve.
@@ -107,6 +110,14 @@ impl Scanner<'_> {
             && !line.meta.producer.is_other_program_about_etcd()
             && !matches!(event.event, EventKind::Datastore | EventKind::Configured);
         self.update_run(event, &values, line, record);
+        if event.event == EventKind::Identity
+            && let Some(id) = values.get("member")
+            && EMPTY_START_MESSAGES
+                .iter()
+                .any(|text| record.message.starts_with(text))
+        {
+            self.note_empty_start(id);
+        }
         if matches!(event.event, EventKind::Start | EventKind::Identity) {
             self.update_identity(&values);
         }
@@ -187,6 +198,24 @@ impl Scanner<'_> {
             }
             _ => {}
         }
+    }
+
+    /// Records a start without data. If an earlier run had the same ID, the member was wiped, because a
+    /// member that is added again gets a new one.
+    fn note_empty_start(&mut self, id: &str) {
+        // Some log collectors store each line twice.
+        if std::mem::replace(&mut self.run.has_started_empty, true) {
+            return;
+        }
+        let earlier_runs = self.previous_run.iter().chain(&self.lines_before_start);
+        let earlier_ids = earlier_runs.flat_map(|run| &run.member_id);
+        if earlier_ids
+            .chain(&self.identity.member_id)
+            .any(|earlier| earlier == id)
+        {
+            self.identity.wiped_member_id = Some(sanitize(id));
+        }
+        self.identity.empty_start_id = Some(sanitize(id));
     }
 
     fn update_identity(&mut self, values: &BTreeMap<&str, String>) {

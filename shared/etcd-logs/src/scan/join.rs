@@ -48,6 +48,10 @@ impl Scanner<'_> {
     /// Adds the segment that follows this one in time.
     pub(crate) fn append(&mut self, mut later: Self) {
         let overlaps = self.overlaps(&later);
+        let empty_start_id = later.identity.empty_start_id.as_deref();
+        if !overlaps && empty_start_id.is_some() && empty_start_id == self.member_id() {
+            self.identity.wiped_member_id = empty_start_id.map(str::to_owned);
+        }
         if !later.voters.is_empty() {
             self.voters = later.voters;
         }
@@ -106,6 +110,8 @@ impl Scanner<'_> {
             (&mut identity.cluster_id, newer.cluster_id),
             (&mut identity.data_dir, newer.data_dir),
             (&mut identity.client_urls, newer.client_urls),
+            (&mut identity.empty_start_id, newer.empty_start_id),
+            (&mut identity.wiped_member_id, newer.wiped_member_id),
             (&mut identity.version, newer.version),
             (&mut identity.removed_member_id, newer.removed_member_id),
         ] {

@@ -60,6 +60,7 @@ pub(super) struct Run {
     pub(super) version: Option<[u16; 3]>,
     /// The `local-member-id` in the run's lines.
     pub(super) member_id: Option<String>,
+    pub(super) has_started_empty: bool,
     pub(super) ready_time: Option<Timestamp>,
     /// The events that resolved problems. They also apply to other segments of the same run.
     pub(super) resolutions: Vec<Resolution>,

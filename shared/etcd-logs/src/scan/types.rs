@@ -141,9 +141,20 @@ pub struct Identity {
     pub foreign_cluster_ids: Vec<String>,
     /// The ID of a removed member, which is this member or a peer that still connects to it.
     pub removed_member_id: Option<String>,
+    /// The member ID of the latest start without data.
+    #[serde(skip)]
+    pub empty_start_id: Option<String>,
+    /// The member ID of a start without data, if an earlier run had used that ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wiped_member_id: Option<String>,
 }
 
 impl Identity {
+    /// Whether the member once started without its data, and has not been replaced since.
+    pub fn was_wiped(&self) -> bool {
+        self.wiped_member_id.is_some() && self.wiped_member_id == self.member_id
+    }
+
     pub(super) fn note_foreign_cluster(&mut self, id: &String) {
         if self.foreign_cluster_ids.len() < 8 && !self.foreign_cluster_ids.contains(id) {
             self.foreign_cluster_ids.push(sanitize(id));
