@@ -73,13 +73,20 @@ pub async fn abandon(
         context.note(&format!("The run had moved {from} to {to}."));
     }
     // After a recovery or a removal, the member list no longer leads to every node.
-    for destination in &environment.settings.ssh {
-        context
-            .options
-            .add_ssh_destination(&destination.to_string());
+    for machine in context
+        .cluster
+        .settings()
+        .nodes
+        .all()
+        .into_iter()
+        .flat_map(|node| node.machine)
+    {
+        if let Some(destination) = machine.name().strip_prefix("ssh://") {
+            context.options.add_ssh_destination(destination);
+        }
     }
     context.note(&format!(
-        "Any member that it stopped still has its restarts disabled. Check what remains to be done:\n  {}",
+        "No member was started. Check what remains to be done:\n  {}",
         context.options.health_command()
     ));
     Ok(exit::DONE)
@@ -122,7 +129,7 @@ async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<us
             NodeLock::Removed => count += 1,
             NodeLock::NotHeld => {}
             NodeLock::Unknown => context.warn(&format!(
-                "the node of {} could not be checked. If it has a lock, repeat this command with access to it.",
+                "the node of {} could not be checked. If it has a lock, repeat this command when its data directory can be read.",
                 member.label()
             )),
         }

@@ -310,6 +310,10 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
         let repair = advise_ownership(view, member, placeholder, &storage.data_dir, ownership);
         finding.evidence.extend(repair.evidence);
         let remedy = &mut finding.remedy;
+        if repair.remedy.commands.is_empty() {
+            remedy.text += &format!(" {}", repair.remedy.text);
+            continue;
+        }
         remedy.text += &format!(
             " The commands also give the data directory of {} to user {}.",
             member.label(),

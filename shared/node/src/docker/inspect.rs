@@ -163,9 +163,14 @@ impl DockerNode {
             inspection.obstacles.push(obstacle);
             return Ok(inspection);
         }
-        let remedy =
-            "check the engine's error, and that the directories which the container mounts exist";
-        Err(Obstacle::new(RefusalId::HelperFailed, why, remedy))
+        let remedy = match why.split_once("bind source path does not exist: ") {
+            Some((_, path)) => format!(
+                "Mount {path} on the node, or move it back. If it is the data directory and its data \
+                 is gone, create it as an empty directory. Then repeat this command."
+            ),
+            None => "check the engine's error, and that the directories which the container mounts exist".to_owned(),
+        };
+        Err(Obstacle::new(RefusalId::HelperFailed, why, &remedy))
     }
 
     /// Runs `etcd --version` in the member's image. The result is cached, even if it is `None`.

@@ -7,10 +7,11 @@ mod retire;
 mod snapshot;
 
 use async_trait::async_trait;
+use base::shell::quote;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{MemberId, Refusal, RefusalId};
 use engine::{Context, Failure, Operation, StepId};
-use node::view::NodeView;
+use node::view::{NodeView, RuntimeState};
 use node::{JoinSettings, MemberDefinition, RunRecord};
 
 pub(crate) use prepare::{Lock, MoveLeader, Observe, Save};
@@ -103,9 +104,16 @@ pub(crate) trait MemberOperation: ClusterOperation {
         // Nothing is known about the data of a node that was not reached.
         context.node.as_ref()?;
         let reason = reason_not_to_restart(context, self.definition()?, self.node_view())?;
-        let warning = not_restarted_warning(&context.run().member, reason);
-        let health = context.options.health_command();
-        Some(format!("{warning} For the next step, run:\n  {health}"))
+        let (name, options) = (context.run().member, &context.options);
+        // Health does not read a stopped member's files, and would advise starting it.
+        let next = match self.node_view().runtime {
+            RuntimeState::Running => format!("Check the cluster:\n  {}", options.health_command()),
+            _ => format!(
+                "Replace it:\n  {}",
+                options.command(&format!("node {}", quote(&name)))
+            ),
+        };
+        Some(format!("{} {next}", not_restarted_warning(&name, reason)))
     }
 }
 

@@ -304,7 +304,11 @@ fn advise_start(
     if let Some(storage) = empty_storage.filter(|_| is_down && has_served && view.quorum_holds()) {
         let evidence = format!("{:?} holds no database and no log", storage.data_dir);
         let remedy = "Do not start it without its data. Check that the data volume is mounted. If the data is gone, replace the member.";
-        let finding = finding.with_evidence("node", evidence).with_remedy(remedy);
+        let mut finding = finding.with_evidence("node", evidence).with_remedy(remedy);
+        if process.config.is_true("force-new-cluster") {
+            finding.remedy.text +=
+                " Remove force-new-cluster from its configuration before any start.";
+        }
         return view.advise_replacement(finding, member);
     }
     if process.state == ProcessState::Exited {

@@ -547,14 +547,15 @@ fn refusals_caused_by_a_silent_voter_are_temporary() {
 /// A run that was killed before it wrote its record on the node cannot be resumed if its machine is
 /// gone.
 #[test]
-fn deleting_the_lock_file_is_advised_only_without_a_run_record() {
+fn another_machine_is_advised_to_resume_only_with_a_run_record() {
     let mut state = crash_loop_state();
     state.node.lock = Some(LockHolder::default());
-    let remedy = |state: &ReplacementState| check(state, &options()).remove(0).remedy;
-    let file = "\"/var/lib/etcd/.kubectl-etcd-replace.lock\"";
-    assert!(remedy(&state).contains(file), "{}", remedy(&state));
+    let advises = |state: &ReplacementState, command| {
+        format!("{:?}", check(state, &options())[0]).contains(command)
+    };
+    assert!(advises(&state, "--abandon") && !advises(&state, "etcd-replace resume"));
     state.node.record = Some(RunRecord::default());
-    assert!(!remedy(&state).contains(file), "{}", remedy(&state));
+    assert!(advises(&state, "--abandon") && advises(&state, "etcd-replace resume"));
 }
 
 /// `resume` and the joins of a recovery still see the old member's log after its removal.
