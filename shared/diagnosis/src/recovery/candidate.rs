@@ -17,9 +17,9 @@ pub struct Candidate {
     /// Its write-ahead log, unless that is missing or damaged.
     pub log: Option<Log>,
     /// Its database, unless that is missing or damaged.
-    pub database: Option<Database>,
+    pub database: Option<AppliedState>,
     /// What the running process reports. It can be ahead of the files.
-    pub live: Option<Database>,
+    pub live: Option<AppliedState>,
     /// Whether it is safe to start this member from its files.
     pub is_intact: bool,
     pub problems: Vec<String>,
@@ -137,7 +137,7 @@ pub struct Log {
 
 /// The last log entry that a database has applied, and the resulting revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Database {
+pub struct AppliedState {
     pub applied_index: u64,
     pub revision: i64,
 }

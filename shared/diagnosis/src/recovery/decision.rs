@@ -7,7 +7,7 @@
 //! A member's `history` says whether its files and the source's come from one uninterrupted
 //! cluster. The members are *split* if their histories or databases differ.
 
-use super::candidate::{Candidate, Database, Lineage, Log, LogPosition, Role};
+use super::candidate::{AppliedState, Candidate, Lineage, Log, LogPosition, Role};
 use super::loss::{Loss, Uncertainty};
 use super::survey::SalvageFacts;
 use crate::releases::{INCONSISTENT_AFTER_CRASH, Releases, SINGLE_VOTER_ACKNOWLEDGES_EARLY};
@@ -33,7 +33,7 @@ pub struct Evidence {
     /// The highest revision that a member reported before it was stopped.
     pub earlier_revision: i64,
     /// The file given with `--snapshot`.
-    pub snapshot: Option<Database>,
+    pub snapshot: Option<AppliedState>,
     /// The facts about a salvage. If set, the salvaged database is always the source.
     pub salvage: Option<SalvageFacts>,
     /// The position in `candidates` of the member given with `--source`.
@@ -99,12 +99,13 @@ impl Evidence {
     /// Whether a salvage may recover more than the files that are sound. It cannot choose between
     /// histories, and is never better than the replay of the best log on a sound database.
     pub fn may_gain_from_salvage(&self) -> bool {
-        let is_best = |source: Source| match self.is_split() {
+        let needs_no_salvage = |source: Source| match self.is_split() {
             // The user chose this member's database. Its log may come from a later start, so it is optional.
             true => source.log.is_some() || matches!(source.base, BaseData::Member(_)),
             false => source.log.is_some() && self.members_ahead_of(source).is_empty(),
         };
-        !self.source().is_some_and(is_best) && (self.requested_source.is_some() || !self.is_split())
+        let is_history_chosen = self.requested_source.is_some() || !self.is_split();
+        is_history_chosen && !self.source().is_some_and(needs_no_salvage)
     }
 
     /// Chooses the database on which to replay a member's log. A learner's log is never replayed:
@@ -164,7 +165,7 @@ impl Evidence {
     }
 
     /// The base of a source. An empty one has applied nothing.
-    pub fn base(&self, source: Source) -> Database {
+    pub fn base(&self, source: Source) -> AppliedState {
         let database = match source.base {
             BaseData::Member(member) => self.candidates[member].database,
             BaseData::Snapshot => self.snapshot,
@@ -200,8 +201,8 @@ impl Evidence {
             return Loss::AtLeast { revisions };
         }
         let ahead = self.members_ahead_of(source);
-        let reason = if let Some(doubt) = &self.uncertainty {
-            doubt.clone()
+        let reason = if let Some(uncertainty) = &self.uncertainty {
+            uncertainty.clone()
         } else if !self.covers_every_quorum(has_complete_log) {
             Uncertainty::LogsNotRead(
                 self.names_where(|member| self.may_vote(member) && !has_complete_log(member)),
@@ -214,8 +215,8 @@ impl Evidence {
             Uncertainty::SnapshotOrigin
         } else if self.databases_disagree {
             Uncertainty::DatabasesDisagree
-        } else if let Some(doubt) = self.doubt_about(source) {
-            doubt
+        } else if let Some(uncertainty) = self.uncertainty_of_replay(source) {
+            uncertainty
         } else {
             return Loss::None;
         };
@@ -223,26 +224,22 @@ impl Evidence {
     }
 
     /// Why the replay of a complete log may still miss a write.
-    fn doubt_about(&self, source: Source) -> Option<Uncertainty> {
-        let doubt_if_affected = |member: &Candidate, releases: Releases| {
+    fn uncertainty_of_replay(&self, source: Source) -> Option<Uncertainty> {
+        let if_affected = |member: &Candidate, releases: Releases| {
             let is_affected = member.version.is_none_or(|it| releases.contains(it));
             is_affected.then(|| Uncertainty::UnsafeRelease(vec![member.name.clone()]))
         };
-        let database_doubt = || match source.base {
+        let about_database = || match source.base {
             BaseData::Member(member) => match &self.candidates[member] {
-                owner if owner.is_database_verified => {
-                    doubt_if_affected(owner, INCONSISTENT_AFTER_CRASH)
-                }
+                owner if owner.is_database_verified => if_affected(owner, INCONSISTENT_AFTER_CRASH),
                 owner => Some(Uncertainty::HistoriesUnverified(vec![owner.name.clone()])),
             },
             BaseData::Snapshot | BaseData::Empty | BaseData::Salvaged => None,
         };
         let only_voter = source.log.filter(|_| self.quorum() == 1);
         only_voter
-            .and_then(|voter| {
-                doubt_if_affected(&self.candidates[voter], SINGLE_VOTER_ACKNOWLEDGES_EARLY)
-            })
-            .or_else(database_doubt)
+            .and_then(|voter| if_affected(&self.candidates[voter], SINGLE_VOTER_ACKNOWLEDGES_EARLY))
+            .or_else(about_database)
     }
 
     /// Whether `log` has every acknowledged write. A quorum stored each acknowledged write, so one of the
@@ -277,17 +274,20 @@ impl Evidence {
             || databases_of(member).any(|database| database.revision > base.revision);
         // Even writes that the member shares with the source's log are lost without a replay.
         let may_lose_writes = member.has_own_writes || (replay_end.is_none() && is_past_base);
+        if may_lose_writes && self.is_incomparable(member, source) {
+            return true;
+        }
         let has_newer_database = member.has_other_database && member.has_own_writes;
-        if (may_lose_writes && self.is_incomparable(member, source))
-            || (has_newer_database && self.requested_source.is_some())
-        {
+        if has_newer_database && self.requested_source.is_some() {
             return true;
         }
         let source_history = match (source.log, source.base) {
             (Some(at), _) | (None, BaseData::Member(at)) => self.candidates[at].history,
             (None, _) => Lineage::Unverified,
         };
-        if (member.history == Lineage::Different) != (source_history == Lineage::Different) {
+        let is_of_other_history =
+            (member.history == Lineage::Different) != (source_history == Lineage::Different);
+        if is_of_other_history {
             return member.has_own_writes;
         }
         // The remaining cases compare positions in one history.
@@ -360,6 +360,6 @@ fn has_committed_past(member: &Candidate, index: u64) -> bool {
     member.last_committed_write > index || databases_of(member).any(|db| db.applied_index > index)
 }
 
-fn databases_of(member: &Candidate) -> impl Iterator<Item = Database> {
+fn databases_of(member: &Candidate) -> impl Iterator<Item = AppliedState> {
     member.database.into_iter().chain(member.live)
 }

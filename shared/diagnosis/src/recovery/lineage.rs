@@ -8,7 +8,7 @@
 
 use etcd_files::{EntryKind, LogEntry, WalHistory};
 
-use super::candidate::{Database, Lineage};
+use super::candidate::{AppliedState, Lineage};
 use super::survey::{MemberFacts, Survey};
 
 /// How each member's files relate to those of the reference member.
@@ -116,7 +116,7 @@ impl MemberFacts<'_> {
         if let Some((ours, other)) = pair.filter(|(ours, other)| share_their_past(ours, other)) {
             return count_writes_outside(ours, other) > 0;
         }
-        let has_keys = |database: &Database| database.revision > crate::view::EMPTY_REVISION;
+        let has_keys = |database: &AppliedState| database.revision > crate::view::EMPTY_REVISION;
         self.history().is_some_and(WalHistory::has_writes)
             || self.live.as_ref().is_some_and(has_keys)
             || self.sound_database().is_some_and(|db| has_keys(&db.state))
@@ -153,7 +153,7 @@ fn count_writes_outside(ours: &WalHistory, cluster: &WalHistory) -> usize {
 
 /// Whether two databases must be of different histories. In one history, the same entries lead to
 /// the same revision, and later entries never lower it.
-pub(super) fn have_conflicting_revisions(a: Database, b: Database) -> bool {
+pub(super) fn have_conflicting_revisions(a: AppliedState, b: AppliedState) -> bool {
     let by_revision = a.revision.cmp(&b.revision);
     by_revision.is_ne() && by_revision != a.applied_index.cmp(&b.applied_index)
 }

@@ -112,10 +112,15 @@ impl<'s> Membership<'s> {
         changes
     }
 
+    /// Whether the database has yet to apply `change`. Without a database, every change is pending.
+    fn is_pending(&self, change: &MemberChange) -> bool {
+        self.database
+            .is_none_or(|db| change.position.index > db.state.applied_index)
+    }
+
     /// Updates the database's member list with the changes in the logs, and clears `is_settled` if
-    /// one may be unfinished. A change is *pending* if the database has not applied it.
+    /// one may be unfinished.
     fn apply_changes(&mut self) {
-        let applied = self.database.map(|database| database.state.applied_index);
         let changes = self.changes();
         let commit = self.logs.iter().map(|log| log.commit().index).max();
         let is_committed = |change: &MemberChange| Some(change.position.index) <= commit;
@@ -123,7 +128,7 @@ impl<'s> Membership<'s> {
         let committed_removals = Vec::from_iter(removals.filter(|it| is_committed(it)));
         for change in &changes {
             let id = MemberId(change.member_id);
-            let is_pending = Some(change.position.index) > applied;
+            let is_pending = self.is_pending(change);
             let entry = self.entries.iter_mut().find(|entry| entry.id == id);
             match (change.kind, entry) {
                 // etcd 3.5.1 to 3.5.19 never store an update in the database.
@@ -151,16 +156,21 @@ impl<'s> Membership<'s> {
                 (ChangeKind::AddVoter, Some(entry)) if is_pending => entry.is_learner = false,
                 _ => {}
             }
+            self.is_settled &= self.is_finished(change, commit);
+        }
+    }
+
+    /// Whether `change` leaves no doubt about who forms a quorum. `commit` is the logs' highest commit index.
+    fn is_finished(&self, change: &MemberChange, commit: Option<u64>) -> bool {
+        let is_applied = !self.is_pending(change);
+        match change.kind {
+            ChangeKind::Update => true,
+            ChangeKind::AddLearner => is_applied,
+            ChangeKind::AddVoter if self.entries.len() <= 2 => {
+                is_applied || self.joined_sole_member(MemberId(change.member_id))
+            }
             // Until a later entry is committed, a quorum of the previous voters can still elect a leader.
-            let is_at_or_past_commit = Some(change.position.index) >= commit;
-            self.is_settled &= match change.kind {
-                ChangeKind::Update => true,
-                ChangeKind::AddLearner => !is_pending,
-                ChangeKind::AddVoter if self.entries.len() <= 2 => {
-                    !is_pending || self.joined_sole_member(id)
-                }
-                _ => !is_pending && !is_at_or_past_commit,
-            };
+            _ => is_applied && commit.is_some_and(|commit| commit > change.position.index),
         }
     }
 
@@ -241,9 +251,10 @@ impl<'s> Membership<'s> {
         members.find(|member| member.wal_member_id() == Some(entry.id))
     }
 
-    /// Returns the indexes of the members that the reference history may have left out when it was
-    /// started or forced. They may hold the cluster's real data, and a quorum of their own.
-    pub(super) fn excluded_members(&self, lineages: &[Lineage]) -> Vec<usize> {
+    /// Returns the indexes of the members that the reference history may have left behind when it was
+    /// created, or forced with `--force-new-cluster`. They may hold the cluster's real data, and a
+    /// quorum of their own.
+    pub(super) fn members_left_behind(&self, lineages: &[Lineage]) -> Vec<usize> {
         let changes = self.changes();
         // These changes added the founding members that no log of this history shows starting.
         let never_started = changes.iter().filter(|change| {
@@ -251,14 +262,14 @@ impl<'s> Membership<'s> {
             change.position.term == BOOTSTRAP_TERM
                 && logs.all(|log| log.first_start_term(change.member_id).is_none())
         });
-        let (mut excluded, mut unexplained) = (Vec::new(), Vec::new());
+        let (mut left_behind, mut never_listed) = (Vec::new(), Vec::new());
         for (position, member) in self.survey.members.iter().enumerate() {
             if lineages[position] == Lineage::Same {
                 continue;
             }
             let has_its_url = |change: &&MemberChange| member.has_any_peer_url(&change.peer_urls);
             if never_started.clone().any(has_its_url) {
-                excluded.push(position);
+                left_behind.push(position);
                 continue;
             }
             // A node without files at a listed address is one from which a member has moved.
@@ -268,22 +279,22 @@ impl<'s> Membership<'s> {
             if self.entry_of(member).is_some() || has_moved || self.database.is_none() {
                 continue;
             }
-            // An unlisted member was not left out if a quorum removed it, or a logged change names it.
+            // An unlisted member was not left behind if a quorum removed it, or a logged change names it.
             match member.wal_member_id() {
                 Some(id) if self.removed.contains(&id) => {}
-                Some(_) => excluded.push(position),
+                Some(_) => left_behind.push(position),
                 None if self.other_entries.iter().copied().any(has_its_address) => {
-                    excluded.push(position);
+                    left_behind.push(position);
                 }
                 None if changes.iter().any(has_its_url) => {}
-                None => unexplained.push(position),
+                None => never_listed.push(position),
             }
         }
-        if !self.may_be_former_members(unexplained.len(), &changes) {
-            excluded.extend(unexplained);
+        if !self.may_be_former_members(never_listed.len(), &changes) {
+            left_behind.extend(never_listed);
         }
-        excluded.sort_unstable();
-        excluded
+        left_behind.sort_unstable();
+        left_behind
     }
 
     /// Whether `count` machines that appear in no list or log may all be former members, which settings

@@ -19,7 +19,7 @@ mod survey;
 #[cfg(test)]
 mod tests;
 
-pub use candidate::{Candidate, Database, Lineage, Log, LogPosition, Presence, Role};
+pub use candidate::{AppliedState, Candidate, Lineage, Log, LogPosition, Presence, Role};
 pub use choices::choices;
 pub use decision::{BaseData, Evidence, Source};
 pub use lineage::writes_lost_by_force;

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! What was read from the members' files, before any conclusion is drawn from it.
+//!
+//! A *log* is a write-ahead log. A *salvage* (`--salvage`) rebuilds a database from damaged files.
 
 use std::net::IpAddr;
 
 use etcd_files::{Ending, WalHistory};
 
-use super::candidate::{Database, Presence};
+use super::candidate::{AppliedState, Presence};
 use crate::model::{ClusterId, ListedMember, MemberId, Version};
 use crate::view::hosts;
 
@@ -18,7 +20,7 @@ pub struct Survey<'a> {
     pub snapshot: Option<DatabaseFacts>,
     /// What a salvage of the members' files is expected to give, if one was made.
     pub salvage: Option<SalvageFacts>,
-    /// The member list of a running member.
+    /// The member list of a member that runs without a quorum. It is used if no database has one.
     pub live_list: Vec<ListedMember>,
     /// The position in `members` of the member given with `--source`.
     pub requested_source: Option<usize>,
@@ -38,10 +40,10 @@ pub struct MemberFacts<'a> {
     /// Whether it runs with `--unsafe-no-fsync`.
     pub skips_fsync: bool,
     /// What the running process reports. It can be ahead of the files.
-    pub live: Option<Database>,
+    pub live: Option<AppliedState>,
     /// The positions in `Survey::members` of the peers whose data differed while both ran.
     pub differs_from: Vec<usize>,
-    /// The revision up to which hashes showed that the `--source` member has all of its writes.
+    /// Hashes showed that the `--source` member has all of this member's writes up to this revision.
     pub shared_revision: Option<i64>,
     /// Whether its data directory was read and is not empty.
     pub has_files: bool,
@@ -57,6 +59,7 @@ pub struct MemberFacts<'a> {
 pub struct LogFacts<'a> {
     pub owner: MemberId,
     pub cluster_id: ClusterId,
+    /// The log's entries, commit index and membership changes.
     pub history: &'a WalHistory,
     pub ending: Ending,
     /// See [`Log::replayable_from`](super::Log::replayable_from).
@@ -68,7 +71,7 @@ pub struct LogFacts<'a> {
 /// A member's database or a snapshot, with the member list that it stores. It is *sound* if undamaged.
 #[derive(Clone, Debug, Default)]
 pub struct DatabaseFacts {
-    pub state: Database,
+    pub state: AppliedState,
     pub is_sound: bool,
     pub members: Vec<ListedMember>,
     pub removed: Vec<MemberId>,
@@ -82,7 +85,8 @@ pub struct SalvageFacts {
     /// The last log entry that it contains.
     pub applied_index: u64,
     pub members: Vec<ListedMember>,
-    /// Whether a complete bbolt tree was found, and nothing contradicts it.
+    /// Whether the damaged files held a whole bbolt tree that nothing contradicts. Otherwise keys
+    /// may be missing, and deleted ones may return.
     pub is_complete: bool,
     /// At least this many revisions appear in the damaged files, but not in the rebuilt database.
     pub missing_revisions: u64,
@@ -134,8 +138,8 @@ impl MemberFacts<'_> {
             .fold(commit, u64::max)
     }
 
-    /// Whether its own log reaches the state of its database. Only that ties a database to a history.
-    /// A log whose end is unreadable is assumed to reach it.
+    /// Whether its own log reaches the state of its database. Nothing else shows that the database
+    /// was built from that log. A log whose end is unreadable is assumed to reach the state.
     pub(super) fn has_log_of_database(&self) -> bool {
         let pair = self.log.zip(self.sound_database());
         pair.is_some_and(|(log, database)| {

@@ -3,8 +3,8 @@
 use super::*;
 use crate::model::{ClusterId, RefusalId, Version};
 
-fn database(applied_index: u64) -> Database {
-    Database {
+fn database(applied_index: u64) -> AppliedState {
+    AppliedState {
         applied_index,
         revision: applied_index as i64,
     }

@@ -11,7 +11,9 @@ use node::MemberManager;
 use node::view::RuntimeState;
 
 use super::state::ReplacementState;
-use crate::member_files::forced::{DivergedFileSummary, read_file_summary, unreplicated_writes};
+use crate::member_files::divergence::{
+    DivergedFileSummary, read_file_summary, unreplicated_writes,
+};
 
 impl ReplacementState {
     /// Looks for writes that only this member has, before its data is set aside. The refusals read the

@@ -37,7 +37,7 @@ pub struct ReplacementState {
     /// How many writes only this member has, after `--force-new-cluster` removed it.
     pub unreplicated_writes: usize,
     /// A summary of the target's files before the run, if they may differ from the cluster's data.
-    pub(crate) file_summary: Option<crate::member_files::forced::DivergedFileSummary>,
+    pub(crate) file_summary: Option<crate::member_files::divergence::DivergedFileSummary>,
     /// `None` until the run has begun.
     pub unfinished_run: Option<UnfinishedRun>,
 }

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use base::error::ShownError;
 use cli::system::{Lock, create_private_dir, private_file};
 use diagnosis::model::{ListedMember, MemberId};
-use diagnosis::recovery::Database;
+use diagnosis::recovery::AppliedState;
 use engine::Context;
 use etcd_files::{
     CheckOptions, DatabaseSummary, LogSummary, MemberSummary, WalHistory, parse_segment_name,
@@ -63,14 +63,27 @@ impl Drop for CopyDirectory {
     }
 }
 
-/// Maps each file's path below `member/` to its full path on the node and its metadata.
-pub(crate) type Listing = BTreeMap<String, (String, Metadata)>;
+/// A member's files, by their paths below `member/`.
+pub(crate) type Listing = BTreeMap<String, ListedFile>;
+
+#[derive(PartialEq)]
+pub(crate) struct ListedFile {
+    /// The full path on the node.
+    pub path: String,
+    pub metadata: Metadata,
+}
+
+/// The outcome of an attempt to check a member's files on its node.
+pub(crate) enum NodeCheck {
+    Done,
+    NeedsCopy { reason: String },
+}
 
 /// One member's files and their check.
 #[derive(Default)]
 pub(crate) struct MemberFiles {
-    /// Whether the files are copied to `directory` and checked there, instead of on their node.
-    pub is_copied: bool,
+    /// Whether the files must be copied to `directory` and checked there, instead of on their node.
+    pub uses_local_copy: bool,
     pub directory: PathBuf,
     pub listing: Listing,
     /// Whether etcd wrote to the database while it was read.
@@ -95,7 +108,7 @@ pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, 
             let is_database = name == "db" || name.starts_with("db.tmp");
             if is_safe_name && (is_database || is_snapshot || parse_segment_name(&name).is_some()) {
                 let path = format!("{directory}/{name}");
-                listing.insert(format!("{kind}/{name}"), (path, metadata));
+                listing.insert(format!("{kind}/{name}"), ListedFile { path, metadata });
             }
         }
     }
@@ -103,25 +116,24 @@ pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, 
 }
 
 impl MemberFiles {
-    /// Checks the files on their node, if they have changed since the last call. Returns
-    /// `Some(reason)` if they cannot be checked there. The caller must then use `check_copy`.
-    pub async fn check_on_node(
-        &mut self,
-        workspace: &Workspace,
-    ) -> Result<Option<String>, ShownError> {
+    /// Checks the files on their node, if they have changed since the last call. If that is not
+    /// possible, this sets `uses_local_copy`, and the caller must use `check_copy`.
+    pub async fn check_on_node(&mut self, workspace: &Workspace) -> Result<NodeCheck, ShownError> {
         let listing = list_member_files(workspace).await?;
         if listing == self.listing {
-            return Ok(None);
+            return Ok(NodeCheck::Done);
         }
         let inspected = workspace.inspect_member(&listing).await?;
         match inspected.and_then(|summary| check_against_listing(summary, &listing)) {
             Ok(summary) => {
                 (self.listing, self.summary) = (listing, Some(summary));
-                self.detect_database_writes(workspace).await.map(|()| None)
+                self.detect_database_writes(workspace).await?;
+                Ok(NodeCheck::Done)
             }
             Err(reason) => {
-                (self.is_copied, self.listing, self.summary) = (true, Listing::new(), None);
-                Ok(Some(reason))
+                self.uses_local_copy = true;
+                (self.listing, self.summary) = (Listing::new(), None);
+                Ok(NodeCheck::NeedsCopy { reason })
             }
         }
     }
@@ -143,11 +155,10 @@ impl MemberFiles {
         self.read_errors.clear();
         for (name, file) in listing {
             let copy = self.directory.join(&name);
-            let (path, metadata) = &file;
             let has_changed = previous.remove(&name).as_ref() != Some(&file);
             if has_changed
                 && let Err(error) = workspace
-                    .download(path, metadata.size_bytes, &copy, progress)
+                    .download(&file.path, file.metadata.size_bytes, &copy, progress)
                     .await?
             {
                 self.read_errors
@@ -170,7 +181,7 @@ impl MemberFiles {
     async fn detect_database_writes(&mut self, workspace: &Workspace) -> Result<(), ShownError> {
         let current_metadata = workspace.metadata(&workspace.paths.database()).await?;
         let listed = self.listing.get("snap/db");
-        self.is_changing = listed.is_some_and(|(_, metadata)| Some(*metadata) != current_metadata);
+        self.is_changing = listed.is_some_and(|file| Some(file.metadata) != current_metadata);
         Ok(())
     }
 
@@ -217,8 +228,8 @@ fn check_against_listing(
 }
 
 /// Returns the applied index and revision of a database that has passed its check.
-pub(crate) fn state_if_sound(summary: &DatabaseSummary) -> Option<Database> {
-    let database = Database {
+pub(crate) fn state_if_sound(summary: &DatabaseSummary) -> Option<AppliedState> {
+    let database = AppliedState {
         applied_index: summary.identity.as_ref()?.consistent_index.unwrap_or(0),
         revision: summary.revision?,
     };
@@ -269,7 +280,7 @@ pub(crate) async fn read_history(
     let directory = copies.path.join("log");
     let _ = fs::remove_dir_all(&directory);
     create_private_dir(&directory).map_err(local_error(&directory))?;
-    for (name, (path, metadata)) in list_member_files(workspace).await? {
+    for (name, ListedFile { path, metadata }) in list_member_files(workspace).await? {
         let Some(copy) = name.strip_prefix("wal/").map(|name| directory.join(name)) else {
             continue;
         };

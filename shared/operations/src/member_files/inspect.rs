@@ -24,7 +24,7 @@ impl Workspace {
         let snap = format!("{}/snap", self.paths.member_dir());
         let wal = self.paths.wal();
         let mut arguments = vec!["member", &snap, &wal];
-        arguments.extend(listing.values().map(|(path, _)| path.as_str()));
+        arguments.extend(listing.values().map(|file| file.path.as_str()));
         self.inspect(&arguments).await
     }
 

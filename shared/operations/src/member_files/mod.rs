@@ -2,7 +2,10 @@
 
 //! Reads a member's database and log, on its node or from a copy on this machine.
 
+pub mod divergence;
 pub mod files;
-pub mod forced;
 mod inspect;
 pub mod workspace;
+
+#[cfg(test)]
+pub(crate) use divergence as forced;

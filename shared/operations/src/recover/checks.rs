@@ -154,7 +154,7 @@ impl Recovery {
             .flat_map(|member| &self.members[member].files.listing);
         let log_bytes: u64 = files
             .filter(|(name, _)| name.starts_with("wal/"))
-            .map(|(_, (_, metadata))| metadata.size_bytes)
+            .map(|(_, file)| file.metadata.size_bytes)
             .sum();
         let members = self.members.iter().enumerate();
         for (position, member) in members.filter(|(_, member)| rejoins(member)) {

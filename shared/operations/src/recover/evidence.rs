@@ -2,44 +2,35 @@
 
 //! Reads every member's files for a recovery. The facts from them form a `Survey`, from which `diagnosis`
 //! derives the `Evidence`: which data can be restored (the *source*), and what that would lose.
+//! A member's `workspace` is the access to the files on its node. It is `None` if they cannot be read.
 
 use base::error::ShownError;
 use base::human::human_bytes;
 use cli::system::free_bytes;
 use diagnosis::model::{
-    ClusterId, ListSource, ListedMember, MemberId, ProcessState, Refusal, RefusalId,
+    ClusterId, ListSource, ListedMember, MemberId, ProcessState, Refusal, RefusalId, Version,
 };
 use diagnosis::recovery::{
-    Database, DatabaseFacts, Evidence, LogFacts, MemberFacts, Presence, Survey, has_quorum,
+    AppliedState, DatabaseFacts, Evidence, LogFacts, MemberFacts, Presence, Survey, has_quorum,
 };
 use diagnosis::releases::IGNORES_SNAPSHOT_FILES;
 use diagnosis::view::{ClusterView, Target};
 use engine::{Failure, refuse};
-use etcd_files::{AlarmKind, DatabaseSummary, Ending, Identity};
+use etcd_files::{AlarmKind, DatabaseSummary, Ending, Identity, LogSummary};
 use futures_util::future::try_join_all;
 use node::view::RuntimeState;
 
 use super::Recovery;
 use super::member::{Member, with_advertised_urls};
 use super::record::MemberRecord;
-use crate::member_files::files::{self, MemberFiles, local_error, to_listed_member};
+use crate::member_files::files::{self, MemberFiles, NodeCheck, local_error, to_listed_member};
 
 impl Recovery {
     /// Reads the files of the observed members. Their member lists can name further members, so
     /// this repeats until none is new. Then it sets each member's id and role after the recovery.
     pub(crate) async fn read_members(&mut self) -> Result<(), Failure> {
-        let mut unread_members = self.observed_list();
-        let view = ClusterView::new(&self.observation);
-        // A restore or `--force-new-cluster` drops members from the list, but their data must also be read.
-        if has_quorum(&self.observation) || view.has_diverged() || view.quorum.voters == 1 {
-            unread_members.extend(view.unlisted_related_members());
-        }
-        for known in &self.members {
-            unread_members.retain(|entry| !known.has_any_peer_url(&entry.peer_urls));
-        }
-        // Old etcd versions can leave a removed member's entry in the list.
-        unread_members.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
-        unread_members.dedup_by(|a, b| a.peer_urls == b.peer_urls);
+        let mut unread_members = self.unread_observed_members();
+        // The files may have changed since an earlier call rebuilt a database from them (`--salvage`).
         self.salvage = None;
         loop {
             let progress = self.context.progress("checking the members' files", None);
@@ -74,14 +65,34 @@ impl Recovery {
         Ok(())
     }
 
+    /// Returns the members that the observation shows, and that are not yet in `self.members`.
+    fn unread_observed_members(&self) -> Vec<ListedMember> {
+        let mut unread = self.observed_list();
+        let cluster = ClusterView::new(&self.observation);
+        // A restore or `--force-new-cluster` drops members from the list, but their data must also be
+        // read. Its signs are a quorum despite the need to recover, differing data, or a single voter.
+        let may_have_dropped_members =
+            has_quorum(&self.observation) || cluster.has_diverged() || cluster.quorum.voters == 1;
+        if may_have_dropped_members {
+            unread.extend(cluster.unlisted_related_members());
+        }
+        for known in &self.members {
+            unread.retain(|entry| !known.has_any_peer_url(&entry.peer_urls));
+        }
+        // Old etcd versions can leave a removed member's entry in the list.
+        unread.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
+        unread.dedup_by(|a, b| a.peer_urls == b.peer_urls);
+        unread
+    }
+
     /// Checks the files in place. Those that cannot be checked there are left to `check_copies`.
     async fn check_on_nodes(&mut self) -> Result<(), ShownError> {
         let context = &self.context;
         let members = self.members.iter_mut();
         try_join_all(members.map(async |member| {
             if let Some(workspace) = &member.workspace
-                && !member.files.is_copied
-                && let Some(reason) = member.files.check_on_node(workspace).await?
+                && !member.files.uses_local_copy
+                && let NodeCheck::NeedsCopy { reason } = member.files.check_on_node(workspace).await?
             {
                 context.note(&format!(
                     "The files of {} are copied to this machine, because they could not be checked on its node: {reason}.",
@@ -94,13 +105,13 @@ impl Recovery {
         .map(drop)
     }
 
-    /// Downloads and checks the files that were not checked on their nodes (`is_copied`).
+    /// Downloads and checks the files that were not checked on their nodes.
     async fn check_copies(&mut self) -> Result<(), ShownError> {
-        if !self.members.iter().any(|member| member.files.is_copied) {
+        if !self.members.iter().any(|m| m.files.uses_local_copy) {
             return Ok(());
         }
         let progress = self.context.progress("copying the members' files", Some(0));
-        let members = self.members.iter_mut().filter(|m| m.files.is_copied);
+        let members = self.members.iter_mut().filter(|m| m.files.uses_local_copy);
         let checks =
             members.filter_map(|m| Some(m.files.check_copy(m.workspace.as_ref()?, &progress)));
         try_join_all(checks).await.map(drop)
@@ -124,14 +135,14 @@ impl Recovery {
         let (mut copy_bytes, mut largest_file_bytes) = (0, 0);
         for member in &self.members {
             let files = &member.files;
-            let awaits_copy = files.is_copied && files.summary.is_none();
+            let awaits_copy = files.uses_local_copy && files.summary.is_none();
             let listing = match &member.workspace {
                 Some(workspace) if awaits_copy => &files::list_member_files(workspace).await?,
                 _ => &files.listing,
             };
-            for (_, metadata) in listing.values() {
-                copy_bytes += if awaits_copy { metadata.size_bytes } else { 0 };
-                largest_file_bytes = largest_file_bytes.max(metadata.size_bytes);
+            for size in listing.values().map(|file| file.metadata.size_bytes) {
+                copy_bytes += if awaits_copy { size } else { 0 };
+                largest_file_bytes = largest_file_bytes.max(size);
             }
         }
         // This machine stores the recovered snapshot and a copy with a raised revision. A salvage also stores
@@ -184,6 +195,7 @@ impl Recovery {
             snapshot: self.snapshot_summary.as_ref().and_then(database_facts),
             salvage: self.salvage_facts(),
             live_list: match self.observation.list_source {
+                // This is how a member answers without a quorum. A configured or cached list may be wrong.
                 ListSource::Serializable { .. } => self.observed_list(),
                 _ => Vec::new(),
             },
@@ -194,14 +206,16 @@ impl Recovery {
 
     /// Describes one member for the survey. `source` is the position of the requested source.
     fn member_facts<'a>(&self, member: &'a Member, source: Option<usize>) -> MemberFacts<'a> {
-        let (files, view) = (&member.files, member.node.as_ref().map(|node| &node.view));
+        let files = &member.files;
+        let node = member.node.as_ref().map(|node| &node.view);
+        let has_flag = |flag| node.is_some_and(|node| node.settings.is_true(flag));
         let observed = member.find_in(&self.observation);
         let status = observed.and_then(|observed| observed.status.value());
         let listed = observed.and_then(|observed| observed.listed.as_ref());
         let mut peer_urls = member.record.target.peer_urls.clone();
         peer_urls.extend(listed.iter().flat_map(|entry| entry.peer_urls.clone()));
-        let is_running = match (view, &member.process) {
-            (Some(view), _) => view.runtime == RuntimeState::Running,
+        let is_running = match (node, &member.process) {
+            (Some(node), _) => node.runtime == RuntimeState::Running,
             (None, Some(process)) => process.state == ProcessState::Running,
             (None, None) => false,
         };
@@ -209,14 +223,15 @@ impl Recovery {
         if member.workspace.is_some() {
             problems.extend(file_problems(files));
         }
-        let forces_new_cluster =
-            view.is_some_and(|view| view.settings.is_true("force-new-cluster"));
+        let forces_new_cluster = has_flag("force-new-cluster");
         if forces_new_cluster {
             let problem =
                 "its next start would remove all other members, because of --force-new-cluster";
             problems.push(problem.to_owned());
         }
         let is_sound = files.summary.as_ref().is_some_and(|s| s.is_sound);
+        // A database that etcd is writing to can look damaged, but the writes show that it works.
+        let has_usable_files = is_sound || (files.is_changing && is_running);
         MemberFacts {
             name: member.name().to_owned(),
             peer_urls,
@@ -228,8 +243,8 @@ impl Recovery {
                 None => Presence::Unreachable,
             },
             version: member.version,
-            skips_fsync: view.is_some_and(|view| view.settings.is_true("unsafe-no-fsync")),
-            live: status.map(|status| Database {
+            skips_fsync: has_flag("unsafe-no-fsync"),
+            live: status.map(|status| AppliedState {
                 applied_index: status.raft_applied_index,
                 revision: status.header.revision,
             }),
@@ -239,9 +254,7 @@ impl Recovery {
             has_files: files.summary.is_some(),
             log: log_facts(member),
             database: files.database().and_then(database_facts),
-            // A database that etcd is writing to can look damaged, but the writes show that it works.
-            can_start: (is_sound || (files.is_changing && is_running))
-                && (is_running || !forces_new_cluster),
+            can_start: has_usable_files && (is_running || !forces_new_cluster),
             problems,
         }
     }
@@ -287,17 +300,12 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
     let (files, log) = (&member.files, member.files.log()?);
     let replay = log.replay.as_ref();
     let lacks_wal_file = files.read_errors.iter().any(|error| error.contains("wal/"));
-    let oldest_start = replay.and_then(|replay| Some(replay.starts.first()?.index));
-    // Some releases can only replay from the log's last snapshot record, even if older snapshots exist.
-    let only_start = log.last_snapshot.filter(|_| {
-        let version = member.version;
-        version.is_some_and(|version| IGNORES_SNAPSHOT_FILES.contains(version))
-    });
-    let replayable_from = oldest_start.map(|oldest| only_start.map_or(oldest, |only| only.index));
+    let replayable_from = earliest_replay_start(log, member.version);
     Some(LogFacts {
         owner: files.log_owner()?,
         cluster_id: ClusterId(log.identity?.cluster_id),
         history: &log.history,
+        // An unreadable file makes the ending at least as bad as `Cut`.
         ending: match lacks_wal_file {
             true => log.ending.max(Ending::Cut),
             false => log.ending,
@@ -306,6 +314,17 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
         has_full_history: replay.is_some_and(|replay| replay.has_full_history)
             && replayable_from == Some(0),
     })
+}
+
+/// Returns the lowest index from which etcd `version` can replay `log`. 0 is before the first entry.
+fn earliest_replay_start(log: &LogSummary, version: Option<Version>) -> Option<u64> {
+    let oldest_start = log.replay.as_ref()?.starts.first()?;
+    // Some releases can only replay from the log's last snapshot record, even if older snapshots exist.
+    let ignores_older = version.is_some_and(|version| IGNORES_SNAPSHOT_FILES.contains(version));
+    match log.last_snapshot {
+        Some(last) if ignores_older => Some(last.index),
+        _ => Some(oldest_start.index),
+    }
 }
 
 /// Describes a database, even a damaged one. Returns `None` if its identity was not read.
@@ -323,7 +342,7 @@ fn database_facts(summary: &DatabaseSummary) -> Option<DatabaseFacts> {
     let alarms = identity.alarms.iter();
     let corrupt = alarms.filter(|alarm| alarm.alarm == AlarmKind::Corrupt);
     Some(DatabaseFacts {
-        state: Database {
+        state: AppliedState {
             applied_index: identity.consistent_index.unwrap_or(0),
             revision: summary.revision.unwrap_or(0),
         },

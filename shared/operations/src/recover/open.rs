@@ -84,7 +84,7 @@ impl Recovery {
             let position = self.members.len().to_string();
             member.files.directory = self.copy_directory.path.join(position);
             // A salvage searches the files of all members together.
-            member.files.is_copied = self.record.choices.salvage;
+            member.files.uses_local_copy = self.record.choices.salvage;
             self.members.push(member);
         }
         Ok(())

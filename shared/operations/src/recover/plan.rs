@@ -99,25 +99,32 @@ impl Recovery {
         plan.cluster_id = source_cluster.or(plan.cluster_id);
         plan.loss = Some(evidence.loss(source, /* replayed */ None));
         self.record.first = self.choose_first_member(source)?;
-        let first = self.first_member();
-        let rejoining = self.members.iter().filter(|member| rejoins(member));
-        let others = rejoining.filter(|member| member.name() != first.name());
-        let members = std::iter::once(first).chain(others);
-        plan.members = members.map(|member| member.name().to_owned()).collect();
+        plan.members = self.names_in_start_order();
         self.check_snapshot_version()?;
         self.check_space(source)?;
         self.check_login()?;
         let _progress = self.context.progress("looking for etcd's binaries", None);
-        let mut urls = self.members.iter().flat_map(|m| &m.record.target.peer_urls);
-        let peers_use_tls = urls.all(|url| url.starts_with("https://"));
-        let needs = ReplayRequirements {
-            replays: source.log.is_some() || source.base != BaseData::Snapshot,
-            peers_use_tls,
-            replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
-            oldest_etcd: self.minimum_etcd_version(source, evidence.base(source)),
-        };
+        let needs = self.replay_requirements(source, &evidence);
         self.programs = Programs::find(self.first_member(), &self.record.choices, needs).await?;
         Ok(())
+    }
+
+    fn names_in_start_order(&self) -> Vec<String> {
+        let first = self.first_member();
+        let rejoining = self.members.iter().filter(|member| rejoins(member));
+        let others = rejoining.filter(|member| member.name() != first.name());
+        let members = std::iter::once(first).chain(others);
+        members.map(|member| member.name().to_owned()).collect()
+    }
+
+    fn replay_requirements(&self, source: Source, evidence: &Evidence) -> ReplayRequirements {
+        let mut urls = self.members.iter().flat_map(|m| &m.record.target.peer_urls);
+        ReplayRequirements {
+            replays: source.log.is_some() || source.base != BaseData::Snapshot,
+            peers_use_tls: urls.all(|url| url.starts_with("https://")),
+            replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
+            oldest_etcd: self.minimum_etcd_version(source, evidence.base(source)),
+        }
     }
 
     /// Refuses with the commands that start the intact members, if those are enough for a quorum.
@@ -152,7 +159,9 @@ impl Recovery {
         }
         let blocker = self.with_salvage_advice(blocker, evidence);
         let blocker = blocker.map(|refusal| self.with_consent_command(refusal));
-        if let Some(refusal) = self.foreign_database_refusal().or(blocker) {
+        let foreign_snapshot = self.foreign_snapshot_refusal();
+        let foreign_data = foreign_snapshot.or_else(|| self.foreign_database_refusal());
+        if let Some(refusal) = foreign_data.or(blocker) {
             return refuse(refusal);
         }
         let highest_now = evidence.highest_revision();
@@ -162,34 +171,35 @@ impl Recovery {
             .ok_or_else(|| Failure::failed("there is no data to restore"))
     }
 
-    /// Returns a refusal if the snapshot or a member's database belongs to another cluster.
+    /// Returns a refusal if the `--snapshot` file belongs to another cluster.
+    fn foreign_snapshot_refusal(&self) -> Option<Refusal> {
+        let identity = self.snapshot_summary.as_ref()?.identity.as_ref()?;
+        // Skip members that are only known from the snapshot, because they would always match it.
+        let mut known_members = self
+            .members
+            .iter()
+            .filter(|member| member.node.is_some() || member.find_in(&self.observation).is_some());
+        // Each restore changes the ids, so an older backup only has the addresses in common. That
+        // is enough unless the log of a `--source` member is replayed on it.
+        let shares_address = known_members.any(|member| member.is_listed_in(&identity.members));
+        let is_restored_alone = self.record.choices.source.is_none();
+        if self.is_of_this_cluster(identity) || (shares_address && is_restored_alone) {
+            return None;
+        }
+        let names = Vec::from_iter(identity.members.iter().map(|it| it.name.as_str())).join(", ");
+        Some(Refusal::new(
+            RefusalId::ClustersDiffer,
+            format!("the snapshot belongs to another cluster, whose members are {names}"),
+            "use a snapshot of this cluster",
+        ))
+    }
+
+    /// Returns a refusal if a member's database belongs to another cluster than the logs.
     fn foreign_database_refusal(&self) -> Option<Refusal> {
         let is_foreign = |database: &DatabaseSummary| {
             let identity = database.identity.as_ref();
             identity.is_some_and(|identity| !self.is_of_this_cluster(identity))
         };
-        if let Some(snapshot) = &self.snapshot_summary
-            && is_foreign(snapshot)
-        {
-            // Each restore changes the ids, so an older backup only has the addresses in common.
-            let entries = &snapshot.identity.as_ref()?.members;
-            // Skip members that are only known from the snapshot, because they would always match it.
-            let mut known_members = self.members.iter().filter(|member| {
-                member.node.is_some() || member.find_in(&self.observation).is_some()
-            });
-            let shares_address = known_members.any(|member| member.is_listed_in(entries));
-            if !shares_address || self.record.choices.source.is_some() {
-                let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
-                return Some(Refusal::new(
-                    RefusalId::ClustersDiffer,
-                    format!(
-                        "the snapshot belongs to another cluster, whose members are {}",
-                        names.join(", ")
-                    ),
-                    "use a snapshot of this cluster",
-                ));
-            }
-        }
         let member = self.members.iter().find(|member| {
             member.files.database().is_some_and(|report| {
                 state_if_sound(report).is_some_and(|database| database.applied_index > 0)

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::model::ProbeErrorKind;
-use diagnosis::recovery::{BaseData, Database, Source};
+use diagnosis::recovery::{AppliedState, BaseData, Source};
 use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, Stream, StreamFactory, async_trait};
 use etcd_files::{ChangeKind, DatabaseSummary};
 use indicatif::ProgressBar;
@@ -22,6 +22,7 @@ use salvage::{
 
 use super::Recovery;
 use super::programs::exit_reason;
+use crate::member_files::files::ListedFile;
 use crate::member_files::workspace::{Workspace, with_io_timeout};
 
 /// The size of the SHA-256 checksum at the end of a snapshot file.
@@ -29,7 +30,7 @@ const CHECKSUM_BYTES: u64 = 32;
 
 impl Recovery {
     /// Whether the part of the log that is replayed on `base` adds a learner.
-    pub(crate) fn replays_a_learner(&self, source: Source, base: Database) -> bool {
+    pub(crate) fn replays_a_learner(&self, source: Source, base: AppliedState) -> bool {
         let adds_learner = |member: usize| {
             let log = self.members[member].files.log()?;
             let start = log.replay.as_ref()?.start_for(base.applied_index)?;
@@ -43,7 +44,7 @@ impl Recovery {
     pub(crate) fn minimum_etcd_version(
         &self,
         source: Source,
-        base: Database,
+        base: AppliedState,
     ) -> Option<MinorVersion> {
         if source.base == BaseData::Salvaged {
             return Some(self.salvage()?.oldest_etcd());
@@ -95,18 +96,14 @@ impl Recovery {
     pub(super) async fn stage_for_replay(&self, source: Source) -> Result<u64, ShownError> {
         let workspace = self.recreate_scratch().await?;
         let applied_index = self.evidence()?.base(source).applied_index;
-        // `start` is the last point from which the log can be replayed without skipping what the base
-        // lacks.
-        let parts = || {
-            let owner = source.log?;
-            let log = self.members[owner].files.log()?;
-            let replay = log.replay.as_ref()?;
-            let start = replay.start_for(applied_index)?;
-            let segments = log.segments.get(start.first_segment..)?;
-            Some((owner, replay, start, segments, segments.last()?))
-        };
-        let (log_owner, replay, start, segments, last_segment) =
-            parts().ok_or_else(|| ShownError::failed("the log does not continue the database"))?;
+        let gap = || ShownError::failed("the log does not continue the database");
+        let log_owner = source.log.ok_or_else(gap)?;
+        let log = self.members[log_owner].files.log().ok_or_else(gap)?;
+        let replay = log.replay.as_ref().ok_or_else(gap)?;
+        // This is the last point from which a replay does not skip entries that the base lacks.
+        let start = replay.start_for(applied_index).ok_or_else(gap)?;
+        let segments = log.segments.get(start.first_segment..).ok_or_else(gap)?;
+        let last_segment = segments.last().ok_or_else(gap)?;
         let staged = |name: &str| workspace.scratch_path(&format!("member/{name}"));
         for directory in ["", "snap", "wal"] {
             workspace.run_helper(&["mkdir", &staged(directory)]).await?;
@@ -147,18 +144,18 @@ impl Recovery {
     ) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let files = &self.members[owner].files;
-        let Some((from, metadata)) = files.listing.get(name) else {
+        let Some(ListedFile { path, metadata }) = files.listing.get(name) else {
             return Err(ShownError::failed(format!("{name} has disappeared")));
         };
         let to = workspace.scratch_path(&format!("member/{name}"));
         let size = metadata.size_bytes.min(max_bytes.unwrap_or(u64::MAX));
         progress.inc_length(size);
         if owner == self.record.first {
-            workspace.copy(from, size, &to, progress).await
+            workspace.copy(path, size, &to, progress).await
         } else if let Some(source) = &self.members[owner].workspace
-            && !files.is_copied
+            && !files.uses_local_copy
         {
-            workspace.relay(source, from, size, &to, progress).await
+            workspace.relay(source, path, size, &to, progress).await
         } else {
             let local_copy = files.directory.join(name);
             workspace.upload(&local_copy, size, &to, progress).await

@@ -52,7 +52,7 @@ impl Recovery {
                 let (workspace, checked) = (member.workspace.as_ref().zip(member.files.database()))
                     .ok_or_else(|| member.unreachable_error())?;
                 let copy = member.files.directory.join("snap/db");
-                if member.files.is_copied {
+                if member.files.uses_local_copy {
                     self.keep_as_snapshot(&copy, checked, &path).await?;
                 } else {
                     let from = workspace.paths.database();

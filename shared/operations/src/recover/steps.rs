@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use diagnosis::model::{Refusal, RefusalId};
-use diagnosis::recovery::{BaseData, Database, Loss};
+use diagnosis::recovery::{AppliedState, BaseData, Loss};
 use diagnosis::view::ClusterView;
 use engine::journal::{Event, Journal, load_definition};
 use engine::{Failure, StepId, refuse};
@@ -307,7 +307,7 @@ impl Recovery {
         &self,
         client: &EtcdClient,
         path: &Path,
-    ) -> Result<Database, ShownError> {
+    ) -> Result<AppliedState, ShownError> {
         let from = client.endpoint().to_string();
         let partial = self.copy_directory.path.join("snapshot.db.part");
         let saved = save_snapshot(&self.context, client, &from, &partial, path).await;

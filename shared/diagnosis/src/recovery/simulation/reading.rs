@@ -10,7 +10,7 @@ use etcd_files::{
 use super::disk::{Action, Disk, Record};
 use super::raft::World;
 use crate::model::{ClusterId, ListedMember, MemberId, Version};
-use crate::recovery::{Database, DatabaseFacts, LogFacts, MemberFacts, Presence, Survey};
+use crate::recovery::{AppliedState, DatabaseFacts, LogFacts, MemberFacts, Presence, Survey};
 
 /// One configured node.
 pub struct Reading {
@@ -154,7 +154,7 @@ fn database(disk: &Disk) -> DatabaseFacts {
         ..ListedMember::default()
     });
     DatabaseFacts {
-        state: Database {
+        state: AppliedState {
             applied_index: disk.applied,
             revision: 1 + disk.keys().len() as i64,
         },

@@ -4,13 +4,14 @@
 
 use base::human::pluralize;
 use base::shell::quote;
-use diagnosis::model::{Choice, Refusal, RefusalId};
+use diagnosis::model::{Choice, ClusterId, Refusal, RefusalId};
 use diagnosis::recovery::supersedes;
 use diagnosis::view::Responder;
 use engine::Options;
 use node::view::WalIdentity;
 
 use crate::member::state::ReplacementState;
+use crate::member_files::divergence::DivergedFileSummary;
 
 /// Refuses if the member's files hold writes that the cluster may lack.
 pub(super) fn check_unreplicated_writes(state: &ReplacementState) -> Option<Refusal> {
@@ -41,23 +42,35 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
             "{name} has other data at revision {member_revision}, and the cluster is only at revision {cluster_revision}"
         ));
     }
-    let is_alone = matches!(&files.members[..], [only] if only.id == member);
     if is_same_cluster {
         // If the member that founded the cluster is wiped, it founds another with the same ids.
-        let has_split_off = (is_alone && (files.is_database_sound || files.is_alone_in_log))
+        let lists_only_itself = matches!(&files.members[..], [only] if only.id == member);
+        let is_list_reliable = files.is_database_sound || files.is_alone_in_log;
+        let has_split_off = (lists_only_itself && is_list_reliable)
             || state.view().responder(&state.target) == Responder::OtherCluster;
         if !has_split_off {
             return None;
         }
-    } else if files.members.len() > 1
-        && !files.is_alone_in_log
-        && !files.is_restored
-        && supersedes(cluster_revision, files.revision.unwrap_or(0))
-    {
-        // The jump in revision shows that the running cluster comes from a recovery, which already
-        // discarded this data. That holds only if the member has not run alone or been restored.
+    } else if was_discarded_by_recovery(files, cluster_revision) {
         return None;
     }
+    describe_separate_writes(state, files, cluster)
+}
+
+/// Whether a jump in revision shows that the running cluster comes from a recovery, which already
+/// discarded the data in `files`. That holds only if the member has not run alone or been restored.
+fn was_discarded_by_recovery(files: &DivergedFileSummary, cluster_revision: i64) -> bool {
+    let had_peers = files.members.len() > 1 && !files.is_alone_in_log;
+    had_peers && !files.is_restored && supersedes(cluster_revision, files.revision.unwrap_or(0))
+}
+
+/// Describes what the member wrote in the separate `cluster`, unless the running cluster lacks none of it.
+fn describe_separate_writes(
+    state: &ReplacementState,
+    files: &DivergedFileSummary,
+    cluster: ClusterId,
+) -> Option<String> {
+    let name = &state.target.name;
     let live_revision = state.live_revision();
     // An empty database is at revision 1. An unknown revision (`None`) also counts as empty here. A
     // restored database never does, because its log does not show what it holds.

@@ -13,7 +13,7 @@ use engine::target::ResolvedTarget;
 use etcd_files::{EntryKind, WalHistory};
 use node::{DataPaths, MemberManager};
 
-use super::files::{CopyDirectory, MemberFiles, read_history, to_listed_member};
+use super::files::{CopyDirectory, MemberFiles, NodeCheck, read_history, to_listed_member};
 use super::workspace::Workspace;
 use crate::nodes::{self, ReachedNode};
 
@@ -48,7 +48,7 @@ pub async fn read_file_summary(
     let machine = machine.and_then(|node| node.machine.ok());
     let mut files = MemberFiles::default();
     let workspace = open_workspace(&ReachedNode { manager, machine }).await?;
-    if let Some(_reason) = files.check_on_node(&workspace).await.ok()? {
+    if let NodeCheck::NeedsCopy { .. } = files.check_on_node(&workspace).await.ok()? {
         return None;
     }
     let (database, log) = (files.database(), files.log());
