@@ -3,15 +3,16 @@
 //! Walks all buckets under one meta page, and collects the database's state and faults.
 
 use std::collections::BTreeMap;
+use std::iter::zip;
 
 use super::check::{
     BucketTree, DiscardSink, LostRange, Mode, RootBucket, UnitTally, WalkContext, Walker,
     append_crc, check_freelist, fault_location, format_key, walk_root_bucket,
 };
 use super::fault::{BboltVersions, EtcdMessage, Fault, FaultKind, FaultLog, panic_messages};
-use super::identity::{SmallBucket, SmallBucketSink, read_identity};
+use super::identity::{Identity, SmallBucket, SmallBucketSink, read_identity};
 use super::layout::{Meta, PAGE_HEADER_BYTES, PageHeader};
-use super::mvcc::{HashOptions, HashOutcome, KeyContent, scan_keys};
+use super::mvcc::{Compaction, HashOptions, HashOutcome, KeyContent, scan_keys};
 use super::progress::{CheckPhase, Progress};
 use super::report::{BucketUse, DbState, Sizes};
 use super::source::Source;
@@ -77,33 +78,14 @@ fn walk_once<'a>(
         faults.push(truncation_fault(&context));
     }
 
-    // Walk the small buckets.
     let mut tallies = vec![UnitTally::default(); buckets.len()];
-    let mut metadata_buckets: BTreeMap<&str, SmallBucket> = BTreeMap::new();
     // The parent and the name of each nested bucket.
-    let mut nested: Vec<(&BucketTree, Vec<u8>)> = Vec::new();
+    let mut nested = Vec::new();
     let mut walker = Walker::new(&context, Mode::Verify);
-    for (bucket, tally) in buckets.iter().zip(&mut tallies) {
-        // The bucket `key` is walked last, because its scan needs the stored compact revision.
-        if bucket.name == "key" {
-            continue;
-        }
-        *tally = if METADATA_BUCKETS.contains(&bucket.name.as_str()) {
-            let mut sink = SmallBucketSink::new(&bucket.name);
-            let tally = bucket.walk(&mut walker, &mut sink);
-            metadata_buckets.insert(&bucket.name, sink.records);
-            tally
-        } else {
-            bucket.walk(&mut walker, &mut DiscardSink)
-        };
-        let inner = walker.nested_buckets.drain(..);
-        nested.extend(inner.map(|(name, ..)| (bucket, name)));
-    }
-    let lease_index = buckets.iter().position(|bucket| bucket.name == "lease");
-    let leases = lease_index.map_or(0, |index| tallies[index].records);
-    let (identity, compaction) = read_identity(|name| metadata_buckets.get(name), leases);
+    let (identity, compaction) =
+        walk_small_buckets(&mut walker, &buckets, &mut tallies, &mut nested);
 
-    // Walk the bucket `key`.
+    // The bucket `key` is walked last, because its scan needs the stored compact revision.
     let key_index = buckets.iter().position(|bucket| bucket.name == "key");
     let mut content = None;
     let mut hash_kv = HashOutcome::NotComputed;
@@ -115,55 +97,28 @@ fn walk_once<'a>(
         hash_kv = scan.hash;
         faults.merge(scan.faults);
         lost.extend(scan.lost);
-        nested.extend(scan.nested.into_iter().map(|n| (bucket, n)));
+        nested.extend(scan.nested.into_iter().map(|name| (bucket, name)));
     }
     faults.merge(walker.faults);
     lost.extend(walker.lost_ranges);
 
-    // Check the set of buckets, and the free list.
     for (parent, name) in nested {
         faults.push(nested_bucket_fault(parent, &name));
     }
-    // If the root bucket, whose name is empty, is damaged, its faults already explain a missing bucket.
-    let has_all_bucket_names = lost.iter().all(|lost| !lost.bucket.is_empty());
-    for name in ["key", "meta"] {
-        if has_all_bucket_names && !buckets.iter().any(|bucket| bucket.name == name) {
-            let kind = FaultKind::BucketMissing { name: name.into() };
-            faults.push(Fault::new(kind, None, 0));
-        }
-    }
+    report_missing_buckets(&buckets, &lost, &mut faults);
     check_freelist(&context, &mut faults);
 
-    // Sum up the state.
     let is_sound = !faults.is_damaged();
     if !is_sound {
         hash_kv = HashOutcome::NotComputed;
     }
-    let tallied = buckets.iter().zip(&tallies);
-    // This is the hash of `etcdutl snapshot status`: each bucket's name, then its records.
-    let status_hash = is_sound.then(|| {
-        tallied.clone().fold(0, |hash, (bucket, tally)| {
-            let hash = crc32c::crc32c_append(hash, &bucket.raw_name);
-            append_crc(hash, tally.crc, tally.key_bytes + tally.value_bytes)
-        })
-    });
-    let uses = tallied.map(|(bucket, tally)| BucketUse {
-        name: bucket.name.clone(),
-        records: tally.records,
-        key_bytes: tally.key_bytes,
-        value_bytes: tally.value_bytes,
-        branch_pages: tally.branch_pages,
-        leaf_pages: tally.leaf_pages,
-        overflow_pages: tally.overflow_pages,
-        is_inline: bucket.root == 0,
-    });
     let state = DbState {
         txid: meta.txid,
         sizes: sizes(&context),
-        buckets: uses.collect(),
+        buckets: zip(&buckets, &tallies).map(bucket_use).collect(),
         content,
         hash_kv,
-        snapshot_status_hash: status_hash,
+        snapshot_status_hash: is_sound.then(|| snapshot_status_hash(&buckets, &tallies)),
         identity,
     };
     Walk {
@@ -172,6 +127,62 @@ fn walk_once<'a>(
         faults,
         lost_ranges: lost,
         key_bucket: buckets.into_iter().find(|bucket| bucket.name == "key"),
+    }
+}
+
+/// Walks every bucket except `key`, stores its totals in `tallies`, and decodes the metadata.
+fn walk_small_buckets<'b>(
+    walker: &mut Walker<'_, '_>,
+    buckets: &'b [BucketTree],
+    tallies: &mut [UnitTally],
+    nested: &mut Vec<(&'b BucketTree, Vec<u8>)>,
+) -> (Identity, Compaction) {
+    let mut metadata_buckets: BTreeMap<&str, SmallBucket> = BTreeMap::new();
+    for (bucket, tally) in zip(buckets, &mut *tallies).filter(|(bucket, _)| bucket.name != "key") {
+        if METADATA_BUCKETS.contains(&bucket.name.as_str()) {
+            let mut sink = SmallBucketSink::new(&bucket.name);
+            *tally = bucket.walk(walker, &mut sink);
+            metadata_buckets.insert(&bucket.name, sink.records);
+        } else {
+            *tally = bucket.walk(walker, &mut DiscardSink);
+        }
+        let inner = walker.nested_buckets.drain(..);
+        nested.extend(inner.map(|(name, ..)| (bucket, name)));
+    }
+    let lease_index = buckets.iter().position(|bucket| bucket.name == "lease");
+    let leases = lease_index.map_or(0, |index| tallies[index].records);
+    read_identity(|name| metadata_buckets.get(name), leases)
+}
+
+fn report_missing_buckets(buckets: &[BucketTree], lost: &[LostRange], faults: &mut FaultLog) {
+    // If the root bucket, whose name is empty, is damaged, its faults already explain a missing bucket.
+    let has_all_bucket_names = lost.iter().all(|lost| !lost.bucket.is_empty());
+    for name in ["key", "meta"] {
+        if has_all_bucket_names && !buckets.iter().any(|bucket| bucket.name == name) {
+            let kind = FaultKind::BucketMissing { name: name.into() };
+            faults.push(Fault::new(kind, None, 0));
+        }
+    }
+}
+
+/// Computes the hash of `etcdutl snapshot status`: each bucket's name, then its records.
+fn snapshot_status_hash(buckets: &[BucketTree], tallies: &[UnitTally]) -> u32 {
+    zip(buckets, tallies).fold(0, |hash, (bucket, tally)| {
+        let hash = crc32c::crc32c_append(hash, &bucket.raw_name);
+        append_crc(hash, tally.crc, tally.key_bytes + tally.value_bytes)
+    })
+}
+
+fn bucket_use((bucket, tally): (&BucketTree, &UnitTally)) -> BucketUse {
+    BucketUse {
+        name: bucket.name.clone(),
+        records: tally.records,
+        key_bytes: tally.key_bytes,
+        value_bytes: tally.value_bytes,
+        branch_pages: tally.branch_pages,
+        leaf_pages: tally.leaf_pages,
+        overflow_pages: tally.overflow_pages,
+        is_inline: bucket.root == 0,
     }
 }
 

@@ -14,7 +14,7 @@ use thiserror::Error;
 
 use crate::files::find_files;
 use crate::raft_snapshot::read_v2_store;
-use crate::wal::{Frame, RecordKind, frame_at};
+use crate::wal::{ENTRY_CONF_CHANGE, Frame, FullEntry, RecordKind, frame_at};
 use crate::window::ReadAheadBuffer;
 use crate::{DbError, FileSource, FilesReport, Identity};
 
@@ -97,11 +97,11 @@ pub fn read_v2_content(
             };
             offset = next;
             if record.known_kind() == Some(RecordKind::Entry) {
-                let entry = Entry::decode(record.data()).map_err(|_| V2Error::DamagedWal)?;
+                let entry = FullEntry::decode(record.data()).map_err(|_| V2Error::DamagedWal)?;
                 // A new leader overwrites entries that were never committed.
                 changes.truncate(changes.partition_point(|(index, _)| *index < entry.index));
                 if entry.index > snapshot_index {
-                    changes.extend(entry.change().map(|change| (entry.index, change)));
+                    changes.extend(entry.v2_change().map(|change| (entry.index, change)));
                 }
             }
         }
@@ -188,17 +188,6 @@ enum Change {
     Membership(ConfChange),
 }
 
-/// `raftpb.Entry`.
-#[derive(Message)]
-struct Entry {
-    #[prost(int32, tag = "1")]
-    kind: i32,
-    #[prost(uint64, tag = "3")]
-    index: u64,
-    #[prost(bytes = "vec", tag = "4")]
-    data: Vec<u8>,
-}
-
 /// `etcdserverpb.Request`. A v3 request also decodes as this: its field 2 is empty or a nested v2 request.
 #[derive(Message)]
 struct Request {
@@ -217,12 +206,10 @@ struct ConfChange {
     member: u64,
 }
 
-impl Entry {
-    const CONF_CHANGE: i32 = 1;
-
+impl FullEntry {
     /// Returns the entry's membership change or v2 client request, or `None` if it has neither.
-    fn change(&self) -> Option<Change> {
-        if self.kind == Self::CONF_CHANGE {
+    fn v2_change(&self) -> Option<Change> {
+        if self.kind == ENTRY_CONF_CHANGE {
             return ConfChange::decode(&*self.data).ok().map(Change::Membership);
         }
         let mut request = Request::decode(&*self.data).ok()?;

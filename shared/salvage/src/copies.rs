@@ -172,13 +172,18 @@ impl<'a> Variant<'a> {
                 false => Dispute::None,
             };
         }
-        match has_majority {
+        if has_majority {
             // The user must still review the key, because members can lose the same page.
-            true if rival.is_linked() && !self.has_several_offsets => Dispute::UnlinkedValue,
-            true => Dispute::None,
-            false if rival.is_linked() || rival.record.flaw < self.record.flaw => Dispute::Value,
-            false if self.has_several_offsets && !rival.has_several_offsets => Dispute::None,
-            false => Dispute::UnlinkedValue,
+            match rival.is_linked() && !self.has_several_offsets {
+                true => Dispute::UnlinkedValue,
+                false => Dispute::None,
+            }
+        } else if rival.is_linked() || rival.record.flaw < self.record.flaw {
+            Dispute::Value
+        } else if self.has_several_offsets && !rival.has_several_offsets {
+            Dispute::None
+        } else {
+            Dispute::UnlinkedValue
         }
     }
 
@@ -208,7 +213,9 @@ pub(crate) fn best_copies<'a>(
             .then_with(|| order(a.0).cmp(&order(b.0)))
     });
     let (mut found, mut conflicts) = (Vec::with_capacity(copies.len()), 0);
-    let (mut variants, mut leases) = (Vec::new(), HashMap::new());
+    let mut variants = Vec::new();
+    // Each key's lease is remembered, because its revocation can confirm a later deletion of the key.
+    let mut leases = HashMap::new();
     for same_revision in copies.chunk_by(|a, b| !is_before(a.0.revision, b.0.revision)) {
         variants.clear();
         for equal in same_revision.chunk_by(|a, b| variant(a.0) == variant(b.0)) {
@@ -236,7 +243,6 @@ pub(crate) fn best_copies<'a>(
                 return Err(SalvageError::different_clusters(first, second));
             }
         }
-        // Remember each key's lease, because its revocation can confirm a later deletion of the key.
         match record.content.lease {
             _ if !best.is_confirmed() => {}
             LeaseId::NONE => drop(leases.remove(&record.key)),
@@ -251,14 +257,14 @@ pub(crate) fn best_copies<'a>(
 fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
     let best_sourced = variants.iter().max_by_key(|variant| variant.source)?;
     // A variant with a weaker source needs a link, the log's support, or a leaf with the same key.
-    let eligible = variants.iter().filter(|variant| {
-        variant.is_linked()
-            || variant.source == best_sourced.source
-            || (variant.is_logged
-                && (best_sourced.source < RecordEvidence::Linked
-                    || variant.resembles(best_sourced)))
-            || (variant.source > RecordEvidence::Fragment
-                && variant.revision_and_key() == best_sourced.revision_and_key())
+    let eligible = variants.iter().filter(|v| {
+        let log_can_decide =
+            || best_sourced.source < RecordEvidence::Linked || v.resembles(best_sourced);
+        let has_same_key = v.revision_and_key() == best_sourced.revision_and_key();
+        v.is_linked()
+            || v.source == best_sourced.source
+            || (v.is_logged && log_can_decide())
+            || (v.source > RecordEvidence::Fragment && has_same_key)
     });
     let best = eligible.max_by_key(|v| {
         let source = v.source.min(RecordEvidence::Linked);

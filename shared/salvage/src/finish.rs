@@ -180,7 +180,7 @@ impl Salvage {
         }
         if version >= MinorVersion(3, 5) {
             let best_log = self.inputs.logs.first();
-            let term = best_log.map_or(1, |log| log.last_term_and_index().0);
+            let term = best_log.map_or(1, |log| log.last_term());
             meta.insert(b"term".to_vec(), term.to_be_bytes().to_vec());
             let voters = format!(
                 r#"{{"voters":{:?},"auto_leave":false}}"#,

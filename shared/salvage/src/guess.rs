@@ -58,7 +58,8 @@ struct KeyWrite<'a> {
     action: &'a Action,
     condition: Condition,
     /// Exclusive lower and upper bounds for the revision of this write, if it took effect.
-    bounds: (i64, i64),
+    lower_bound: i64,
+    upper_bound: i64,
 }
 
 /// Infers each key's state after `entries`. `newest` holds the newest record of each key, by id.
@@ -77,9 +78,9 @@ pub(crate) fn guess_key_states(
     };
     let mut sorted_keys = Vec::new();
     for (entry, request) in entries.iter().map(|entry| &entry.request).enumerate() {
-        let bounds = revision_bounds(anchors, end, entry);
+        let (lower_bound, upper_bound) = revision_bounds(anchors, end, entry);
         match request {
-            Request::Revoke(lease) => drop(guesser.revoked.entry(*lease).or_insert(bounds.0)),
+            Request::Revoke(lease) => drop(guesser.revoked.entry(*lease).or_insert(lower_bound)),
             Request::Grant { lease, .. } => drop(guesser.revoked.remove(lease)),
             _ => {}
         }
@@ -89,7 +90,8 @@ pub(crate) fn guess_key_states(
                 write: position,
                 action: &write.action,
                 condition: write.condition,
-                bounds,
+                lower_bound,
+                upper_bound,
             };
             let Action::DeleteUntil(end) = &write.action else {
                 guesser.apply(write.key, &key_write);
@@ -148,7 +150,6 @@ impl Guesser<'_> {
     fn guess_after(&self, key: KeyId, key_write: &KeyWrite<'_>) -> Guess {
         let guess = self.current_guess(key);
         let newest = self.newest[key.position()];
-        let (lower_bound, upper_bound) = key_write.bounds;
         let record_revision = newest.map_or(0, |found| found.record.revision.main);
         let stored_put = newest.filter(|found| !found.record.revision.is_tombstone);
         let content = match key_write.action {
@@ -158,11 +159,11 @@ impl Guesser<'_> {
             Action::Delete | Action::DeleteUntil(_) => None,
         };
         // A write from before the key's newest record cannot be its last one.
-        if upper_bound <= record_revision {
+        if key_write.upper_bound <= record_revision {
             return Guess::default();
         }
         // A put with the record's content and a fitting revision is taken to have written it.
-        if lower_bound < record_revision
+        if key_write.lower_bound < record_revision
             && stored_put.is_some_and(|found| Some(found.record.content) == content)
         {
             return Guess {
@@ -175,30 +176,6 @@ impl Guesser<'_> {
         if content.is_some_and(|content| self.revoked.contains_key(&content.lease)) {
             return guess;
         }
-        // This is true if the write is taken to follow the key's newest record.
-        let is_newer =
-            lower_bound >= record_revision || guess.outcome == Outcome::MatchesNewestRecord;
-        let exists = stored_put.is_some_and(|found| !found.is_compacted());
-        // Decide whether the condition held. Returning `guess` treats the write as failed. Only etcd can
-        // evaluate `Other`. `Revision(n)` requires the mod revision `n` or, for 0, that the key is absent.
-        let (min_revision, is_certain) = match (key_write.condition, guess.outcome) {
-            (Condition::Other, _) => return Guess::default(),
-            (Condition::None, _) => (lower_bound + 1, is_newer),
-            (Condition::Revision(0), Outcome::Deleted { .. }) if content.is_some() => (0, is_newer),
-            (Condition::Revision(0), Outcome::Unknown) if content.is_some() && !exists => {
-                (0, is_newer)
-            }
-            (Condition::Revision(0), _) => return guess,
-            (_, Outcome::Deleted { is_unconditional }) if is_unconditional => return guess,
-            (Condition::Revision(expected), _) => {
-                // A write that expects an older revision matters only if it led to the deletion.
-                let is_stale = expected < record_revision && (stored_put.is_some() || is_newer);
-                if is_stale || expected < guess.min_revision || expected >= upper_bound {
-                    return guess;
-                }
-                (expected + 1, expected == record_revision && exists)
-            }
-        };
         let outcome = match content {
             Some(content) => Outcome::Put(LoggedPut {
                 entry: key_write.entry,
@@ -209,10 +186,49 @@ impl Guesser<'_> {
                 is_unconditional: key_write.condition == Condition::None,
             },
         };
-        Guess {
+        key_write.evaluate_condition(guess, outcome, newest)
+    }
+}
+
+impl KeyWrite<'_> {
+    /// Returns a guess with `outcome` if the write's condition is taken to have held, `before` if
+    /// it failed, and "unknown" if only etcd can tell. `newest` is the key's newest record.
+    fn evaluate_condition(
+        &self,
+        before: Guess,
+        outcome: Outcome,
+        newest: Option<FoundRecord<'_>>,
+    ) -> Guess {
+        let record_revision = newest.map_or(0, |found| found.record.revision.main);
+        let stored_put = newest.filter(|found| !found.record.revision.is_tombstone);
+        let has_live_record = stored_put.is_some_and(|found| !found.is_compacted());
+        let follows_record =
+            self.lower_bound >= record_revision || before.outcome == Outcome::MatchesNewestRecord;
+        let is_absent = matches!(before.outcome, Outcome::Deleted { .. })
+            || (before.outcome == Outcome::Unknown && !has_live_record);
+        let creates_key = is_absent && matches!(outcome, Outcome::Put(_));
+        let succeeded = |min_revision: i64, is_certain: bool| Guess {
             outcome,
-            min_revision: min_revision.max(guess.min_revision),
-            is_certain: is_certain || guess.is_certain,
+            min_revision: min_revision.max(before.min_revision),
+            is_certain: is_certain || before.is_certain,
+        };
+        match (self.condition, before.outcome) {
+            (Condition::Other, _) => Guess::default(),
+            (Condition::None, _) => succeeded(self.lower_bound + 1, follows_record),
+            (Condition::Absent, _) if creates_key => succeeded(before.min_revision, follows_record),
+            (Condition::Absent, _) => before,
+            // A key that was deleted in any case has no revision to match.
+            (_, Outcome::Deleted { is_unconditional }) if is_unconditional => before,
+            (Condition::Revision(expected), _) => {
+                // A write that expects an older revision than the newest record's matters only if
+                // that record is a deletion, to which the write led.
+                let may_precede_deletion = stored_put.is_none() && !follows_record;
+                let is_stale = expected < record_revision && !may_precede_deletion;
+                if is_stale || !(before.min_revision..self.upper_bound).contains(&expected) {
+                    return before;
+                }
+                succeeded(expected + 1, expected == record_revision && has_live_record)
+            }
         }
     }
 }

@@ -93,7 +93,8 @@ impl<'a> History<'a> {
         if let Some(log) = log {
             history.compare_with_other_logs(inputs, log);
         }
-        history.compare_with_unlinked_leaves(comparable);
+        let successors = history.compare_with_leaves(comparable);
+        history.mark_skipped_by_leaves(successors);
         Ok(history)
     }
 
@@ -131,7 +132,7 @@ impl<'a> History<'a> {
         for database in databases {
             let tree = &database.verified.tree;
             if let Some(oldest) = tree.first_revision {
-                self.mark_skipped(0, self.position(oldest));
+                self.mark_skipped_by_tree(0, self.position(oldest));
             }
             for run in &tree.runs {
                 let records = database.pages.records[run.records.clone()].iter();
@@ -142,7 +143,7 @@ impl<'a> History<'a> {
                     if let Some(found) = self.records.get_mut(index) {
                         found.ends_revision |= next.main > found.record.revision.main;
                     }
-                    self.mark_skipped(index + 1, next_index);
+                    self.mark_skipped_by_tree(index + 1, next_index);
                     index = next_index;
                 }
             }
@@ -150,7 +151,7 @@ impl<'a> History<'a> {
     }
 
     /// Marks the records at `first..end` as omitted by a tree, if a compaction can explain that.
-    fn mark_skipped(&mut self, first: usize, end: usize) {
+    fn mark_skipped_by_tree(&mut self, first: usize, end: usize) {
         for found in self.records.get_mut(first..end).unwrap_or_default() {
             if found.record.revision.main <= self.compact_revision {
                 found.skip_evidence = SkipEvidence::ByTree;
@@ -165,10 +166,9 @@ impl<'a> History<'a> {
         let (timeline, mut ended_revision) = (&self.timeline, 0);
         self.records.retain_mut(|found| {
             let Revision { main, sub, .. } = found.record.revision;
-            let is_covered = timeline.covers(main);
-            if (main == ended_revision && found.evidence < RecordEvidence::Linked)
-                || (is_covered && !found.is_confirmed())
-            {
+            let follows_its_transaction =
+                main == ended_revision && found.evidence < RecordEvidence::Linked;
+            if follows_its_transaction || (timeline.covers(main) && !found.is_confirmed()) {
                 return false;
             }
             found.is_torn |= timeline.contradicts(found.record);
@@ -188,23 +188,17 @@ impl<'a> History<'a> {
         });
     }
 
-    /// Marks the records that an unlinked leaf omits, but only where no verified tree links a record.
-    fn compare_with_unlinked_leaves(&mut self, databases: impl Iterator<Item = &'a Database>) {
-        // For each record's position, the highest position that directly follows it in some leaf.
-        let mut successors = vec![0; self.records.len()];
+    /// Marks the records that any leaf, linked or not, shows to end their transaction. Returns each
+    /// record's *successor*: the highest position that directly follows it in a leaf, or else its own.
+    fn compare_with_leaves(&mut self, databases: impl Iterator<Item = &'a Database>) -> Vec<usize> {
+        let mut successors = Vec::from_iter(0..self.records.len());
         for database in databases {
             let leaves = database.pages.records_by_node();
             for run in leaves.flat_map(|leaf| leaf.chunk_by(|_, next| !next.follows_gap)) {
                 let mut index = self.position(run[0].revision);
                 for pair in run.windows(2) {
                     let next = self.position_after(index, pair[1].revision);
-                    // The pair counts only if the history has the same keys at both revisions.
-                    let is_chosen = [index, next].iter().zip(pair).all(|(index, record)| {
-                        self.records.get(*index).is_some_and(|f| {
-                            (f.record.revision, f.record.key) == (record.revision, record.key)
-                        })
-                    });
-                    if is_chosen {
+                    if self.has_record_at(index, &pair[0]) && self.has_record_at(next, &pair[1]) {
                         successors[index] = next.max(successors[index]);
                         self.records[index].ends_revision |= next == index + 1
                             && self.records[next].is_confirmed()
@@ -214,17 +208,27 @@ impl<'a> History<'a> {
                 }
             }
         }
-        // Ignore a pair of neighbors if a linked record lies between them.
+        successors
+    }
+
+    /// Whether the copy chosen at `position` has the revision and the key of `record`.
+    fn has_record_at(&self, position: usize, record: &Record) -> bool {
+        let chosen = self.records.get(position).map(|found| found.record);
+        chosen.is_some_and(|chosen| chosen.revision == record.revision && chosen.key == record.key)
+    }
+
+    /// Marks the records between each record and its successor, if a compaction can have removed them.
+    fn mark_skipped_by_leaves(&mut self, mut successors: Vec<usize>) {
+        // A verified tree overrules a leaf, so ignore a successor that skips a linked record.
         let mut next_linked = self.records.len();
         for (index, found) in self.records.iter().enumerate().rev() {
             if successors[index] > next_linked {
-                successors[index] = 0;
+                successors[index] = index;
             }
             if found.evidence >= RecordEvidence::Linked && found.skip_evidence == SkipEvidence::No {
                 next_linked = index;
             }
         }
-        // The records between two remaining neighbors are the ones that their leaf omits.
         let mut skipped_until = 0;
         for (index, found) in self.records.iter_mut().enumerate() {
             if index < skipped_until && found.record.revision.main <= self.compact_revision {
@@ -238,13 +242,12 @@ impl<'a> History<'a> {
     pub fn last_plausible_record(&self, mut revision: i64) -> Option<&FoundRecord<'a>> {
         let later = self.records[self.position(Revision::first_of(revision))..].iter();
         later.fold(None, |last, found| {
-            let Revision {
-                main, is_tombstone, ..
-            } = found.record.revision;
+            let main = found.record.revision.main;
+            let is_deletion = found.record.revision.is_tombstone;
             // A deletion does not repeat its revision, so a flipped bit could have raised it.
+            let max_gap = if is_deletion { 1 } else { MAX_REVISION_GAP };
             let is_plausible = found.evidence == RecordEvidence::Logged
-                || (found.evidence != RecordEvidence::Fragment
-                    && main - revision <= if is_tombstone { 1 } else { MAX_REVISION_GAP });
+                || (found.evidence != RecordEvidence::Fragment && main - revision <= max_gap);
             if !is_plausible {
                 return last;
             }

@@ -86,7 +86,7 @@ pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
     a.indexed_entries().any(|(index, ours)| {
         b.entry(index).is_some_and(|theirs| {
             let must_be_equal = ours.term == theirs.term || index <= a.commit.min(b.commit);
-            let changes_data = ours.request.is_replayed() || theirs.request.is_replayed();
+            let changes_data = ours.request.needs_replay() || theirs.request.needs_replay();
             must_be_equal && changes_data && ours.checksum != theirs.checksum
         })
     })
@@ -96,7 +96,7 @@ pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
 pub(crate) fn logs_are_related(a: &Log, b: &Log) -> bool {
     a.directory == b.directory
         || a.indexed_entries().any(|(index, our_entry)| {
-            our_entry.request.is_replayed()
+            our_entry.request.needs_replay()
                 && b.entry(index)
                     .is_some_and(|other| other.checksum == our_entry.checksum)
         })

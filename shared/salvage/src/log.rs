@@ -20,7 +20,7 @@ use crate::ProgressCallback;
 use crate::error::SalvageError;
 use crate::keys::KeyInterner;
 use crate::memory::{MemoryBudget, WRITE_BYTES};
-use crate::past_reads::encode_failing_reads;
+use crate::past_reads::reads_past_revision;
 use crate::request::Request;
 
 /// No log gets this far, so a higher index is garbage.
@@ -71,8 +71,8 @@ impl Log {
         let mut reader = Reader {
             parts: Vec::new(),
             commit: 0,
-            overwritten: BTreeMap::new(),
-            has_skipped: false,
+            force_removed: BTreeMap::new(),
+            has_skipped_record: false,
             is_restored: false,
             keys,
         };
@@ -96,8 +96,8 @@ impl Log {
             let end = last_entry.map(|entry| (&names[entry.segment], entry.offset));
             let mut faults = faults.iter().filter(|fault| hides_entries(fault));
             // Damage is at the end if a skipped record or the fault itself follows the last entry.
-            last.has_unreadable_end = faults
-                .any(|fault| reader.has_skipped || fault.file.as_ref().zip(fault.offset) > end);
+            let follows_end = |fault: &FileFault| fault.file.as_ref().zip(fault.offset) > end;
+            last.has_unreadable_end = faults.any(|it| reader.has_skipped_record || follows_end(it));
         }
         for part in &mut parts {
             part.segments.clone_from(&segments);
@@ -111,10 +111,13 @@ impl Log {
         self.index_before_first + self.entries.len() as u64
     }
 
+    pub fn last_term(&self) -> u64 {
+        self.entries.last().map_or(0, |entry| entry.term)
+    }
+
     /// Returns the last term and index. The log with the higher pair would win an election.
     pub fn last_term_and_index(&self) -> (u64, u64) {
-        let last = self.entries.last();
-        (last.map_or(0, |entry| entry.term), self.last_index())
+        (self.last_term(), self.last_index())
     }
 
     /// Counts the entries at or before `index`. Returns `None` if `index` is outside the log.
@@ -128,8 +131,8 @@ impl Log {
     }
 
     pub fn entries_after(&self, index: u64) -> &[Entry] {
-        &self.entries[(index.clamp(self.index_before_first, self.last_index())
-            - self.index_before_first) as usize..]
+        let index = index.clamp(self.index_before_first, self.last_index());
+        &self.entries[(index - self.index_before_first) as usize..]
     }
 
     pub fn indexed_entries(&self) -> impl Iterator<Item = (u64, &Entry)> {
@@ -168,10 +171,10 @@ fn hides_entries(fault: &FileFault) -> bool {
 struct Reader<'a> {
     parts: Vec<Log>,
     /// The requests that `--force-new-cluster` removed, by index.
-    overwritten: BTreeMap<u64, Request>,
+    force_removed: BTreeMap<u64, Request>,
     commit: u64,
     /// Whether a record was skipped since the last entry.
-    has_skipped: bool,
+    has_skipped_record: bool,
     is_restored: bool,
     keys: &'a mut KeyInterner,
 }
@@ -191,7 +194,7 @@ impl Reader<'_> {
                 Frame::Record(record, next) => (record, next),
                 Frame::End => return Ok(()),
                 _ => {
-                    self.has_skipped = true;
+                    self.has_skipped_record = true;
                     return Ok(());
                 }
             };
@@ -215,7 +218,7 @@ impl Reader<'_> {
                 None => None,
             };
             memory.reserve(writes * WRITE_BYTES, self.keys)?;
-            self.has_skipped |= accepted.is_none();
+            self.has_skipped_record |= accepted.is_none();
             (offset, crc) = (next, record.crc);
         }
     }
@@ -223,27 +226,9 @@ impl Reader<'_> {
     /// Appends an entry in place of those that it overwrites, and begins a new part after a gap.
     /// Returns the number of its writes, at least 1, for the caller's memory budget.
     fn add_entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
-        // Only `--force-new-cluster` overwrites an entry with another one of the same term.
         let checksum = crc32c::crc32c(&entry.data);
-        if let Some(part) = self.parts.last_mut()
-            && part
-                .entry(entry.index)
-                .is_some_and(|old| old.term == entry.term && old.checksum != checksum)
-            && let Some(kept_count) = part.count_until(entry.index - 1)
-        {
-            let removed =
-                (entry.index..).zip(part.entries.drain(kept_count..).map(|old| old.request));
-            self.overwritten = removed
-                .filter(|(_, request)| request.changes_keys())
-                .collect();
-        }
-        // A new leader overwrites entries that were never committed.
-        self.truncate(entry.index - 1);
-        let last_term = self.parts.last().map(|part| part.last_term_and_index().0);
-        if std::mem::take(&mut self.has_skipped) && last_term != Some(entry.term) {
-            // The skipped records may also have overwritten uncommitted entries.
-            self.truncate(self.commit);
-        }
+        self.save_force_removed_requests(entry, checksum);
+        self.drop_overwritten_entries(entry);
         if self.parts.last().map(Log::last_index) != Some(entry.index - 1) {
             self.parts.push(Log {
                 index_before_first: entry.index - 1,
@@ -251,24 +236,22 @@ impl Reader<'_> {
             });
         }
         let (request, auth_revision) = Request::from_entry(entry, self.keys);
-        let removed = self.overwritten.remove(&entry.index);
-        // The database may have applied a request that `--force-new-cluster` removed. Keep it as
-        // uncertain, unless the new request at its index is one that a salvage must replay.
-        let overwritten = removed.filter(|_| !request.is_replayed());
-        let is_overwritten = overwritten.is_some();
-        // A transaction fails if it reads a compacted revision, so its writes are uncertain. With
-        // `i64::MAX` as the compact revision, this finds every read that names a revision.
-        let reads_past =
-            request.changes_keys() && encode_failing_reads(&entry.data, i64::MAX).is_some();
-        let mut request = overwritten.unwrap_or(request);
-        if reads_past || is_overwritten {
-            request.make_uncertain();
+        // A transaction fails if it reads a compacted revision.
+        let reads_past_revision = request.changes_keys() && reads_past_revision(&entry.data);
+        // The database may have applied a request that `--force-new-cluster` removed. Keep that
+        // request in place of the new one, unless the new one must be replayed.
+        let removed = self.force_removed.remove(&entry.index);
+        let removed = removed.filter(|_| !request.needs_replay());
+        let is_overwritten = removed.is_some();
+        let mut request = removed.unwrap_or(request);
+        if reads_past_revision || is_overwritten {
+            request.mark_possibly_failed();
         }
         let writes = request.writes().len().max(1);
         let entry = Entry {
             term: entry.term,
             checksum,
-            reads_past_revision: reads_past,
+            reads_past_revision,
             is_overwritten,
             request,
             auth_revision,
@@ -281,15 +264,38 @@ impl Reader<'_> {
         writes
     }
 
+    /// If `--force-new-cluster` wrote `entry`, moves the writes that it removes to `force_removed`.
+    /// Nothing else overwrites an entry with another one of the same term.
+    fn save_force_removed_requests(&mut self, entry: &FullEntry, checksum: u32) {
+        let differs_in_same_term = |old: &Entry| old.term == entry.term && old.checksum != checksum;
+        if let Some(part) = self.parts.last_mut()
+            && part.entry(entry.index).is_some_and(differs_in_same_term)
+            && let Some(kept_count) = part.count_until(entry.index - 1)
+        {
+            let requests = part.entries.drain(kept_count..).map(|old| old.request);
+            let removed = (entry.index..).zip(requests);
+            self.force_removed = removed.filter(|(_, old)| old.changes_keys()).collect();
+        }
+    }
+
+    /// Drops the uncommitted entries that a new leader overwrote with `entry`. If the term changed
+    /// across skipped records, those records may have overwritten any uncommitted entry.
+    fn drop_overwritten_entries(&mut self, entry: &FullEntry) {
+        self.truncate(entry.index - 1);
+        let has_term_changed = self.parts.last().map(Log::last_term) != Some(entry.term);
+        if std::mem::take(&mut self.has_skipped_record) && has_term_changed {
+            self.truncate(self.commit);
+        }
+    }
+
     /// Applies a snapshot record. One from a leader replaces the uncommitted entries.
     fn add_snapshot(&mut self, snapshot: &SnapshotRecord) {
         // Only `snapshot restore` records one before the first election.
         self.is_restored |= snapshot.term == BOOTSTRAP_TERM;
         let last_part = self.parts.last();
         let local_entry = last_part.and_then(|part| part.entry(snapshot.index));
-        if snapshot.index > self.commit
-            && local_entry.is_none_or(|entry| entry.term != snapshot.term)
-        {
+        let is_from_leader = local_entry.is_none_or(|entry| entry.term != snapshot.term);
+        if snapshot.index > self.commit && is_from_leader {
             self.truncate(self.commit);
         }
         self.commit = self.commit.max(snapshot.index);

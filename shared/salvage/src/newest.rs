@@ -49,17 +49,13 @@ impl<'a> NewestRecords<'a> {
         let records = history.records.iter();
         for found in records.take_while(|found| found.record.revision.main <= revision) {
             let record = found.record;
-            if is_complete && found.is_confirmed() {
-                // After the compact revision, an update or a deletion needs an existing key, and a creation
-                // needs an absent one. An empty record only raises the revision.
-                let is_uncompacted =
-                    record.revision.main > history.compact_revision && record.bytes > 0;
-                if is_uncompacted
-                    && !found.is_torn
-                    && record.has_predecessor != newest.exists(record.key)
-                {
-                    lasting_doubts.push((record.key, ReviewReason::BrokenHistory));
-                }
+            // After the compact revision, an update or a deletion needs an existing key, and a creation
+            // needs an absent one. An empty record only raises the revision.
+            let is_later_write =
+                record.revision.main > history.compact_revision && record.bytes > 0;
+            let must_fit = is_complete && is_later_write && found.is_confirmed() && !found.is_torn;
+            if must_fit && record.has_predecessor != newest.exists(record.key) {
+                lasting_doubts.push((record.key, ReviewReason::BrokenHistory));
             }
             if found.dispute == Dispute::Key && found.is_confirmed() && !found.is_compacted() {
                 lasting_doubts.push((record.key, ReviewReason::Disputed));
@@ -68,10 +64,8 @@ impl<'a> NewestRecords<'a> {
         }
         // If one intact tree holds a key and another tree omits it, keep the key and dispute it.
         for found in newest.records.iter_mut().flatten() {
-            if found.evidence == RecordEvidence::Complete
-                && found.is_compacted()
-                && !found.record.revision.is_tombstone
-            {
+            let is_put = !found.record.revision.is_tombstone;
+            if is_put && found.evidence == RecordEvidence::Complete && found.is_compacted() {
                 found.skip_evidence = SkipEvidence::No;
                 lasting_doubts.push((found.record.key, ReviewReason::Disputed));
             }
@@ -91,52 +85,64 @@ impl<'a> NewestRecords<'a> {
 
     /// Makes `found` the newest record of its key, or notes why the key is in doubt.
     fn add(&mut self, found: FoundRecord<'a>) {
-        let (record, key) = (found.record, found.record.key);
-        let current_evidence = self.live_record(key).map(|current| current.evidence);
-        let may_be_current =
-            !record.revision.is_tombstone && found.skip_evidence != SkipEvidence::ByTree;
-        // A confirmed record yields only to another confirmed one. A record of a tree that is intact up to
-        // the compaction (`Complete`) does not yield to a compacted record with less evidence.
-        let is_weaker_than_current = (current_evidence >= Some(RecordEvidence::Logged)
-            && !found.is_confirmed())
-            || (current_evidence == Some(RecordEvidence::Complete)
-                && found.evidence < RecordEvidence::Complete
-                && found.is_compacted());
-        let doubt = if found.is_torn {
-            if found.is_compacted() || found.evidence == RecordEvidence::Fragment {
-                return;
+        let key = found.record.key;
+        let previous = self.live_record(key).map(|previous| previous.evidence);
+        let is_fragment = found.evidence == RecordEvidence::Fragment;
+        if found.is_torn {
+            if !found.is_compacted() && !is_fragment {
+                let revision = found.record.revision.main;
+                self.damaged_revisions.insert(key, revision);
+                self.withhold(found, ReviewReason::Torn);
             }
-            self.damaged_revisions.insert(key, record.revision.main);
-            ReviewReason::Torn
-        } else if found.evidence == RecordEvidence::Fragment
-            && (may_be_current || current_evidence >= Some(RecordEvidence::Backup))
-        {
-            if found.is_compacted() {
-                return;
+        } else if is_fragment && (may_be_live(found) || previous >= Some(RecordEvidence::Backup)) {
+            // A fragment can neither supply a value nor remove a record that a tree or the log shows.
+            if !found.is_compacted() {
+                self.withhold(found, ReviewReason::Withheld);
             }
-            ReviewReason::Withheld
-        } else if is_weaker_than_current {
-            ReviewReason::Withheld
+        } else if previous.is_some_and(|previous| is_too_weak_to_replace(found, previous)) {
+            self.withhold(found, ReviewReason::Withheld);
         } else {
-            self.records[key.position()] = Some(found);
-            self.damaged_revisions.remove(&key);
-            // This record settles the key, unless it is a put that only an unlinked leaf omits.
-            if !may_be_current || !found.is_compacted() {
-                self.doubts.remove(&key);
-                self.withheld.remove(&key);
-                if may_be_current && let Some(alternative) = found.alternative {
-                    self.withheld.insert(key, alternative);
-                }
-                return;
-            }
-            ReviewReason::Withheld
-        };
+            self.accept(found);
+        }
+    }
+
+    /// Makes `found` the newest record. That ends the doubts about its key, unless it is a put
+    /// that counts as compacted only because a leaf outside the verified trees skips it.
+    fn accept(&mut self, found: FoundRecord<'a>) {
+        let key = found.record.key;
+        self.records[key.position()] = Some(found);
+        self.damaged_revisions.remove(&key);
+        if may_be_live(found) && found.is_compacted() {
+            return self.withhold(found, ReviewReason::Withheld);
+        }
+        self.doubts.remove(&key);
+        self.withheld.remove(&key);
+        if let Some(alternative) = found.alternative.filter(|_| may_be_live(found)) {
+            self.withheld.insert(key, alternative);
+        }
+    }
+
+    /// Notes a doubt, and keeps the record for the user's review unless it is certainly damaged.
+    fn withhold(&mut self, found: FoundRecord<'a>, doubt: ReviewReason) {
+        let key = found.record.key;
         self.doubts.insert(key, doubt);
-        // Keep the record for the user's review, unless it is certainly damaged.
         let intact_copy = found.alternative.filter(|_| found.is_torn);
-        let record = intact_copy.unwrap_or(record);
+        let record = intact_copy.unwrap_or(found.record);
         if record.flaw < Flaw::Certain {
             self.withheld.insert(key, record);
         }
     }
+}
+
+/// Whether `found` is a put that no verified tree skips.
+fn may_be_live(found: FoundRecord<'_>) -> bool {
+    !found.record.revision.is_tombstone && found.skip_evidence != SkipEvidence::ByTree
+}
+
+/// A confirmed record yields only to another confirmed one. A record of a tree that is intact up to
+/// the compaction (`Complete`) does not yield to a compacted record with less evidence.
+fn is_too_weak_to_replace(found: FoundRecord<'_>, previous: RecordEvidence) -> bool {
+    let is_weaker_and_compacted = found.evidence < previous && found.is_compacted();
+    (previous >= RecordEvidence::Logged && !found.is_confirmed())
+        || (previous == RecordEvidence::Complete && is_weaker_and_compacted)
 }

@@ -50,8 +50,8 @@ pub(crate) fn highest_index(inputs: &Inputs) -> u64 {
 fn writes_after(log: &Log, applied: u64, best_log: &Log) -> impl Iterator<Item = u64> {
     log.indexed_entries().filter_map(move |(index, entry)| {
         // A later leader has discarded the entries of an earlier term that its own log lacks.
-        let is_discarded = index > best_log.last_index().max(log.commit)
-            && entry.term < best_log.last_term_and_index().0;
+        let is_discarded =
+            index > best_log.last_index().max(log.commit) && entry.term < best_log.last_term();
         (index > applied && entry.request.changes_keys() && !is_discarded).then_some(index)
     })
 }

@@ -61,6 +61,12 @@ impl Transaction {
     }
 }
 
+/// Whether `request` is a transaction with a read that names a revision.
+pub(crate) fn reads_past_revision(request: &[u8]) -> bool {
+    let transaction = Request::decode(request).unwrap_or_default().transaction;
+    transaction.is_some_and(|mut transaction| transaction.keep_reads_before(i64::MAX))
+}
+
 /// If `request` reads before `compact_revision`, returns bytes to append to it. Protobuf merges them
 /// into the transaction, where they add a read of a future revision, which fails, to the same branches.
 pub(crate) fn encode_failing_reads(request: &[u8], compact_revision: i64) -> Option<Vec<u8>> {

@@ -57,7 +57,9 @@ pub(crate) enum Action {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
     None,
-    /// The key must have this revision, or must not exist if it is 0. Kubernetes writes this way.
+    /// The key must not exist. Kubernetes creates objects this way.
+    Absent,
+    /// The key must have this mod revision. Kubernetes updates and deletes objects this way.
     Revision(i64),
     /// Only etcd can evaluate the condition.
     Other,
@@ -188,7 +190,7 @@ impl Request {
     }
 
     /// Notes that the request may have failed for a reason that its conditions do not show.
-    pub fn make_uncertain(&mut self) {
+    pub fn mark_possibly_failed(&mut self) {
         if let Self::Writes(writes) = self {
             writes
                 .iter_mut()
@@ -207,7 +209,7 @@ impl Request {
 
     /// Whether etcd gets this request when the log is replayed on the salvaged database.
     /// Compactions are left out, so that all records remain to be verified.
-    pub fn is_replayed(&self) -> bool {
+    pub fn needs_replay(&self) -> bool {
         !matches!(
             self,
             Self::Compact { .. } | Self::Login | Self::ClusterVersion(_) | Self::Other
@@ -291,8 +293,9 @@ fn condition_of(compare: &Compare, operation: &Operation) -> Condition {
         && compare.version == 0
         && compare.create_revision == 0;
     match compare.target {
+        COMPARE_MOD_REVISION if is_simple && compare.revision == 0 => Condition::Absent,
         COMPARE_MOD_REVISION if is_simple => Condition::Revision(compare.revision),
-        _ if is_simple && asks_for_absence => Condition::Revision(0),
+        _ if is_simple && asks_for_absence => Condition::Absent,
         _ => Condition::Other,
     }
 }

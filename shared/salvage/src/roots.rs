@@ -51,7 +51,7 @@ struct SubtreeEvidence {
     /// The highest revision of a put or a deletion.
     highest_record: i64,
     /// The highest revision that is missing inside a leaf.
-    compacted: i64,
+    highest_skipped: i64,
 }
 
 impl SubtreeEvidence {
@@ -62,7 +62,7 @@ impl SubtreeEvidence {
             last_put_index: self.last_put_index.max(other.last_put_index),
             highest_put: self.highest_put.max(other.highest_put),
             highest_record: self.highest_record.max(other.highest_record),
-            compacted: self.compacted.max(other.compacted),
+            highest_skipped: self.highest_skipped.max(other.highest_skipped),
         }
     }
 }
@@ -89,11 +89,11 @@ impl RootVerifier<'_> {
         let evidence = roots.iter().map(|(_, evidence)| *evidence);
         let total = evidence.fold(SubtreeEvidence::default(), SubtreeEvidence::add);
         let stored_compaction = self.stored_compaction(&roots);
-        let compact_revision = stored_compaction.max(total.compacted);
-        // `compact_revision` is proven, but trees are judged by the highest possible compaction.
+        let proven_compaction = stored_compaction.max(total.highest_skipped);
+        // Trees are judged by the highest possible compaction, even if it is not proven.
         let compaction = self
             .possible_compactions(total.highest_put)
-            .fold(compact_revision, i64::max);
+            .fold(proven_compaction, i64::max);
 
         // Walk each tree. A lost page may be replaced by a version whose puts the WAL confirms.
         let (live_puts, inner_pages) = (self.oldest_live_puts(), self.listed_inner_pages());
@@ -132,7 +132,7 @@ impl RootVerifier<'_> {
             tree: best.map(|(tree, _)| tree).unwrap_or_default(),
             is_linked: vec![false; self.pages.records.len()],
             roots: roots.iter().map(|(page, _)| *page).collect(),
-            compact_revision,
+            compact_revision: proven_compaction,
             highest_revision: total.highest_put.max(stored_compaction).max(1),
             ambiguous_keys: BTreeSet::new(),
         };
@@ -242,8 +242,8 @@ impl RootVerifier<'_> {
         let most_logged = max_over_roots(|evidence| evidence.logged_puts as u64);
         let last_put_index = max_over_roots(|evidence| evidence.last_put_index);
         let newest_list = self.lists.first();
-        let current = newest_list.filter(|list| list.trust == Trust::CurrentMeta);
-        let current = current.and_then(|list| list.key_root);
+        let current_list = newest_list.filter(|list| list.trust == Trust::CurrentMeta);
+        let current_root = current_list.and_then(|list| list.key_root);
         // Where the real branches are lost, an imitated one must not win for lack of a rival.
         let min_rival_leaves = (self.pages.nodes.len() / 2).min(MIN_SIBLING_LEAVES);
         let most_leaves = most_leaves.max(min_rival_leaves as u64);
@@ -254,12 +254,12 @@ impl RootVerifier<'_> {
                 && (2 * evidence.logged_puts as u64 >= most_logged
                     || evidence.last_put_index == last_put_index);
             let is_current =
-                current == Some(*page) && (most_logged == 0 || evidence.logged_puts > 0);
+                current_root == Some(*page) && (most_logged == 0 || evidence.logged_puts > 0);
             let is_large = 2 * evidence.leaves as u64 >= most_leaves;
             evidence.leaves > 0 && (is_logged || is_current || is_large)
         });
-        if self.is_sound && roots.iter().any(|(page, _)| Some(*page) == current) {
-            roots.retain(|(page, _)| Some(*page) == current);
+        if self.is_sound && roots.iter().any(|(page, _)| Some(*page) == current_root) {
+            roots.retain(|(page, _)| Some(*page) == current_root);
         }
         roots.sort_by_key(|(page, evidence)| Reverse((evidence.leaves, *page)));
         roots.truncate(MAX_ROOTS);
@@ -305,7 +305,7 @@ impl RootVerifier<'_> {
                 // A skipped revision, or the empty record of `--bump-revision`, shows a compaction.
                 let skips_revision = previous.is_some_and(|previous| main > previous + 1);
                 if (skips_revision && !record.follows_gap) || record.bytes == 0 {
-                    evidence.compacted = main - 1;
+                    evidence.highest_skipped = main - 1;
                 }
             }
             previous = Some(main);
@@ -361,8 +361,8 @@ impl RootVerifier<'_> {
         };
         let first_record = self.pages.records_of(node).first();
         let has_start = first_record.is_none_or(|record| !record.follows_gap);
-        (has_start && (is_listed_as_root || (earlier_leaves == 0 && no_branch_starts_earlier())))
-            .then_some(first)
+        let is_root = is_listed_as_root || (earlier_leaves == 0 && no_branch_starts_earlier());
+        (has_start && is_root).then_some(first)
     }
 
     /// Whether `list` belongs to the commit of the tree with this `evidence`. It does if its consistent index

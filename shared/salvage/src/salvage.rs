@@ -195,7 +195,7 @@ impl Salvage {
     pub(crate) fn entries_to_replay(&self) -> Option<(&Log, &[Entry])> {
         let log = self.continuing_log()?;
         let entries = &log.entries[log.count_until(self.plan.applied_index)?..];
-        let has_effect = entries.iter().any(|entry| entry.request.is_replayed());
+        let has_effect = entries.iter().any(|entry| entry.request.needs_replay());
         has_effect.then_some((log, entries))
     }
 

@@ -23,6 +23,7 @@ use crate::base_keys::{BaseRecord, Origin};
 use crate::bolt::{BoltFile, BoltWriter, BucketRecords, BucketWriter};
 use crate::buckets::{AUTH_BUCKETS, FINISHED_COMPACTION, Lease, SCHEDULED_COMPACTION};
 use crate::error::SalvageError;
+use crate::log::Entry;
 use crate::past_reads::encode_failing_reads;
 use crate::request::{Request, put_value};
 use crate::salvage::Salvage;
@@ -246,35 +247,39 @@ impl Salvage {
     /// Encodes the requests to replay. One that read a compacted revision failed in the cluster, so
     /// it is made to fail again.
     fn requests(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
-        self.entries_to_replay().into_iter().flat_map(move |(log, entries)| {
-            let stored_compaction = self.plan.compact_revision;
-            // If the base's compaction is requested only after the base, it must not affect earlier reads.
-            let is_requested_after_base = entries
-                .iter()
-                .any(|e| matches!(e.request, Request::Compact { revision } if revision == stored_compaction));
+        let to_replay = self.entries_to_replay().into_iter();
+        to_replay.flat_map(move |(log, entries)| {
             // Track the cluster's compact revision at each entry. etcd rejected a compaction beyond
             // `reachable`, the highest revision that the cluster can have had by then.
-            let (mut compact_revision, mut reachable) =
-                (if is_requested_after_base { 0 } else { stored_compaction }, self.plan.revision);
+            let mut compact_revision = self.compact_revision_before(entries);
+            let mut reachable = self.plan.revision;
             log.indexed_entries().filter_map(move |(index, entry)| {
                 if let Request::Compact { revision } = entry.request
                     && revision <= reachable
                 {
                     compact_revision = compact_revision.max(revision);
                 }
-                if index <= self.plan.applied_index
-                    || !entry.request.is_replayed()
-                    || entry.is_overwritten
-                {
+                let is_in_base = index <= self.plan.applied_index;
+                if is_in_base || !entry.request.needs_replay() || entry.is_overwritten {
                     return None;
                 }
                 reachable += i64::from(entry.request.changes_keys());
                 Some(log.load(entry).map(|loaded| {
-                    let failing = encode_failing_reads(&loaded.data, compact_revision).unwrap_or_default();
-                    [loaded.data, failing].concat()
+                    let failing = encode_failing_reads(&loaded.data, compact_revision);
+                    [loaded.data, failing.unwrap_or_default()].concat()
                 }))
             })
         })
+    }
+
+    /// Returns the base's compact revision, or 0 if one of the replayed `entries` requests that
+    /// compaction, which then must not affect earlier reads.
+    fn compact_revision_before(&self, entries: &[Entry]) -> i64 {
+        let stored = self.plan.compact_revision;
+        let mut requests = entries.iter().map(|entry| &entry.request);
+        let is_requested =
+            requests.any(|it| matches!(it, Request::Compact { revision } if *revision == stored));
+        if is_requested { 0 } else { stored }
     }
 
     /// Writes a WAL that adds one member and commits the replayed requests. Returns its last index.

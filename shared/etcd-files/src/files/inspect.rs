@@ -127,53 +127,10 @@ fn check_all_files(
         Some(dir) => read_snap_dir(dir, report)?,
         None => Vec::new(),
     };
-    let reads_snapshot_files = reads_snapshot_files(report);
-    if !reads_snapshot_files {
-        let snapshots = report.raft_snapshots.iter_mut();
-        for fault in snapshots.filter_map(|snapshot| snapshot.fault.as_mut()) {
-            fault.severity = Severity::Warning;
-            fault.words += "; etcd 3.7 and later start without this file";
-            fault.etcd_says.clear();
-        }
-    }
-
-    // Check the WAL from the snapshot at which etcd would start.
-    let mut snapshot_index =
-        newest_usable_snapshot(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
-    if let Some(dir) = &files.wal_dir {
-        // The starting index is unknown if only a WAL was given, and 0 if the member has no snapshot.
-        let start = (files.kind != FilesKind::Wal).then_some(snapshot_index.unwrap_or(0));
-        progress(Progress::PhaseStarted {
-            part: CheckPhase::Log,
-            bytes: total_segment_bytes(dir),
-        });
-        let check =
-            |start| check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error));
-        let mut wal = check(start)?;
-        let wal_snapshot_index = wal.committed_snapshots().max();
-        // etcd 3.7 starts from the WAL's latest snapshot record, so check again from there. Damage
-        // may hide that record, so trust a damaged WAL only if it is ahead of the `.snap` files.
-        let is_record_trusted = wal_snapshot_index > start || wal.verdict != Verdict::Damaged;
-        if !reads_snapshot_files && wal_snapshot_index != start && is_record_trusted {
-            snapshot_index = wal_snapshot_index;
-            wal = check(Some(wal_snapshot_index.unwrap_or(0)))?;
-        }
-        if let (Some(path), Some(database)) = (&files.database, &mut report.database) {
-            let file = open_file(path)?;
-            let open = |name: &str| FileSource::open(&dir.join(name));
-            compare_with_log(&file, database, &wal, open, progress);
-        }
-        report.wal = Some(wal);
-    } else if files.is_member {
-        report
-            .faults
-            .push(FileFault::new(FileFaultKind::WalMissing));
-    }
-
-    // Compare the files with each other.
+    let start_index = check_wal_from_snapshot(files, progress, report)?;
     if files.kind == FilesKind::DataDir {
         // etcd replaces a database that is behind the snapshot with that snapshot's `.snap.db`.
-        if let (Some(dir), Some(index)) = (&files.snap_dir, snapshot_index)
+        if let (Some(dir), Some(index)) = (&files.snap_dir, start_index)
             && snapshot_databases.contains(&index)
             && applied_index(report).is_none_or(|applied| applied < index)
         {
@@ -183,17 +140,57 @@ fn check_all_files(
         let faults = find_disagreements(&CheckedFiles {
             database: report.database.as_ref(),
             wal: report.wal.as_ref(),
-            start_index: snapshot_index,
-            snapshots: if reads_snapshot_files {
-                &report.raft_snapshots
-            } else {
-                &[]
+            start_index,
+            snapshots: match etcd_reads_snap_files(report) {
+                true => &report.raft_snapshots,
+                false => &[],
             },
             snapshot_databases: &snapshot_databases,
         });
         report.faults.extend(faults);
     }
     Ok(())
+}
+
+/// Checks the WAL from the raft snapshot at which etcd would start, and compares the database with
+/// it. Returns the index of that snapshot, if there is one.
+fn check_wal_from_snapshot(
+    files: &Files,
+    progress: &(dyn Fn(Progress) + Sync),
+    report: &mut FilesReport,
+) -> Result<Option<u64>, DbError> {
+    let newest_snapshot = newest_usable_snapshot(&report.raft_snapshots);
+    let mut snapshot_index = newest_snapshot.and_then(|snapshot| snapshot.index);
+    let Some(dir) = &files.wal_dir else {
+        if files.is_member {
+            let fault = FileFault::new(FileFaultKind::WalMissing);
+            report.faults.push(fault);
+        }
+        return Ok(snapshot_index);
+    };
+    // The starting index is unknown if only a WAL was given, and 0 if the member has no snapshot.
+    let start = (files.kind != FilesKind::Wal).then_some(snapshot_index.unwrap_or(0));
+    progress(Progress::PhaseStarted {
+        part: CheckPhase::Log,
+        bytes: total_segment_bytes(dir),
+    });
+    let check = |start| check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error));
+    let mut wal = check(start)?;
+    let wal_snapshot_index = wal.committed_snapshots().max();
+    // etcd 3.7 starts from the WAL's latest snapshot record, so check again from there. Damage
+    // may hide that record, so trust a damaged WAL only if it is ahead of the `.snap` files.
+    let is_record_trusted = wal_snapshot_index > start || wal.verdict != Verdict::Damaged;
+    if !etcd_reads_snap_files(report) && wal_snapshot_index != start && is_record_trusted {
+        snapshot_index = wal_snapshot_index;
+        wal = check(Some(wal_snapshot_index.unwrap_or(0)))?;
+    }
+    if let (Some(path), Some(database)) = (&files.database, &mut report.database) {
+        let file = open_file(path)?;
+        let open = |name: &str| FileSource::open(&dir.join(name));
+        compare_with_log(&file, database, &wal, open, progress);
+    }
+    report.wal = Some(wal);
+    Ok(snapshot_index)
 }
 
 /// Adds the raft snapshots and leftover files to `report`. Returns the indexes of the `.snap.db` files.
@@ -211,6 +208,14 @@ fn read_snap_dir(dir: &Path, report: &mut FilesReport) -> Result<Vec<u64>, DbErr
         } else if name.ends_with(".broken") || name.starts_with("db.tmp") {
             let fault = FileFault::new(FileFaultKind::LeftOver);
             report.faults.push(fault.in_file(&name));
+        }
+    }
+    if !etcd_reads_snap_files(report) {
+        let snapshots = report.raft_snapshots.iter_mut();
+        for fault in snapshots.filter_map(|snapshot| snapshot.fault.as_mut()) {
+            fault.severity = Severity::Warning;
+            fault.words += "; etcd 3.7 and later start without this file";
+            fault.etcd_says.clear();
         }
     }
     Ok(snapshot_databases)
@@ -231,7 +236,7 @@ fn describe_other_format(file: &FileSource) -> &'static str {
 }
 
 /// Whether etcd starts from a `.snap` file. From 3.7, it uses the WAL's latest snapshot record.
-fn reads_snapshot_files(report: &FilesReport) -> bool {
+fn etcd_reads_snap_files(report: &FilesReport) -> bool {
     let minor = || {
         let identity = &report.database.as_ref()?.state.as_ref()?.identity;
         let version = identity.storage_version.as_ref()?;

@@ -198,25 +198,7 @@ impl WalChecker {
             return false;
         }
         self.crc = computed;
-        let is_decoded = match kind {
-            RecordKind::Metadata => self.check_metadata(record.data(), name, offset),
-            RecordKind::Entry => self.check_entry(record.data(), name, offset),
-            RecordKind::State => State::decode(record.data()).is_ok_and(|state| {
-                let State { term, vote, commit } = state;
-                self.hard_state = Some(HardState { term, vote, commit });
-                true
-            }),
-            RecordKind::Snapshot => SnapshotRecord::decode(record.data()).is_ok_and(|snapshot| {
-                let SnapshotRecord { index, term } = snapshot;
-                // Only the newest snapshots matter.
-                if self.snapshots.len() >= 2 * MAX_SNAPSHOTS {
-                    self.snapshots.drain(..MAX_SNAPSHOTS);
-                }
-                self.snapshots.push(EntryPosition { index, term });
-                true
-            }),
-            RecordKind::Crc => true,
-        };
+        let is_decoded = self.add_content(kind, record.data(), name, offset).is_ok();
         if !is_decoded {
             let why = "its content cannot be decoded".to_owned();
             let kind = FileFaultKind::RecordBroken { why };
@@ -225,22 +207,45 @@ impl WalChecker {
         is_decoded
     }
 
-    /// Always returns true (decoded), because metadata is compared as bytes and need not be decodable.
-    fn check_metadata(&mut self, data: &[u8], name: &str, offset: u64) -> bool {
+    /// Decodes the data of an intact record, and updates what is known about the log.
+    fn add_content(
+        &mut self,
+        kind: RecordKind,
+        data: &[u8],
+        name: &str,
+        offset: u64,
+    ) -> Result<(), prost::DecodeError> {
+        match kind {
+            RecordKind::Metadata => self.check_metadata(data, name, offset),
+            RecordKind::Entry => self.add_entry(Entry::decode(data)?, name, offset),
+            RecordKind::State => {
+                let State { term, vote, commit } = State::decode(data)?;
+                self.hard_state = Some(HardState { term, vote, commit });
+            }
+            RecordKind::Snapshot => {
+                let SnapshotRecord { index, term } = SnapshotRecord::decode(data)?;
+                // Only the newest snapshots matter.
+                if self.snapshots.len() >= 2 * MAX_SNAPSHOTS {
+                    self.snapshots.drain(..MAX_SNAPSHOTS);
+                }
+                self.snapshots.push(EntryPosition { index, term });
+            }
+            RecordKind::Crc => {}
+        }
+        Ok(())
+    }
+
+    /// Compares the metadata with the first segment's as bytes, so it need not be decodable.
+    fn check_metadata(&mut self, data: &[u8], name: &str, offset: u64) {
         self.identity = self.identity.or_else(|| parse_metadata(data));
         let head = data.get(..COMPARED_METADATA_BYTES).unwrap_or(data);
         if *self.metadata.get_or_insert_with(|| head.to_vec()) != head {
             let messages = ["wal: conflicting metadata found"];
             self.stop_with_fault(FileFaultKind::MetadataConflict, name, offset, &messages);
         }
-        true
     }
 
-    /// Returns whether the entry could be decoded.
-    fn check_entry(&mut self, data: &[u8], name: &str, offset: u64) -> bool {
-        let Ok(Entry { term, index }) = Entry::decode(data) else {
-            return false;
-        };
+    fn add_entry(&mut self, Entry { term, index }: Entry, name: &str, offset: u64) {
         if let Some(last) = self.last_entry {
             // A lower index is not a gap. It overwrites uncommitted entries.
             if index > last.index.saturating_add(1) && self.gaps.len() < MAX_GAPS {
@@ -250,7 +255,6 @@ impl WalChecker {
         let position = EntryPosition { index, term };
         self.first_entry.get_or_insert(position);
         self.last_entry = Some(position);
-        true
     }
 
     /// Checks the space after a segment's last record, which ends at `offset`. It must hold only
