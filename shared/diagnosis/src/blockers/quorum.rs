@@ -43,11 +43,6 @@ pub(crate) const RESTORE_STEPS: &[&str] = &[
 ];
 
 impl ClusterView<'_> {
-    /// Whether enough voters may still have their data to form a quorum.
-    fn can_regain_quorum(&self) -> bool {
-        self.voters().filter(|m| !m.has_lost_its_data()).count() >= self.quorum.quorum
-    }
-
     pub(crate) fn recover_dry_run_command(&self) -> String {
         let is_all_damaged =
             self.voters().count() > 0 && self.voters().all(|m| m.has_lost_its_data());
@@ -107,7 +102,7 @@ impl ClusterView<'_> {
         }
         let (damaged, intact): (Vec<_>, Vec<_>) =
             self.voters().partition(|m| m.has_lost_its_data());
-        if !self.can_regain_quorum() {
+        if intact.len() < self.quorum.quorum {
             let mut text = format!(
                 "The cluster must be recovered, because the data of {} is damaged or gone. Do not \
                  restart a running member, and keep every data directory. The dry run reads all \
@@ -122,18 +117,20 @@ impl ClusterView<'_> {
             commands.push(self.recover_dry_run_command());
             return Remedy::new(text, commands);
         }
-        self.restart_remedy(intact)
+        self.restart_remedy(&intact)
     }
 
     /// Says how to bring back the voters that are down. `intact` are those not known to have lost their data.
-    fn restart_remedy(&self, intact: Vec<&MemberView<'_>>) -> Remedy {
+    fn restart_remedy(&self, intact: &[&MemberView<'_>]) -> Remedy {
         let builder = self.commands();
         // A member that rejects this client is running, and must not be restarted.
         let rejection = [ProbeErrorKind::ClientCertificate];
-        let down = intact
-            .into_iter()
-            .filter(|m| !m.answers_as_listed && !self.waits_for_quorum(m))
-            .filter(|m| m.no_response_error(&rejection).is_none());
+        let is_up = |m: &MemberView<'_>| {
+            m.answers_as_listed
+                || self.waits_for_quorum(m)
+                || m.no_response_error(&rejection).is_some()
+        };
+        let down = intact.iter().copied().filter(|m| !is_up(m));
         // A paused member still has its data in memory. Any other may have been wiped.
         let is_paused = |m: &MemberView<'_>| m.process_state() == ProcessState::Paused;
         let needs_file_check = !down.clone().all(is_paused);
@@ -169,20 +166,15 @@ impl ClusterView<'_> {
         if !needs_file_check || down.clone().any(|m| m.observed.process.is_none()) {
             commands.push(builder.next_health_command());
         }
+        let is_seen = |m: &MemberView<'_>| m.answers_as_listed || m.observed.process.is_some();
+        let are_too_few_seen = intact.iter().filter(|m| is_seen(m)).count() < self.quorum.quorum;
         if needs_file_check {
             commands.push(self.recover_dry_run_command());
-        } else if self.present_voter_count() < self.quorum.quorum {
+        } else if are_too_few_seen {
             text += " If the members cannot be brought back, recover the cluster.";
             commands.push(self.recover_dry_run_command());
         }
         Remedy::new(text, commands)
-    }
-
-    /// Counts the voters that may still have their data, and respond or have a known process.
-    fn present_voter_count(&self) -> usize {
-        let is_seen = |m: &&MemberView<'_>| m.answers_as_listed || m.observed.process.is_some();
-        let intact = self.voters().filter(|m| !m.has_lost_its_data());
-        intact.filter(is_seen).count()
     }
 }
 
@@ -289,15 +281,16 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
 /// Refuses to give up a healthy voter while a survivor's data is displaced (deleted or moved). A
 /// target whose own data is displaced or wrong is no loss, so it may go.
 pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let target = candidate.view.member_of(&candidate.target)?;
-    let is_healthy_voter = target.is_voter() && target.health.is_healthy();
-    if let Some(refusal) = survivors_about_to_exit(candidate).filter(|_| is_healthy_voter) {
+    let target = candidate.member()?;
+    if !target.is_voter() || !target.health.is_healthy() {
+        return None;
+    }
+    if let Some(refusal) = survivors_about_to_exit(candidate) {
         return Some(refusal);
     }
     let is_displaced = |member: &MemberView<'_>| member.displaced_database().is_some();
     let displaced = labels(candidate.survivors().filter(|member| is_displaced(member)));
-    let is_sound_voter = is_healthy_voter && !is_displaced(target);
-    if displaced.is_empty() || !is_sound_voter || candidate.view.has_wrong_data(target.id()) {
+    if displaced.is_empty() || is_displaced(target) || candidate.view.has_wrong_data(target.id()) {
         return None;
     }
     let sentence = format!(
@@ -350,16 +343,22 @@ pub(crate) fn voters_needed_for_add(version: Version, voters: usize) -> usize {
 
 /// Refuses if `--also-remove` names a member that must stay, or etcd would reject the new member.
 fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let id = RefusalId::ChangeWouldBeRefused;
+    also_remove_rejected(candidate).or_else(|| add_rejected(candidate))
+}
+
+fn also_remove_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     let mut remaining = candidate.remaining_members();
-    if let Some(member) = remaining.find(|m| candidate.is_named_in_also_remove(m)) {
-        let sentence = format!(
-            "`--also-remove` names {}, which may be running or hold newer data",
-            member.label()
-        );
-        let remedy = "Use `--also-remove` only for members that are known to be down.";
-        return Some(Refusal::new(id, sentence, remedy).with_commands(candidate.health_command()));
-    }
+    let member = remaining.find(|m| candidate.is_named_in_also_remove(m))?;
+    let name = member.label();
+    let sentence = format!("`--also-remove` names {name}, which may be running or hold newer data");
+    let remedy = "Use `--also-remove` only for members that are known to be down.";
+    let refusal = Refusal::new(RefusalId::ChangeWouldBeRefused, sentence, remedy);
+    Some(refusal.with_commands(candidate.health_command()))
+}
+
+/// Refuses if too few voters are connected for the strictest etcd version among the survivors.
+fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let id = RefusalId::ChangeWouldBeRefused;
     let voters = candidate.other_voters().count();
     let (needed, version) = candidate
         .survivor_versions()

@@ -10,7 +10,7 @@ use crate::model::{ProbeErrorKind, ProcessState, Refusal, RefusalId};
 use crate::view::{MemberView, Responder};
 
 pub(super) const CHECKS: &[Check] = &[
-    target_is_healthy,
+    target_may_be_healthy,
     target_is_paused,
     identity_mismatch,
     unrelated_cluster,
@@ -19,15 +19,13 @@ pub(super) const CHECKS: &[Check] = &[
 ];
 
 /// Refuses to replace a member that works or may work, unless its data is known to be wrong.
-fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn target_may_be_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (member, view) = (candidate.member()?, &candidate.view);
-    // Nothing needs protecting if it never started, this replacement added it, or its data is bad.
-    if !member.listed()?.is_started() || candidate.is_new_member || view.has_wrong_data(member.id())
-    {
-        return None;
-    }
+    let is_established = member.listed()?.is_started() && !candidate.is_new_member;
     // A member whose open database was deleted or moved works only until its next start.
-    if member.displaced_database().is_some() {
+    let is_database_gone = member.displaced_database().is_some();
+    // Nothing needs protecting if it never started, this replacement added it, or its data is bad.
+    if !is_established || view.has_wrong_data(member.id()) || is_database_gone {
         return None;
     }
     // If the other healthy voters differ among themselves, `cluster::hashes_differ` refuses.
@@ -120,42 +118,46 @@ fn unrelated_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 /// Refuses if the target may hold data that the running cluster lacks.
 pub(super) fn newer_data_refusal(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let (view, member, name) = (&candidate.view, candidate.member(), &candidate.target.name);
-    let cluster_revision = view.revision()?;
-    let responds = view.responder(&candidate.target) != Responder::Nobody;
-    // Compare revisions only if the target responds from outside this cluster.
-    let target_revision = member
-        .filter(|m| responds && !m.answers_as_listed)
-        .and_then(MemberView::revision);
-    // A wiped member may have founded this cluster: it is alone, or a larger one was seen here.
-    let may_have_started_over = view.sole_bootstrap_member().is_some()
-        || view.observation.access.replaced_cluster_note().is_some();
-    let majority_data_loss = member
-        .filter(|_| !candidate.is_new_member)
-        .and_then(|member| view.majority_data_loss_evidence(member));
-    let sentence = if let Some(target_revision) =
-        target_revision.filter(|target_revision| *target_revision > cluster_revision)
-    {
-        format!(
-            "{name} runs outside this cluster at revision {target_revision}, and the cluster is only at \
-             revision {cluster_revision}"
-        )
-    } else if let Some(sign) = majority_data_loss {
-        format!("the other members may have started over with empty data: {sign}")
-    } else if candidate.has_unlisted_data
-        && may_have_started_over
-        && !member.is_some_and(MemberView::was_removed)
-    {
-        format!(
-            "the running cluster (revision {cluster_revision}) may have started over with empty data, and \
-             {name} may hold the original data"
-        )
-    } else {
-        return None;
-    };
+    let cluster_revision = candidate.view.revision()?;
+    let sentence = higher_revision_elsewhere(candidate, cluster_revision)
+        .or_else(|| majority_started_over(candidate))
+        .or_else(|| cluster_founded_again(candidate, cluster_revision))?;
     let remedy = "Find out which side has your data before you discard either. `kubectl \
                   etcd-health db DIRECTORY` shows the revision and keys of a stopped member.";
     Some(Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
+}
+
+/// Describes a target that responds from outside this cluster, with a higher revision.
+fn higher_revision_elsewhere(candidate: &Candidate<'_>, cluster_revision: i64) -> Option<String> {
+    let (member, name) = (candidate.member()?, &candidate.target.name);
+    let responds = candidate.view.responder(&candidate.target) != Responder::Nobody;
+    let target_revision = member.revision()?;
+    let sentence = format!(
+        "{name} runs outside this cluster at revision {target_revision}, and the cluster is only at \
+         revision {cluster_revision}"
+    );
+    (responds && !member.answers_as_listed && target_revision > cluster_revision)
+        .then_some(sentence)
+}
+
+fn majority_started_over(candidate: &Candidate<'_>) -> Option<String> {
+    let old_member = candidate.member().filter(|_| !candidate.is_new_member)?;
+    let sign = candidate.view.majority_data_loss_evidence(old_member);
+    sign.map(|sign| format!("the other members may have started over with empty data: {sign}"))
+}
+
+/// Describes a target that has data, and is missing from the member list although it was not removed.
+fn cluster_founded_again(candidate: &Candidate<'_>, cluster_revision: i64) -> Option<String> {
+    let (view, name) = (&candidate.view, &candidate.target.name);
+    // A wiped member may have founded this cluster: it is alone, or a larger one was seen here.
+    let may_have_started_over = view.sole_bootstrap_member().is_some()
+        || view.observation.access.replaced_cluster_note().is_some();
+    let was_removed = || candidate.member().is_some_and(MemberView::was_removed);
+    let sentence = format!(
+        "the running cluster (revision {cluster_revision}) may have started over with empty data, and \
+         {name} may hold the original data"
+    );
+    (candidate.has_unlisted_data && may_have_started_over && !was_removed()).then_some(sentence)
 }
 
 fn invalid_certificate(candidate: &Candidate<'_>) -> Option<Refusal> {

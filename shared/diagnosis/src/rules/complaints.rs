@@ -7,7 +7,7 @@ use etcd_logs::{Finding as LogFinding, RESTART_LOOP};
 
 use super::{ClusterView, MemberView, rank};
 use crate::model::{Evidence, Finding, MemberId};
-use crate::view::log_reading::concerns_other_members;
+use crate::view::log_reading::shows_no_own_fault;
 
 /// The most log lines of other members that one finding quotes. More would only repeat them.
 const MAX_LINES: usize = 2;
@@ -53,7 +53,7 @@ fn peer_complaints<'a>(
         .filter(|m| m.observed.answered() && m.subject() != about)
         .filter_map(|m| m.log().map(|log| (m, log)))
         .flat_map(|(m, log)| log.all_findings().map(move |f| (m, f)))
-        .filter(|(_, f)| concerns_other_members(f, is_healthy) && f.id != RESTART_LOOP)
+        .filter(|(_, f)| shows_no_own_fault(f, is_healthy) && f.id != RESTART_LOOP)
         .collect()
 }
 

@@ -91,33 +91,17 @@ pub(super) fn from_log(
 }
 
 /// Runs `rules` on both periods between the samples, which are `earlier`, `before` and `now` from oldest to
-/// newest. Findings from a very short period become info, and those from an old one are reported as past.
+/// newest. The findings of the older period are reported as past.
 pub(super) fn check_each_period(
     member: &MemberView<'_>,
     metrics: &Metrics,
     rules: impl Fn(&Metrics) -> Vec<Finding>,
 ) -> Vec<Finding> {
     let mut findings = rules(metrics);
-    let measurement = member.observed.measurement.as_ref();
-    let measured = measurement.filter(|it| it.has_metrics);
-    let is_old =
-        matches!(window(metrics), Window::Seconds(seconds) if seconds > CURRENT_SAMPLE_SECONDS);
     for finding in &mut findings {
-        match measured {
-            // These two rules count events, and one brief delay does not reach their thresholds.
-            Some(_) if finding.id == "leader-changes" || finding.id == "proposals-failed" => {}
-            Some(it) if it.seconds < SHORTEST_RATE_SECONDS => {
-                (finding.severity, finding.rank) = (Severity::Info, rank::INDEPENDENT);
-            }
-            None if is_old && member.health.is_healthy() && !member.responds_slowly() => {
-                if let Some(past) = as_past_finding(finding, metrics) {
-                    *finding = past;
-                }
-            }
-            _ => {}
-        }
+        downgrade_if_brief_or_old(finding, member, metrics);
     }
-    // The second period runs from the previous check's cached sample to the start of the measurement.
+    // The older period runs from the previous check's cached sample to the start of the measurement.
     if let (Some(before), Some(_)) = (&metrics.before, &metrics.earlier) {
         let period = Metrics {
             now: before.clone(),
@@ -128,6 +112,25 @@ pub(super) fn check_each_period(
         findings.extend(past.iter().filter_map(|it| as_past_finding(it, &period)));
     }
     findings
+}
+
+/// Lowers a finding from a very short measurement to info. Without a measurement, restates it as past if
+/// `period` began long ago and the member works well now.
+fn downgrade_if_brief_or_old(finding: &mut Finding, member: &MemberView<'_>, period: &Metrics) {
+    let measurement = member.observed.measurement.as_ref();
+    if let Some(measurement) = measurement.filter(|it| it.has_metrics) {
+        // One brief delay does not reach the thresholds of the rules that count events.
+        let counts_events = finding.id == "leader-changes" || finding.id == "proposals-failed";
+        if measurement.seconds < SHORTEST_RATE_SECONDS && !counts_events {
+            (finding.severity, finding.rank) = (Severity::Info, rank::INDEPENDENT);
+        }
+        return;
+    }
+    let is_old = matches!(window(period), Window::Seconds(age) if age > CURRENT_SAMPLE_SECONDS);
+    let has_ended = is_old && member.health.is_healthy() && !member.responds_slowly();
+    if has_ended && let Some(past) = as_past_finding(finding, period) {
+        *finding = past;
+    }
 }
 
 /// Restates a finding as `slow-earlier`. `None` for info, or without a past-tense text or times.

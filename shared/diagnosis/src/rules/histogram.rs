@@ -26,8 +26,8 @@ impl Window {
     }
 }
 
-/// Returns the earlier sample and its age, if it comes from the same process.
-fn earlier_sample(metrics: &Metrics) -> Option<(&MetricSample, f64)> {
+/// Returns the sample `before` and its age in seconds, if it comes from the same process.
+fn comparable_sample(metrics: &Metrics) -> Option<(&MetricSample, f64)> {
     let before = metrics.before.as_ref()?;
     let (start, end) = (before.taken_at?, metrics.now.taken_at?);
     let seconds = end.duration_since(start).as_secs_f64();
@@ -37,13 +37,13 @@ fn earlier_sample(metrics: &Metrics) -> Option<(&MetricSample, f64)> {
 }
 
 pub(super) fn window(metrics: &Metrics) -> Window {
-    earlier_sample(metrics).map_or(Window::Lifetime, |(_, seconds)| Window::Seconds(seconds))
+    comparable_sample(metrics).map_or(Window::Lifetime, |(_, seconds)| Window::Seconds(seconds))
 }
 
 /// How much a counter grew in the [`Window`]. `None` if etcd does not expose it.
 pub(super) fn counter_increase(metrics: &Metrics, name: &str) -> Option<f64> {
     let now = metrics.now.values.get(name)?;
-    match earlier_sample(metrics) {
+    match comparable_sample(metrics) {
         Some((before, _)) => Some((now - before.values.get(name).unwrap_or(&0.0)).max(0.0)),
         None => Some(*now),
     }
@@ -55,6 +55,12 @@ pub(super) fn since_process_start(metrics: &Metrics) -> Metrics {
         now: metrics.now.clone(),
         ..Metrics::default()
     }
+}
+
+/// A histogram bucket. `count` is cumulative: it includes every observation up to `upper_bound`.
+struct Bucket {
+    upper_bound: f64,
+    count: f64,
 }
 
 /// The operations that a histogram counted in the window. There is at least one.
@@ -79,13 +85,11 @@ pub(super) fn timing(metrics: &Metrics, name: &str, labels: &str) -> Option<Timi
         _ => counter_increase(metrics, &format!("{name}_{suffix}{{{labels}}}")),
     };
     let (count, seconds) = (total("count").filter(|it| *it > 0.0)?, total("sum")?);
-    let counts = buckets(metrics, name).remove(labels).unwrap_or_default();
-    // The counts are cumulative, so `next_count - count` operations took longer than `bound`.
-    let stalled_seconds = counts
-        .iter()
-        .zip(counts.iter().skip(1))
-        .filter(|((bound, _), _)| *bound >= 0.128)
-        .map(|((bound, count), (_, next_count))| bound * (next_count - count))
+    let buckets = buckets(metrics, name).remove(labels).unwrap_or_default();
+    // The operations that only the next bucket counts took longer than this bucket's bound.
+    let stalled_seconds = std::iter::zip(&buckets, buckets.iter().skip(1))
+        .filter(|(bucket, _)| bucket.upper_bound >= 0.128)
+        .map(|(bucket, next)| bucket.upper_bound * (next.count - bucket.count))
         .sum();
     Some(Timing {
         count,
@@ -94,48 +98,44 @@ pub(super) fn timing(metrics: &Metrics, name: &str, labels: &str) -> Option<Timi
     })
 }
 
-/// Like `p99`, but needs no minimum number of observations, because etcd has already averaged each one.
-pub(super) fn smoothed_p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> {
-    let percentile = |(labels, buckets): (String, Vec<(f64, f64)>)| {
-        let &(_, total) = buckets.last().filter(|(_, count)| *count > 0.0)?;
-        Some((labels, value_at(&buckets, total * 0.99)?))
-    };
-    buckets(metrics, name)
-        .into_iter()
-        .filter_map(percentile)
-        .collect()
-}
-
-/// The ascending `(upper bound, cumulative count)` pairs in the window, for each set of labels except `le`.
-type Buckets = BTreeMap<String, Vec<(f64, f64)>>;
-
-/// With this many observations or fewer, a quantile is meaningless.
-const FEWEST_OBSERVATIONS: f64 = 10.0;
-
 /// Returns the 99th percentile for each set of labels with enough observations in the window, in the metric's
 /// unit. It is interpolated linearly within a bucket, as PromQL's histogram_quantile does.
 pub(super) fn p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> {
     buckets(metrics, name)
         .into_iter()
-        .filter_map(|(labels, buckets)| Some((labels, estimate_quantile(buckets, 0.99)?)))
+        .filter_map(|(labels, buckets)| Some((labels, estimate_p99(&buckets)?)))
         .collect()
 }
 
-fn buckets(metrics: &Metrics, name: &str) -> Buckets {
+/// Like `p99`, but needs no minimum number of observations, because etcd has already averaged each one.
+pub(super) fn smoothed_p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> {
+    let percentile = |(labels, buckets): (String, Vec<Bucket>)| {
+        let total = buckets.last().filter(|last| last.count > 0.0)?.count;
+        Some((labels, value_at(&buckets, total * 0.99)?))
+    };
+    let by_labels = buckets(metrics, name);
+    by_labels.into_iter().filter_map(percentile).collect()
+}
+
+/// Returns the window's buckets in ascending order, for each set of labels except `le`, which is the bound.
+fn buckets(metrics: &Metrics, name: &str) -> BTreeMap<String, Vec<Bucket>> {
     let prefix = format!("{name}_bucket{{");
-    let before = earlier_sample(metrics).map(|(before, _)| before);
-    let mut by_labels: Buckets = BTreeMap::new();
+    let before = comparable_sample(metrics).map(|(before, _)| before);
+    let mut by_labels: BTreeMap<String, Vec<Bucket>> = BTreeMap::new();
     for (series, now) in &metrics.now.values {
-        let rest = series.strip_prefix(&prefix);
-        let Some((labels, bound)) = rest.and_then(|it| split_bound(it.strip_suffix('}')?)) else {
+        let labels = series
+            .strip_prefix(&prefix)
+            .and_then(|it| it.strip_suffix('}'));
+        let Some((labels, upper_bound)) = labels.and_then(split_bound) else {
             continue;
         };
         let earlier = before.and_then(|b| b.values.get(series)).unwrap_or(&0.0);
         let count = (now - earlier).max(0.0);
-        by_labels.entry(labels).or_default().push((bound, count));
+        let bucket = Bucket { upper_bound, count };
+        by_labels.entry(labels).or_default().push(bucket);
     }
-    for pairs in by_labels.values_mut() {
-        pairs.sort_by(|a, b| a.0.total_cmp(&b.0));
+    for buckets in by_labels.values_mut() {
+        buckets.sort_by(|a, b| a.upper_bound.total_cmp(&b.upper_bound));
     }
     by_labels
 }
@@ -155,41 +155,42 @@ fn split_bound(labels: &str) -> Option<(String, f64)> {
     bound.map(|bound| (rest.join(","), bound))
 }
 
+/// With this many observations or fewer, a percentile is meaningless.
+const TOO_FEW_OBSERVATIONS: f64 = 10.0;
 /// With fewer observations, the 99th percentile would simply be the longest one.
-const MIN_P99_OBSERVATIONS: f64 = 100.0;
-/// An observation this long is a stall, which counts even if it is the only slow one.
-const STALL_SECONDS: f64 = 1.0;
+const SMALL_SAMPLE_OBSERVATIONS: f64 = 100.0;
+/// An observation this long counts even if it is the only slow one.
+const VERY_SLOW_SECONDS: f64 = 1.0;
 
-/// Estimates a quantile from cumulative `(upper bound, count)` buckets. In a small sample, the
-/// longest observation is ignored unless it is a stall.
-fn estimate_quantile(buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
-    let &(_, total) = buckets.last()?;
-    if total <= FEWEST_OBSERVATIONS {
+/// Estimates the 99th percentile. A small sample's longest observation is ignored unless it is very slow.
+fn estimate_p99(buckets: &[Bucket]) -> Option<f64> {
+    let total = buckets.last()?.count;
+    if total <= TOO_FEW_OBSERVATIONS {
         return None;
     }
-    let value = value_at(&buckets, total * quantile)?;
-    if total < MIN_P99_OBSERVATIONS && value < STALL_SECONDS {
-        return value_at(&buckets, total - 1.0);
+    let value = value_at(buckets, total * 0.99)?;
+    if total < SMALL_SAMPLE_OBSERVATIONS && value < VERY_SLOW_SECONDS {
+        return value_at(buckets, total - 1.0);
     }
     Some(value)
 }
 
 /// Returns the value that `rank` observations do not exceed, interpolated within its bucket. The
 /// `+Inf` bucket has no width to interpolate in, so it yields its lower bound.
-fn value_at(buckets: &[(f64, f64)], rank: f64) -> Option<f64> {
+fn value_at(buckets: &[Bucket], rank: f64) -> Option<f64> {
     let (mut lower_bound, mut count_below) = (0.0, 0.0);
-    for (bound, count) in buckets {
-        if *count >= rank {
+    for &Bucket { upper_bound, count } in buckets {
+        if count >= rank {
             let inside = count - count_below;
-            return Some(if bound.is_infinite() {
+            return Some(if upper_bound.is_infinite() {
                 lower_bound
             } else if inside <= 0.0 {
-                *bound
+                upper_bound
             } else {
-                lower_bound + (bound - lower_bound) * (rank - count_below) / inside
+                lower_bound + (upper_bound - lower_bound) * (rank - count_below) / inside
             });
         }
-        (lower_bound, count_below) = (*bound, *count);
+        (lower_bound, count_below) = (upper_bound, count);
     }
     None
 }
@@ -210,6 +211,7 @@ mod tests {
 
     #[test]
     fn one_slow_observation_of_a_few_is_no_percentile_unless_it_is_a_stall() {
+        let bucket = |(upper_bound, count)| Bucket { upper_bound, count };
         for (fast, slow, slow_bound, is_slow) in [
             (29.0, 1.0, 0.2, false),
             (28.0, 2.0, 0.2, true),
@@ -218,10 +220,10 @@ mod tests {
             (296.0, 4.0, 0.2, true),
         ] {
             let all = fast + slow;
-            let buckets = vec![(0.01, fast), (slow_bound, all), (f64::INFINITY, all)];
-            let value = estimate_quantile(buckets, 0.99).unwrap();
+            let buckets = [(0.01, fast), (slow_bound, all), (f64::INFINITY, all)];
+            let value = estimate_p99(&buckets.map(bucket)).unwrap();
             assert_eq!(value > 0.01, is_slow, "{fast} {slow} {slow_bound}: {value}");
         }
-        assert_eq!(estimate_quantile(vec![(0.01, 10.0)], 0.99), None);
+        assert_eq!(estimate_p99(&[bucket((0.01, 10.0))]), None);
     }
 }

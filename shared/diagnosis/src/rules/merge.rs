@@ -146,33 +146,24 @@ fn merge_consequences(findings: &mut Vec<Finding>) {
 
 /// Merges a node's problems into the finding of a broken member on that node.
 fn merge_node_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    let mut index = 0;
-    while let Some(finding) = findings.get(index) {
-        let Subject::Node { name } = &finding.subject else {
-            index += 1;
-            continue;
-        };
-        let member = view
-            .members
-            .iter()
-            .filter(|m| !m.health.is_healthy())
-            .find(|m| m.observed.node.as_ref().is_some_and(|n| n.name == *name))
-            .map(|m| m.subject());
-        let target = member.and_then(|subject| {
-            findings
-                .iter()
-                .position(|f| f.subject == subject && f.rank >= rank::SYMPTOM)
-        });
-        match target {
-            Some(target) => {
-                let consequence = findings.remove(index);
-                // The removal has moved every later finding down by one.
-                let target = if target > index { target - 1 } else { target };
-                absorb(&mut findings[target], consequence);
-            }
-            None => index += 1,
+    let is_about_node = |it: &Finding| matches!(it.subject, Subject::Node { .. });
+    for finding in Vec::from_iter(findings.extract_if(.., |it| is_about_node(it))) {
+        let member = unhealthy_member_on(view, &finding.subject);
+        let is_main_problem =
+            |it: &Finding| Some(&it.subject) == member.as_ref() && it.rank >= rank::SYMPTOM;
+        match findings.iter_mut().find(|it| is_main_problem(it)) {
+            Some(main_problem) => absorb(main_problem, finding),
+            None => findings.push(finding),
         }
     }
+}
+
+fn unhealthy_member_on(view: &ClusterView<'_>, node: &Subject) -> Option<Subject> {
+    let mut unhealthy = view.members.iter().filter(|it| !it.health.is_healthy());
+    unhealthy.find_map(|member| {
+        let name = member.observed.node.as_ref()?.name.clone();
+        (*node == Subject::Node { name }).then(|| member.subject())
+    })
 }
 
 /// Moves the evidence of `consequence` to `cause`, and adds its id to the cause's `echoes`.

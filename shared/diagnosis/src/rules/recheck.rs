@@ -10,7 +10,7 @@ use super::ClusterView;
 use super::histogram::{Window, window};
 use super::latency::{ELECTIONS_METRIC, Latency};
 use super::signs::has_known_fault;
-use crate::model::{Metrics, Observation, Probe, ProbeErrorKind, ProcessState};
+use crate::model::{MemberObservation, Metrics, Observation, Probe, ProbeErrorKind, ProcessState};
 
 /// etcd's default and highest `--election-timeout`.
 const DEFAULT_ELECTION_MS: u64 = 1000;
@@ -26,8 +26,9 @@ pub fn election_wait(observation: &Observation) -> Option<Duration> {
         it.answers_as_listed
             || (it.process_state() == ProcessState::Running && !it.has_lost_its_data())
     });
-    // Waiting is pointless if there is a quorum (`may_start_members`), or too few voters run.
-    if view.may_start_members() || running_voters.clone().count() < view.quorum.quorum {
+    // Waiting is pointless if there is a quorum, or too few voters run.
+    let has_quorum = view.quorum_holds() || view.is_slow();
+    if has_quorum || running_voters.clone().count() < view.quorum.quorum {
         return None;
     }
     let waits = running_voters.filter_map(|member| {
@@ -48,14 +49,12 @@ pub fn election_wait(observation: &Observation) -> Option<Duration> {
 pub fn is_needed(observation: &Observation) -> bool {
     let view = ClusterView::new(observation);
     let latencies = Vec::from_iter(view.responding_members().filter_map(Latency::from_member));
-    // If every member's last read hangs, the quorum that was seen at first may be gone. A member has no
-    // `metrics` here if its second sample is missing or comes from a new process.
+    // If every member's last read hangs, the quorum that was seen at first may be gone.
     let has_stalled = view.quorum_holds() && latencies.iter().all(Latency::is_still_waiting);
-    latencies.iter().any(|latency| {
-        has_stalled
-            || latency
-                .metrics
-                .is_none_or(|metrics| has_changed(&view, metrics))
+    latencies.iter().any(|latency| match latency.metrics {
+        Some(metrics) => has_stalled || has_changed(&view, metrics),
+        // The member's second sample is missing, or comes from a new process.
+        None => true,
     })
 }
 
@@ -76,40 +75,46 @@ fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
 /// Adds the measurement to a later observation, unless a stop or a restart has distorted it.
 pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
     let mut combined = later.clone();
-    let mut is_undistorted = !has_known_fault(&ClusterView::new(&later));
+    let mut is_distorted = has_known_fault(&ClusterView::new(&later));
     for member in &mut combined.members {
-        let Some(old) = measured.members.iter().find(|it| it.id() == member.id()) else {
-            continue;
-        };
-        member.measurement.clone_from(&old.measurement);
-        let has_both_samples = old.measurement.as_ref().is_some_and(|it| it.has_metrics);
-        if let (Probe::Answered { value, .. }, Some(old_metrics)) =
-            (&mut member.metrics, old.metrics.value())
-        {
-            // `before` must be the sample from the start of the measurement, and `earlier` the one from a
-            // previous check. If no sample was taken at the end, they are still in `now` and `before`.
-            (value.before, value.earlier) = match has_both_samples {
-                true => (old_metrics.before.clone(), old_metrics.earlier.clone()),
-                false => (Some(old_metrics.now.clone()), old_metrics.before.clone()),
-            };
-            // `Lifetime` means that the two samples cannot be compared, as after a restart.
-            let is_same_process = window(value) != Window::Lifetime;
-            is_undistorted &= is_same_process;
-            if let Some(measurement) = &mut member.measurement {
-                measurement.has_metrics = true;
-            }
+        if let Some(old) = measured.members.iter().find(|it| it.id() == member.id()) {
+            copy_measurement(old, member);
+            is_distorted |= was_interrupted(old, member);
         }
-        // A member that refused connections at first has started since, or is still down.
-        let error = old.status.error();
-        let was_listening = error.is_none_or(|it| it.kind != ProbeErrorKind::Refused);
-        is_undistorted &= was_listening;
     }
-    if is_undistorted {
+    if !is_distorted {
         return combined;
     }
     let note = "the measurement was discarded, because a member failed or restarted; this is the state after it";
     later.access.notes.push(note.to_owned());
     later
+}
+
+fn copy_measurement(old: &MemberObservation, member: &mut MemberObservation) {
+    member.measurement.clone_from(&old.measurement);
+    let has_both_samples = old.measurement.as_ref().is_some_and(|it| it.has_metrics);
+    if let Probe::Answered { value: metrics, .. } = &mut member.metrics
+        && let Some(old_metrics) = old.metrics.value()
+    {
+        // `before` must be the sample from the start of the measurement, and `earlier` the one from a
+        // previous check. If no sample was taken at the end, they are still in `now` and `before`.
+        (metrics.before, metrics.earlier) = match has_both_samples {
+            true => (old_metrics.before.clone(), old_metrics.earlier.clone()),
+            false => (Some(old_metrics.now.clone()), old_metrics.before.clone()),
+        };
+        if let Some(measurement) = &mut member.measurement {
+            measurement.has_metrics = true;
+        }
+    }
+}
+
+/// Whether the member was down at first, or has restarted since. `combined` holds the copied measurement.
+fn was_interrupted(old: &MemberObservation, combined: &MemberObservation) -> bool {
+    let was_down = old.status.error().map(|it| it.kind) == Some(ProbeErrorKind::Refused);
+    // `Lifetime` means that the two samples cannot be compared, as after a restart.
+    let has_restarted = old.metrics.value().is_some()
+        && combined.metrics.value().map(window) == Some(Window::Lifetime);
+    was_down || has_restarted
 }
 
 #[cfg(test)]

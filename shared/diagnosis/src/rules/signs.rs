@@ -13,7 +13,7 @@ use super::latency::{
 };
 use super::merge::merge_by_cause;
 use super::{ClusterView, MemberView, rank};
-use crate::model::{Finding, MemberId, ProbeErrorKind, ProcessState, Severity, Via};
+use crate::model::{Finding, MemberId, Metrics, ProbeErrorKind, ProcessState, Severity, Via};
 use crate::view::process_state;
 
 /// The log signatures of slowness.
@@ -82,8 +82,8 @@ pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
         || findings().iter().any(is_fault_other_than_slowness)
 }
 
-/// A member that hangs or has no leader can be measured only on its node. `answers_as_listed`
-/// means that it responds with the ids in the member list.
+/// Whether a measurement would show anything. A member that hangs or has no leader can be measured only on
+/// its node. `answers_as_listed` means that it responds with the ids in the member list.
 fn can_measure(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let has_node_access = matches!(view.observation.access.via, Via::Ssh | Via::Local);
     if member.answers_as_listed {
@@ -129,8 +129,6 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
     findings.iter().any(is_lag)
         || view.listed().any(|(_, member)| {
             !member.health.is_healthy()
-                // `kubectl exec` starts a process for each request, so its times say little.
-                || (member.responds_slowly() && view.observation.access.via != Via::ApiExec)
                 || has_delayed_answer(view, member)
                 || has_slow_round_trip(view, member)
                 || has_logged_lag(view, member)
@@ -158,12 +156,15 @@ fn has_logged_lag(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     is_flapping || recent.iter().any(|it| is_lag(&it.id) && it.count >= 3)
 }
 
-/// Whether a request that needs a quorum took much longer than one that does not, or the member
-/// answered at least 250 ms later than another.
+/// Whether the member responds slowly, a request that needs a quorum took much longer than one that does
+/// not, or the member answered at least 250 ms later than another.
 fn has_delayed_answer(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     // Through `kubectl exec`, the time of a request is mostly that of starting a process.
     if view.observation.access.via == Via::ApiExec {
         return false;
+    }
+    if member.responds_slowly() {
+        return true;
     }
     let observed = member.observed;
     let Some(local_ms) = observed.serializable_read.took_ms() else {
@@ -195,22 +196,21 @@ fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
                 .chain(load::check_rates(view, member, metrics));
             findings.map(|it| it.severity).max() >= Some(Severity::Warning)
         };
-        // Whether 1 % of the syncs, or 1 % of the requests and at least five, were slow. This may cover
-        // the process's whole lifetime, so it is used only if there is no log to show recent slowness.
-        let has_slow_share = || {
-            let slow = counter_increase(metrics, "etcd_server_slow_apply_total").unwrap_or(0.0);
-            let requests = ["etcd_mvcc_range_total", "etcd_mvcc_put_total"]
-                .map(|it| counter_increase(metrics, it));
-            p99(metrics, FSYNC_METRIC)
-                .iter()
-                .any(|(_, seconds)| *seconds > SLOW_SECONDS)
-                || slow >= (requests.into_iter().flatten().sum::<f64>() / 100.0).max(5.0)
-        };
         pending_proposals(member) >= Some(3.0)
             || timing(metrics, FSYNC_METRIC, "").is_some_and(|it| it.mean() >= SLOW_FSYNC_SECONDS)
             || (is_recent && has_warning())
-            || (member.log().is_none() && has_slow_share())
+            || (member.log().is_none() && has_slow_share(metrics))
     })
+}
+
+/// Whether 1 % of the syncs, or 1 % of the requests and at least five, were slow. This may cover
+/// the process's whole lifetime, so it is used only if there is no log to show recent slowness.
+fn has_slow_share(metrics: &Metrics) -> bool {
+    let count = |name| counter_increase(metrics, name).unwrap_or(0.0);
+    let requests = count("etcd_mvcc_range_total") + count("etcd_mvcc_put_total");
+    let has_slow_requests = count("etcd_server_slow_apply_total") >= (requests / 100.0).max(5.0);
+    let sync_p99 = p99(metrics, FSYNC_METRIC);
+    has_slow_requests || sync_p99.iter().any(|(_, seconds)| *seconds > SLOW_SECONDS)
 }
 
 fn pending_proposals(member: &MemberView<'_>) -> Option<f64> {

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Detects members whose nodes have changed their IP addresses. It compares the address in etcd's member list
-//! (*listed*), the one in the member's flags (*advertised*) and those that the node has. `peer_tls` has a
-//! value if the peer port answered, and `member.host()` if the node itself was inspected.
+//! (*listed*), the one in the member's flags (*advertised*) and those that the node has.
 
 use std::net::IpAddr;
 
@@ -61,20 +60,7 @@ impl<'a> ClusterView<'a> {
         }
         // The list and the settings disagree. etcd ignores the advertised peer URL once it has data, so
         // the setting may be the wrong one. A move needs evidence that the listed address is outdated.
-        let is_outdated = |old: &String| match (member.has_address(old), member.has_address(new)) {
-            _ if is_loopback(old) => true,
-            // A listed address that works can be a public one behind NAT.
-            _ if member.health.is_healthy() && member.observed.peer_tls.value().is_some() => false,
-            (Some(has_old), Some(true)) => !has_old,
-            _ => {
-                // Without access to the node, the evidence is that etcd listens only on the new address
-                // and that its peer port did not answer.
-                old.parse::<IpAddr>().is_ok()
-                    && member.configured_hosts("listen-peer-urls") == [new.clone()]
-                    && member.observed.peer_tls.value().is_none()
-                    && member.host().is_none()
-            }
-        };
+        let is_outdated = |old: &String| member.is_listed_address_outdated(old, new);
         listed.iter().all(is_outdated).then(|| AddressChange {
             old: old.clone(),
             new: Some(new.clone()),
@@ -116,28 +102,59 @@ impl<'a> ClusterView<'a> {
         if uses_host_network && listening.iter().any(|host| host == address) {
             return true;
         }
-        if member.observed.answered() || member.observed.peer_tls.value().is_some() {
+        if member.observed.answered() || member.peer_port_answered() {
             return false;
         }
-        // The first responding member with known addresses decides: if its node has its listed
-        // address, there is no NAT, so `address` is lost. Without such a member, it is lost only if
-        // etcd is unreachable although it listens on another address of the node.
-        let mut peers_have_their_address = self
-            .responding_members()
-            .filter_map(|other| other.has_address(hosts(&other.listed()?.peer_urls).first()?));
-        peers_have_their_address.next().unwrap_or_else(|| {
-            let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
-            uses_host_network
-                && member.process_state() == ProcessState::Running
-                && member.no_response_error(&unreachable).is_some()
-                && listening
-                    .iter()
-                    .any(|host| member.has_address(host) == Some(true))
+        if let Some(uses_nat) = self.uses_nat() {
+            return !uses_nat;
+        }
+        // The last evidence is that etcd is unreachable although it listens on another address of the node.
+        let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
+        let is_on_node = |host: &String| member.has_address(host) == Some(true);
+        uses_host_network
+            && member.process_state() == ProcessState::Running
+            && member.no_response_error(&unreachable).is_some()
+            && listening.iter().any(is_on_node)
+    }
+
+    /// Whether a member responds although its node does not have its listed address. The first responding
+    /// member with known addresses decides. `None` if there is no such member.
+    fn uses_nat(&self) -> Option<bool> {
+        self.responding_members().find_map(|member| {
+            let listed = hosts(&member.listed()?.peer_urls);
+            Some(!member.has_address(listed.first()?)?)
         })
     }
 }
 
 impl<'a> MemberView<'a> {
+    fn is_listed_address_outdated(&self, listed: &str, advertised: &str) -> bool {
+        // A restore without `--initial-advertise-peer-urls` lists the member at localhost.
+        if is_loopback(listed) {
+            return true;
+        }
+        // A listed address that works can be a public one behind NAT.
+        if self.health.is_healthy() && self.peer_port_answered() {
+            return false;
+        }
+        if self.has_address(advertised) == Some(true)
+            && let Some(has_listed) = self.has_address(listed)
+        {
+            return !has_listed;
+        }
+        // Without access to the node, the evidence is that etcd listens only on the new address
+        // and that its peer port did not answer.
+        self.host().is_none()
+            && listed.parse::<IpAddr>().is_ok()
+            && self.configured_hosts("listen-peer-urls") == [advertised]
+            && !self.peer_port_answered()
+    }
+
+    fn peer_port_answered(&self) -> bool {
+        self.observed.peer_tls.value().is_some()
+    }
+
+    /// Returns the facts about the member's node, if the node itself was inspected.
     pub(crate) fn host(&self) -> Option<&'a HostFacts> {
         self.observed.process.as_ref()?.host.as_ref()
     }

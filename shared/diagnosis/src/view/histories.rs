@@ -58,12 +58,13 @@ impl<'v> History<'v> {
         };
         // Without a quorum, a member's log can hold acknowledged writes that it has not applied.
         let quorum_read = &other.most_advanced().observed.linearizable_read;
-        quorum_read.value().is_some()
-            && hash(self).zip(hash(other)).is_some_and(|(ours, theirs)| {
-                let has_no_later_write = theirs.header.revision == theirs.revision;
-                (ours.hash, ours.compact_revision) == (theirs.hash, theirs.compact_revision)
-                    && has_no_later_write
-            })
+        let has_quorum = quorum_read.value().is_some();
+        hash(self).zip(hash(other)).is_some_and(|(ours, theirs)| {
+            let is_equal =
+                ours.hash == theirs.hash && ours.compact_revision == theirs.compact_revision;
+            let has_no_later_write = theirs.header.revision == theirs.revision;
+            has_quorum && is_equal && has_no_later_write
+        })
     }
 }
 
@@ -78,6 +79,12 @@ pub fn list_matches_nodes(list: &[ListedMember], ours: &[String], theirs: &[Stri
 }
 
 impl<'a> ClusterView<'a> {
+    /// Whether the member is listed, or is configured as one cluster with a listed member.
+    pub(crate) fn is_related(&self, member: &MemberView<'_>) -> bool {
+        let mut listed = self.listed();
+        member.listed().is_some() || listed.any(|(_, m)| self.are_configured_as_peers(member, m))
+    }
+
     /// The histories that hold any data, the highest revision first.
     pub fn histories(&self) -> Vec<History<'_>> {
         let mut members: Vec<_> = (self.members.iter())
@@ -113,11 +120,15 @@ impl<'a> ClusterView<'a> {
 
     /// Whether both members are in the observed cluster or in the same other one, with no known difference.
     fn may_agree(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
-        let is_one_cluster = (a.answers_as_listed && b.answers_as_listed)
-            || (a.answers_as_listed == b.answers_as_listed
-                && a.reported_cluster_id() == b.reported_cluster_id()
-                && !lists_only_itself(a.observed)
-                && !lists_only_itself(b.observed));
+        let is_either_alone = lists_only_itself(a.observed) || lists_only_itself(b.observed);
+        let is_one_cluster = match (a.answers_as_listed, b.answers_as_listed) {
+            (true, true) => true,
+            // Separately restored members can have the same cluster id.
+            (false, false) => {
+                a.reported_cluster_id() == b.reported_cluster_id() && !is_either_alone
+            }
+            _ => false,
+        };
         is_one_cluster && !self.data_differs(a, b)
     }
 
@@ -141,12 +152,6 @@ impl<'a> ClusterView<'a> {
             && list.is_some_and(|list| {
                 !list.is_empty() && list.iter().all(|entry| self.member(entry.id).is_none())
             })
-    }
-
-    /// Whether the member is listed, or is configured as one cluster with a listed member.
-    pub(crate) fn is_related(&self, member: &MemberView<'_>) -> bool {
-        let mut listed = self.listed();
-        member.listed().is_some() || listed.any(|(_, m)| self.are_configured_as_peers(member, m))
     }
 
     /// Whether the member answers with the member list of a cluster on other nodes.
@@ -188,7 +193,8 @@ impl<'a> ClusterView<'a> {
         member.is_seen_on_node() && ids.is_some_and(|(logged, cluster)| logged != cluster)
     }
 
-    /// Whether the nodes hold several histories, and no working majority agrees on one of them.
+    /// Whether the nodes hold several histories and no working majority agrees on one of them, or the only
+    /// visible history is that of a member that was restored alone.
     pub fn has_diverged(&self) -> bool {
         let histories = self.histories();
         let is_majority = |history: &History<'_>| {

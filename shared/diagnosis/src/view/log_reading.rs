@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Diagnoses the end of a member's log, and classifies its *signatures* (known messages) for the rules. The
-//! catalogue gives each a *rank*, and the lowest is the cause. An *echo* is a symptom of another problem.
+//! Diagnoses the end of a member's log, and tells the rules which findings are that member's own faults.
+//!
+//! Each finding matches a *signature*, a known message in the catalogue of `etcd_logs`. A signature's *rank*
+//! is its priority as a cause, and each range of ranks covers one topic (docs/reference/log-signatures.md).
 
 use etcd_logs::{Finding as LogFinding, LogDiagnosis, MemberState, Severity, Signature};
 
@@ -9,15 +11,12 @@ use crate::model::MemberObservation;
 
 /// The signature of a member that the cluster has removed.
 pub(crate) const MEMBER_REMOVED: &str = "member-removed";
-/// Signatures up to this rank describe a fault of the member that logs them
-/// (docs/reference/log-signatures.md).
-const MAX_OWN_FAULT_RANK: u8 = 49;
-/// Signatures that a healthy member logs about another member's identity.
+/// Signatures of a wrong cluster id or membership. If a healthy member logs one, its peer is at fault.
 const PEER_IDENTITY_RANKS: std::ops::RangeInclusive<u8> = 20..=25;
 /// Signatures of rejected connections. On a healthy member, they concern the other party's certificate.
 const CONNECTION_RANKS: std::ops::RangeInclusive<u8> = 40..=49;
-/// Signatures that only result from another problem.
-const CONSEQUENCE_RANKS: std::ops::RangeInclusive<u8> = 50..=59;
+/// Signatures that are symptoms of another problem, such as timeouts and elections.
+const SYMPTOM_RANKS: std::ops::RangeInclusive<u8> = 50..=59;
 
 /// The diagnosis of the end of a member's log, and where that log was read.
 #[derive(Clone, Debug)]
@@ -39,12 +38,12 @@ impl LogReading {
         })
     }
 
-    /// Returns the problems in the log, starting with the cause and omitting its consequences.
+    /// Returns the problems in the log, starting with the cause and omitting the symptoms.
     pub(crate) fn problems(&self) -> impl Iterator<Item = &LogFinding> {
         self.diagnosis.cause.iter().chain(&self.diagnosis.others)
     }
 
-    /// Returns all current findings, including those about other members.
+    /// Returns all current findings, including the symptoms, which `etcd_logs` calls echoes.
     pub(crate) fn all_findings(&self) -> impl Iterator<Item = &LogFinding> {
         self.problems().chain(&self.diagnosis.echoes)
     }
@@ -56,7 +55,7 @@ impl LogReading {
             && cause.is_some_and(|cause| cause.id == finding.id)
     }
 
-    /// Returns the location of a line for use as evidence.
+    /// Returns the label for a quoted line: where the log was read, and how often the message repeats.
     pub(crate) fn evidence_source(&self, finding: &LogFinding) -> String {
         if finding.count > 1 {
             format!("{}, {} times", self.source, finding.count)
@@ -71,26 +70,27 @@ pub(crate) fn signature(finding: &LogFinding) -> Option<&'static Signature> {
     etcd_logs::catalogue().ok()?.get(&finding.id)
 }
 
-/// Whether the finding concerns other members, or only results from their problems.
-pub(crate) fn concerns_other_members(finding: &LogFinding, member_is_healthy: bool) -> bool {
+/// Whether the finding is only a symptom, concerns a peer or a client, or needs no action.
+pub(crate) fn shows_no_own_fault(finding: &LogFinding, member_is_healthy: bool) -> bool {
     let Some(signature) = signature(finding) else {
         return false;
     };
-    let consequence = CONSEQUENCE_RANKS.contains(&signature.rank);
-    let about_others = member_is_healthy
+    // The catalogue marks a symptom by its rank, or with `echo` at any rank.
+    let is_symptom = SYMPTOM_RANKS.contains(&signature.rank) || signature.echo;
+    let is_about_other_party = member_is_healthy
         && (PEER_IDENTITY_RANKS.contains(&signature.rank)
             || CONNECTION_RANKS.contains(&signature.rank));
     // A refused request says nothing about the member that refused it.
-    let refused = signature.severity <= Severity::Refused;
-    signature.echo || consequence || about_others || refused
+    let needs_no_action = matches!(signature.severity, Severity::Info | Severity::Refused);
+    is_symptom || is_about_other_party || needs_no_action
 }
 
 /// Whether the finding shows that the member's own files are damaged or gone.
 pub(crate) fn damages_data(finding: &LogFinding) -> bool {
     signature(finding).is_some_and(|s| {
         // These catalogue groups cover the database, raft snapshots, the write-ahead log and raft.
-        matches!(s.group, 'A'..='D')
-            && s.severity >= Severity::Error
-            && s.rank <= MAX_OWN_FAULT_RANK
+        let is_about_data = matches!(s.group, 'A'..='D');
+        let ranks_as_cause = s.rank < *SYMPTOM_RANKS.start();
+        is_about_data && ranks_as_cause && s.severity >= Severity::Error
     })
 }

@@ -163,17 +163,7 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         Severity::Warning
     };
     let node = latency.node;
-    // First look for a cause other than the disk: another writer, then a lack of CPU.
-    let device = node.and_then(|node| node.device.as_ref());
-    let writer = node.and_then(heavy_writer);
-    if let (Some(writer), Some(device)) = (writer, device) {
-        let cause = format!(
-            "{}, and etcd's disk {} receives {}",
-            describe_writer(writer),
-            sanitize(&device.name),
-            format_throughput(device.written_bytes_per_second)
-        );
-        let finding = CONTENDED.finding(latency.member.subject(), cause);
+    if let Some(finding) = disk_contention(latency) {
         return Some(finding.with_severity(severity));
     }
     let write_share = timing.seconds / latency.seconds;
@@ -188,17 +178,11 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         format_duration(timing.seconds.min(latency.seconds)),
         format_duration(latency.seconds)
     );
+    let device = node.and_then(|node| node.device.as_ref());
     if let Some(device) = device.filter(|_| *rule == disk::SLOW) {
         cause += &format!(" to {}", sanitize(&device.name));
     }
-    let mut checks = node_checks(latency).to_vec();
-    if let Some(writer) = writer {
-        cause += &format!("; {}, possibly to the same disk", describe_writer(writer));
-    } else {
-        let is_read = node.is_some_and(|node| node.written_bytes_per_second.is_some());
-        checks.push(("another writer", is_read));
-    }
-    cause += &describe_exclusions(&checks);
+    cause += &describe_other_causes(latency);
     let finding = rule
         .finding(latency.member.subject(), cause)
         .with_severity(severity);
@@ -206,6 +190,30 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         Some(_) => "Give etcd a faster disk, or raise the I/O limits of its volume.",
         None => "Add `--ssh USER@HOST` to check the node for other causes. If it has none, give etcd a faster disk.",
     }))
+}
+
+/// Reports a program that keeps etcd's disk busy. `None` unless that disk is known.
+fn disk_contention(latency: &Latency<'_, '_>) -> Option<Finding> {
+    let node = latency.node?;
+    let (writer, device) = (heavy_writer(node)?, node.device.as_ref()?);
+    let cause = format!(
+        "{}, and etcd's disk {} receives {}",
+        describe_writer(writer),
+        sanitize(&device.name),
+        format_throughput(device.written_bytes_per_second)
+    );
+    Some(CONTENDED.finding(latency.member.subject(), cause))
+}
+
+/// Says what is known about the causes of slow writes other than the disk, to follow a sentence.
+fn describe_other_causes(latency: &Latency<'_, '_>) -> String {
+    let mut checks = node_checks(latency).to_vec();
+    if let Some(writer) = latency.node.and_then(heavy_writer).map(describe_writer) {
+        return format!("; {writer}, possibly to the same disk") + &describe_exclusions(&checks);
+    }
+    let write_rate = latency.node.and_then(|node| node.written_bytes_per_second);
+    checks.push(("another writer", write_rate.is_some()));
+    describe_exclusions(&checks)
 }
 
 /// Whether a lack of CPU explains slow writes that took `share` of the measurement. The CPU wait is
@@ -278,17 +286,15 @@ pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3
     ]
 }
 
-/// Lists the causes that were ruled out and those that were not checked, to follow a sentence.
+/// Lists possible causes, to follow a sentence. One whose figures were read counts as ruled out.
 pub(super) fn describe_exclusions(checks: &[(&str, bool)]) -> String {
-    let list = |(label, wants_read): (&str, bool)| {
-        let matching = checks.iter().filter(|(_, is_read)| *is_read == wants_read);
-        let names = Vec::from_iter(matching.map(|(name, _)| *name));
+    let (read, unread): (Vec<_>, Vec<_>) = checks.iter().partition(|(_, is_read)| *is_read);
+    let list = |label: &str, checks: Vec<&(&str, bool)>| {
+        let names = Vec::from_iter(checks.iter().map(|(name, _)| *name));
         (!names.is_empty()).then(|| format!("; {label}: {}", names.join(", ")))
     };
-    [("ruled out", true), ("not checked", false)]
-        .into_iter()
-        .filter_map(list)
-        .collect()
+    let lists = [list("ruled out", read), list("not checked", unread)];
+    lists.into_iter().flatten().collect()
 }
 
 #[cfg(test)]

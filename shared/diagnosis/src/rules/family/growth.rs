@@ -81,9 +81,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             .filter(|it| it.health.is_healthy() && it.observed.metrics.value().is_some())
     };
     let forecasts = members().filter_map(|it| forecast(view, it));
-    let growing = forecasts
-        .min_by(|(a, _), (b, _)| a.total_cmp(b))
-        .map(|(_, finding)| finding);
+    let soonest = forecasts.min_by(|a, b| a.seconds_left.total_cmp(&b.seconds_left));
+    let growing = soonest.map(|forecast| forecast.finding);
     let uncompacted = members().find_map(|member| not_compacted(view, member));
     for finding in growing.into_iter().chain(uncompacted) {
         findings.push(finding.with_command(view.commands().with_access_flags(TOP_COMMAND)));
@@ -105,20 +104,20 @@ fn uptime(member: &MemberView<'_>, sample: &MetricSample) -> Option<f64> {
     (sample.process_start_seconds > 0.0).then_some(now - sample.process_start_seconds)
 }
 
-/// Returns the seconds until the quota is reached, and the finding, if that is within `FORECAST_SECONDS`.
-fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Finding)> {
+struct Forecast {
+    seconds_left: f64,
+    finding: Finding,
+}
+
+/// Predicts when the member reaches its quota. `None` unless that is within `FORECAST_SECONDS`.
+fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast> {
     let metrics = member.observed.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let quota = member.reported_quota_bytes()? as f64;
     let used = value(now, USED_BYTES)?;
     let puts = increase(before, now, PUTS)?;
-    let mut growth_bytes = increase(before, now, USED_BYTES)?;
-    // Over a short time, compactions and long reads distort the size in use, so the writes bound the growth.
-    if let Some(written) = increase(before, now, PUT_BYTES).filter(|_| seconds < HISTORY_SECONDS) {
-        let written_with_overhead = written * 1.5 + puts * RECORD_BYTES;
-        growth_bytes = growth_bytes.max(written).min(written_with_overhead);
-    }
+    let growth_bytes = growth_bytes(before, now, seconds)?;
     // Fewer than three writes are too few to estimate a rate.
     if seconds <= 0.0 || puts < 3.0 || growth_bytes < MIN_GROWTH_BYTES {
         return None;
@@ -153,7 +152,23 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     let finding = GROWING
         .finding(Subject::Cluster, cause)
         .with_member_evidence("metrics", member, evidence);
-    Some((seconds_left, finding))
+    Some(Forecast {
+        seconds_left,
+        finding,
+    })
+}
+
+/// Returns the growth between two samples that are `seconds` apart. Over a short time, compactions and long
+/// reads distort the size in use, so the writes bound the growth.
+fn growth_bytes(before: &MetricSample, now: &MetricSample, seconds: f64) -> Option<f64> {
+    let growth = increase(before, now, USED_BYTES)?;
+    match increase(before, now, PUT_BYTES) {
+        Some(written) if seconds < HISTORY_SECONDS => {
+            let written_with_overhead = written * 1.5 + increase(before, now, PUTS)? * RECORD_BYTES;
+            Some(growth.max(written).min(written_with_overhead))
+        }
+        _ => Some(growth),
+    }
 }
 
 /// Returns the part of `total_rate`, in bytes per second, that comes from steadily added keys.
@@ -169,8 +184,9 @@ fn new_key_rate(total_rate: f64, new_keys: f64, puts: f64, free_bytes: f64) -> f
 fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let rate = |name| Some(increase(before, now, name)? / seconds);
-    Some(rate(USED_BYTES)? - rate(PUT_BYTES)? * HISTORY_SECONDS / seconds)
-        .filter(|it| seconds > HISTORY_SECONDS && *it > 0.0)
+    let removable_rate = rate(PUT_BYTES)? * HISTORY_SECONDS / seconds;
+    let lasting_rate = rate(USED_BYTES)? - removable_rate;
+    (seconds > HISTORY_SECONDS && lasting_rate > 0.0).then_some(lasting_rate)
 }
 
 /// Reports an overdue compaction. The `condition` of [`NOT_COMPACTED`] states the thresholds.
@@ -209,29 +225,29 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
 
 /// Whether the metrics suggest growth, so that the check should sample them again after a few seconds.
 pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
-    let suggests_growth = |member: &MemberView<'_>| {
-        let metrics = member.observed.metrics.value()?;
-        let now = &metrics.now;
-        let written_before = metrics.before.as_ref().and_then(|it| value(it, PUT_BYTES));
-        let written_bytes = value(now, PUT_BYTES).map(|sum| sum - written_before.unwrap_or(0.0));
-        if written_bytes.is_some_and(|bytes| bytes < MIN_GROWTH_BYTES) {
-            return Some(false);
-        }
-        let quota = member.reported_quota_bytes()? as f64;
-        let used = value(now, USED_BYTES)?;
-        // A file grows only when it has no free pages, and regular compactions leave some. "Few" is the
-        // larger of 2 % of the size in use and 4 MiB, but at most 25 %.
-        let has_few_free_pages =
-            value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
-        let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);
-        let may_fill_soon = mean_rate * HISTORY_SECONDS > quota - used;
-        let is_large_enough = used >= (quota / 8.0).min(16.0 * MIB);
-        Some(is_large_enough && (has_few_free_pages || may_fill_soon || used > quota / 2.0))
-    };
-    view.alarms().is_empty()
-        && view
-            .voters()
-            .any(|it| suggests_growth(it) == Some(true) || forecast(view, it).is_some())
+    let may_grow = |it| suggests_growth(it) == Some(true) || forecast(view, it).is_some();
+    view.alarms().is_empty() && view.voters().any(may_grow)
+}
+
+/// Whether a database of some size is written to and has little room left. `None` if a metric is missing.
+fn suggests_growth(member: &MemberView<'_>) -> Option<bool> {
+    let metrics = member.observed.metrics.value()?;
+    let now = &metrics.now;
+    let written_before = metrics.before.as_ref().and_then(|it| value(it, PUT_BYTES));
+    let written_bytes = value(now, PUT_BYTES).map(|sum| sum - written_before.unwrap_or(0.0));
+    if written_bytes.is_some_and(|bytes| bytes < MIN_GROWTH_BYTES) {
+        return Some(false);
+    }
+    let quota = member.reported_quota_bytes()? as f64;
+    let used = value(now, USED_BYTES)?;
+    // A file grows only when it has no free pages, and regular compactions leave some. "Few" is the
+    // larger of 2 % of the size in use and 4 MiB, but at most 25 %.
+    let has_few_free_pages =
+        value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
+    let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);
+    let may_fill_soon = mean_rate * HISTORY_SECONDS > quota - used;
+    let is_large_enough = used >= (quota / 8.0).min(16.0 * MIB);
+    Some(is_large_enough && (has_few_free_pages || may_fill_soon || used > quota / 2.0))
 }
 
 fn format_duration(seconds: f64) -> String {

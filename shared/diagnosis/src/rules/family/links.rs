@@ -62,58 +62,61 @@ impl Link<'_, '_> {
     }
 
     fn triggers(&self, rule: &Rule) -> bool {
-        let (triggered, _) = self.evaluate();
-        triggered == Some(rule)
+        self.triggered_rule() == Some(rule)
     }
 
     fn name(&self) -> String {
         format!("{} to {}", self.from.label(), self.to.label())
     }
 
-    /// Returns the rule that the link triggers, if any, and what was measured.
-    fn evaluate(&self) -> (Option<&'static Rule>, String) {
-        let address = &self.test.address;
+    fn triggered_rule(&self) -> Option<&'static Rule> {
         match self.test.result {
             // This is a fault only if the member answers clients, because it may still be starting.
-            LinkResult::Refused => (
-                self.to.answers_as_listed.then_some(&REFUSED),
-                format!("{address} refuses the connection"),
-            ),
-            LinkResult::Silent => (Some(&BLOCKED), format!("{address} does not answer")),
-            LinkResult::NoRoute => (
-                Some(&BLOCKED),
-                format!("{address} is reported as unreachable"),
-            ),
+            LinkResult::Refused => self.to.answers_as_listed.then_some(&REFUSED),
+            LinkResult::Silent | LinkResult::NoRoute => Some(&BLOCKED),
+            LinkResult::Connected {
+                lost_packets: Some(lost),
+                sent_packets: Some(sent),
+                ..
+            } if lost >= 4 && f64::from(lost) >= 0.03 * f64::from(sent) => Some(&LOSS),
+            LinkResult::Connected {
+                carries_large_packets: Some(false),
+                ..
+            } => Some(&MTU),
             LinkResult::Connected {
                 round_trip_microseconds,
-                mtu_bytes,
-                sent_packets,
-                lost_packets,
-                carries_large_packets,
+                ..
             } => {
                 let seconds = f64::from(round_trip_microseconds) / 1e6;
-                let packets = lost_packets.zip(sent_packets);
-                let mut text = format!("round trip {}", format_duration(seconds));
-                text.extend(
-                    packets.map(|(lost, sent)| format!(", {lost} of {sent} small packets lost")),
-                );
                 let ends = [self.from, self.to].map(Latency::from_member);
                 let either_end_waits = ends.iter().flatten().any(|end| end.waits_for_raft());
-                let loses_packets = packets.is_some_and(|(lost, sent)| {
-                    lost >= 4 && f64::from(lost) >= 0.03 * f64::from(sent)
-                });
-                let rule = if loses_packets {
-                    Some(&LOSS)
-                } else if carries_large_packets == Some(false) {
-                    text = format!("small packets arrive, but full ones do not (MTU {mtu_bytes})");
-                    Some(&MTU)
-                } else {
-                    // A follower's read needs two round trips, so half of `SLOW_SECONDS` makes it slow.
-                    (seconds > SLOW_ROUND_TRIP_SECONDS
-                        || (seconds >= SLOW_SECONDS / 2.0 && either_end_waits))
-                        .then_some(&PEER_SLOW)
-                };
-                (rule, text)
+                // A follower's read needs two round trips, so half of `SLOW_SECONDS` makes it slow.
+                let delays_reads = seconds >= SLOW_SECONDS / 2.0 && either_end_waits;
+                (seconds > SLOW_ROUND_TRIP_SECONDS || delays_reads).then_some(&PEER_SLOW)
+            }
+        }
+    }
+
+    fn describe_result(&self) -> String {
+        let address = &self.test.address;
+        match self.test.result {
+            LinkResult::Refused => format!("{address} refuses the connection"),
+            LinkResult::Silent => format!("{address} does not answer"),
+            LinkResult::NoRoute => format!("{address} is reported as unreachable"),
+            LinkResult::Connected { mtu_bytes, .. } if self.triggers(&MTU) => {
+                format!("small packets arrive, but full ones do not (MTU {mtu_bytes})")
+            }
+            LinkResult::Connected {
+                round_trip_microseconds,
+                sent_packets,
+                lost_packets,
+                ..
+            } => {
+                let time = format_duration(f64::from(round_trip_microseconds) / 1e6);
+                let packets = lost_packets.zip(sent_packets);
+                let loss =
+                    packets.map(|(lost, sent)| format!(", {lost} of {sent} small packets lost"));
+                format!("round trip {time}{}", loss.unwrap_or_default())
             }
         }
     }
@@ -142,18 +145,13 @@ pub(super) fn are_tested(view: &ClusterView<'_>, member: &MemberView<'_>) -> boo
                 }
             )
     };
-    // A member has a link to and from each of the n - 1 others, so all of them number 2n - 2.
-    tested_links(view).iter().filter(is_complete).count() + 2 == 2 * view.listed().count()
+    let peers = view.listed().count().saturating_sub(1);
+    tested_links(view).iter().filter(is_complete).count() == 2 * peers
 }
 
-/// One finding for each kind of fault, about the member that most of the faulty links share.
+/// Returns one finding for each kind of fault that the tests show.
 pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
     let links = tested_links(view);
-    let is_lossy_either_way = |link: &Link<'_, '_>| {
-        links.iter().any(|other| {
-            other.involves(link.from) && other.involves(link.to) && other.triggers(&LOSS)
-        })
-    };
     let kinds = [
         (&REFUSED, "connections are refused"),
         (&BLOCKED, "a firewall or a missing route blocks connections"),
@@ -161,27 +159,33 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
         (&LOSS, "packets are lost"),
         (&PEER_SLOW, "the round trip is long"),
     ];
-    let finding_for = |(rule, fault): (&Rule, &str)| {
-        // A lossy link is not reported as an MTU problem, because the large packet may have arrived and
-        // only its acknowledgement been lost.
-        let (faulty, others): (Vec<_>, Vec<_>) = links
-            .iter()
-            .partition(|link| link.triggers(rule) && !(*rule == MTU && is_lossy_either_way(link)));
-        let ends = faulty.iter().flat_map(|link| [link.from, link.to]);
-        let member = ends.max_by_key(|member| {
-            let fault_count = faulty.iter().filter(|link| link.involves(member)).count();
-            (fault_count, !member.health.is_healthy())
-        })?;
-        let names = Vec::from_iter(faulty.iter().map(|link| link.name()));
-        let cause = format!("{fault} from {}", names.join(", "));
-        let finding = rule.finding(member.subject(), cause);
-        let evidence_links = faulty
-            .iter()
-            .chain(others.iter().filter(|link| link.involves(member)));
-        Some(evidence_links.fold(finding, |finding, link| {
-            let (_, measured) = link.evaluate();
-            finding.with_evidence(link.name(), measured)
-        }))
-    };
+    let finding_for = |(rule, fault)| fault_finding(&links, rule, fault);
     kinds.into_iter().filter_map(finding_for).collect()
+}
+
+/// Reports the links that trigger `rule` against the member that most of them share, or in a tie an unhealthy one.
+fn fault_finding(links: &[Link<'_, '_>], rule: &Rule, fault: &str) -> Option<Finding> {
+    let is_lossy_either_way = |link: &Link<'_, '_>| {
+        links.iter().any(|other| {
+            other.involves(link.from) && other.involves(link.to) && other.triggers(&LOSS)
+        })
+    };
+    // A lossy link is not reported as an MTU problem, because the large packet may have arrived and
+    // only its acknowledgement been lost.
+    let (faulty, others): (Vec<_>, Vec<_>) = links
+        .iter()
+        .partition(|link| link.triggers(rule) && !(*rule == MTU && is_lossy_either_way(link)));
+    let ends = faulty.iter().flat_map(|link| [link.from, link.to]);
+    let member = ends.max_by_key(|member| {
+        let fault_count = faulty.iter().filter(|link| link.involves(member)).count();
+        (fault_count, !member.health.is_healthy())
+    })?;
+    let names = Vec::from_iter(faulty.iter().map(|link| link.name()));
+    let cause = format!("{fault} from {}", names.join(", "));
+    let mut finding = rule.finding(member.subject(), cause);
+    let its_other_links = others.iter().filter(|link| link.involves(member));
+    for link in faulty.iter().chain(its_other_links) {
+        finding = finding.with_evidence(link.name(), link.describe_result());
+    }
+    Some(finding)
 }

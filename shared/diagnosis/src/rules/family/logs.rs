@@ -9,7 +9,7 @@ use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
 use crate::model::{Distribution, Finding, ProbeErrorKind, ProcessState, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, earlier, host_faults, rank};
-use crate::view::log_reading::{LogReading, concerns_other_members, signature};
+use crate::view::log_reading::{LogReading, shows_no_own_fault, signature};
 
 pub(crate) const FAMILY: Family = Family {
     name: "logs",
@@ -55,23 +55,30 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             findings.extend(problems.filter_map(|f| healthy_finding(view, member, log, f)));
             findings.extend(host_faults::full_disk_warning(view, member));
         } else {
-            let has_alarm_list = view
-                .responding_members()
-                .any(|m| m.observed.alarms.value().is_some());
-            let relevant = log
-                .all_findings()
-                .filter(|f| !(has_alarm_list && ALARM_SIGNATURES.contains(&id(f))));
-            let crashed = log.all_findings().any(|f| log.is_crash_cause(f));
-            for log_finding in relevant {
-                let mut finding = unhealthy_finding(view, member, log, log_finding);
-                // Earlier messages do not explain a crash, and would hide the line that does.
-                if crashed && !log.is_crash_cause(log_finding) {
-                    finding.evidence.clear();
-                }
-                findings.push(finding);
-            }
+            findings.extend(unhealthy_findings(view, member, log));
         }
     }
+}
+
+fn unhealthy_findings(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    log: &LogReading,
+) -> Vec<Finding> {
+    let mut responding = view.responding_members();
+    let has_alarm_list = responding.any(|m| m.observed.alarms.value().is_some());
+    let is_superseded = |it: &LogFinding| has_alarm_list && ALARM_SIGNATURES.contains(&id(it));
+    let has_crashed = log.all_findings().any(|it| log.is_crash_cause(it));
+    let mut findings = Vec::new();
+    for log_finding in log.all_findings().filter(|it| !is_superseded(it)) {
+        let mut finding = unhealthy_finding(view, member, log, log_finding);
+        // Earlier messages do not explain a crash, and would hide the line that does.
+        if has_crashed && !log.is_crash_cause(log_finding) {
+            finding.evidence.clear();
+        }
+        findings.push(finding);
+    }
+    findings
 }
 
 /// Reports one message of an unhealthy member. The finding with the highest rank is shown as the cause.
@@ -102,7 +109,7 @@ fn unhealthy_finding(
     {
         finding.cause += &format!("; {why}");
     }
-    add_catalogue_remedy(view, member, log_finding, finding)
+    add_catalogue_remedy(view, member, log, log_finding, finding)
 }
 
 /// Ranks a message by how well it explains why the member is unhealthy.
@@ -128,11 +135,11 @@ fn rank_as_explanation(
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, log_finding) {
         rank::CAUSE + 3
-    } else if concerns_other_members(log_finding, member.health.is_healthy()) {
+    } else if shows_no_own_fault(log_finding, member.health.is_healthy()) {
         rank::SYMPTOM
     } else if log.is_crash_cause(log_finding) {
         rank::CAUSE + 24
-    } else if is_cause(log, log_finding) {
+    } else if is_main_cause(log, log_finding) {
         rank::CAUSE + 10
     } else {
         rank::CAUSE + 2
@@ -156,7 +163,7 @@ fn id(log_finding: &LogFinding) -> &str {
 }
 
 /// Whether the log's diagnosis names this message as its main cause, even if etcd did not crash.
-fn is_cause(log: &LogReading, log_finding: &LogFinding) -> bool {
+fn is_main_cause(log: &LogReading, log_finding: &LogFinding) -> bool {
     let cause = log.diagnosis.cause.as_ref();
     cause.is_some_and(|cause| cause.id == log_finding.id)
 }
@@ -176,7 +183,7 @@ fn healthy_finding(
     let is_resolved =
         would_prevent_serving || (id(log_finding) == "hash-divergence" && has_live_answer);
     if is_resolved
-        || concerns_other_members(log_finding, member.health.is_healthy())
+        || shows_no_own_fault(log_finding, member.health.is_healthy())
         || ALARM_SIGNATURES.contains(&id(log_finding))
     {
         return None;
@@ -216,7 +223,7 @@ fn unlisted_finding(
     let mut finding = quoting_finding(view, member, log, cause);
     finding.severity = Severity::Degraded;
     finding.rank = rank::CAUSE + 24;
-    Some(add_catalogue_remedy(view, member, cause, finding))
+    Some(add_catalogue_remedy(view, member, log, cause, finding))
 }
 
 /// Builds a finding that quotes the log line.
@@ -271,15 +278,14 @@ fn equivalent_rule(member: &MemberView<'_>, log_finding: &LogFinding) -> Option<
 fn add_catalogue_remedy(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
+    log: &LogReading,
     log_finding: &LogFinding,
     mut finding: Finding,
 ) -> Finding {
     finding.remedy.text = applicable_remedy(view, log_finding);
     let is_unstarted = member.listed().is_some_and(|entry| !entry.is_started());
-    let is_crash_cause = member
-        .log()
-        .is_some_and(|log| log.is_crash_cause(log_finding));
-    if is_unstarted && is_crash_cause && member.has_failed_to_join() && view.quorum_holds() {
+    let is_join_error = log.is_crash_cause(log_finding) && member.has_failed_to_join();
+    if is_unstarted && is_join_error && view.quorum_holds() {
         return view.advise_finishing_join(finding, member);
     }
     // The signature's command shows whether a replacement cures the problem. If not, the node may be at
