@@ -4,7 +4,7 @@
 
 use super::MASK;
 use super::names::is_secret;
-use super::text::mask_user;
+use super::text::{mask_header, mask_user};
 
 /// The short password options of programs that health checks and backups commonly run. Other
 /// programs use the same options differently, as in `docker run -p 80:80`.
@@ -51,6 +51,8 @@ pub(super) enum ExpectedWord {
     Secret,
     /// `user:password`, as curl takes it.
     Login,
+    /// An HTTP header. Elsewhere, `name:value` is more likely an image, a volume or an address.
+    Header,
 }
 
 /// The state of a scan through a command line.
@@ -60,7 +62,7 @@ pub(super) struct ArgumentScanner {
     /// The current program's short password option.
     password_flag: Option<&'static str>,
     /// Whether the last word was an option, so that the next may be a value instead of a program.
-    follows_option: bool,
+    pub follows_option: bool,
 }
 
 impl ArgumentScanner {
@@ -85,9 +87,15 @@ impl ArgumentScanner {
         self.follows_option = false;
     }
 
-    /// Masks a secret that is attached to its option, as in `-phunter2` or `-uelastic:changeme`.
-    /// Returns `None` if `word` has neither form.
+    /// Masks a secret that is attached to its option, as in `-phunter2` or `-uelastic:changeme`,
+    /// or to the name of its header. Returns `None` if `word` has none of these forms.
     pub fn mask_attached(&self, word: &str) -> Option<String> {
+        if self.next == ExpectedWord::Header && !word.starts_with('-') {
+            return mask_header(word);
+        }
+        if let Some(header) = word.strip_prefix("--header=") {
+            return mask_header(header).map(|masked| format!("--header={masked}"));
+        }
         if let Some(password_flag) = self.password_flag
             && word.starts_with(password_flag)
             && word.len() > password_flag.len()
@@ -118,18 +126,19 @@ fn password_flag_of(word: &str) -> Option<&'static str> {
 pub(super) fn expected_after(word: &str) -> ExpectedWord {
     match word {
         "-U" | "--user" | "--proxy-user" => ExpectedWord::Login,
-        _ if ends_with_u_option(word) => ExpectedWord::Login,
+        _ if ends_with_option(word, 'u') => ExpectedWord::Login,
         _ if word.starts_with('-') && !word.contains('=') && is_secret(word) => {
             ExpectedWord::Secret
         }
+        _ if word == "--header" || ends_with_option(word, 'H') => ExpectedWord::Header,
         _ => ExpectedWord::Plain,
     }
 }
 
-/// Matches `-u` and combined short options such as `-fsSu`.
-fn ends_with_u_option(word: &str) -> bool {
+/// Matches a short option, alone as in `-u` or combined as in `-fsSu`.
+fn ends_with_option(word: &str, letter: char) -> bool {
     let letters = word
         .strip_prefix('-')
-        .and_then(|rest| rest.strip_suffix('u'));
+        .and_then(|rest| rest.strip_suffix(letter));
     letters.is_some_and(|letters| letters.bytes().all(|b| b.is_ascii_alphabetic()))
 }

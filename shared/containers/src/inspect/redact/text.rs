@@ -2,6 +2,8 @@
 
 //! Masks secrets in free text, such as shell commands, option lists, URLs and JSON.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::MASK;
@@ -39,7 +41,9 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
     let mut out = String::with_capacity(text.len());
     // `scanner.next` says whether the previous word, such as `--password`, announced a secret.
     let mut scanner = ArgumentScanner::default();
-    for (word, separator) in split_words(&text) {
+    let mut words = split_words(&text).into_iter().peekable();
+    while let Some((word, mut separator)) = words.next() {
+        let mut is_secret_argument = false;
         let (open_quote, unquoted, close_quote) = split_quotes(word);
         if word.is_empty() {
             // Two separators in a row.
@@ -50,13 +54,17 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
             let shown = if is_scheme { unquoted } else { MASK };
             out.extend([open_quote, shown, close_quote]);
             if !is_scheme {
+                is_secret_argument = scanner.follows_option;
                 scanner.next = ExpectedWord::Plain;
             }
         } else if scanner.next == ExpectedWord::Login && !unquoted.starts_with('-') {
             out.extend([open_quote, &mask_user(unquoted), close_quote]);
+            is_secret_argument = out.ends_with(MASK);
             scanner.next = ExpectedWord::Plain;
         } else if let Some(masked) = scanner.mask_attached(unquoted) {
             out.extend([open_quote, &masked, close_quote]);
+            is_secret_argument = out.ends_with(MASK);
+            scanner.next = ExpectedWord::Plain;
         } else {
             scanner.advance(unquoted);
             if unquoted.strip_suffix(':').is_some_and(is_secret) {
@@ -64,12 +72,17 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
             }
             out.push_str(open_quote);
             match unquoted.split_once('=') {
+                _ if open_quote == "\"" && unquoted.contains("\\\"") => {
+                    out.push_str(&mask_escaped(unquoted, depth + 1));
+                }
                 _ if !open_quote.is_empty() => out.push_str(&mask_nested(unquoted, depth + 1)),
                 Some((name, value)) if !value.is_empty() && is_secret(name) => {
                     out.extend([name, "=", MASK]);
+                    is_secret_argument = name.starts_with('-');
                 }
                 Some((name, value)) if expected_after(name) == ExpectedWord::Login => {
                     out.extend([name, "=", &mask_user(value)]);
+                    is_secret_argument = out.ends_with(MASK);
                 }
                 Some((name, value)) => {
                     out.extend([name, "=", &mask_nested(value, depth + 1)]);
@@ -77,6 +90,15 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
                 None => out.push_str(&mask_address(unquoted)),
             }
             out.push_str(close_quote);
+        }
+        // `,` and `?` divide mount options and URLs, but a shell keeps them in an argument, so the
+        // secret goes on. Quotes and `--` are the exception, because they suggest a list of arguments.
+        while is_secret_argument
+            && close_quote.is_empty()
+            && matches!(separator, "," | "?")
+            && let Some((_, next)) = words.next_if(|(rest, _)| !rest.starts_with("--"))
+        {
+            separator = next;
         }
         out.push_str(separator);
         if matches!(separator, ";" | "&" | "|") {
@@ -86,14 +108,58 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
     out
 }
 
+/// Masks double-quoted text without its shell escapes, which would keep JSON from being parsed.
+fn mask_escaped(text: &str, depth: usize) -> String {
+    let mut plain = String::with_capacity(text.len());
+    let mut escaped = BTreeSet::new();
+    let mut chars = text.chars().peekable();
+    while let Some(c) = chars.next() {
+        let literal = chars.next_if(|&next| c == '\\' && "\"\\$`".contains(next));
+        escaped.extend(literal);
+        plain.push(literal.unwrap_or(c));
+    }
+    let masked = mask_nested(&plain, depth);
+    if masked == plain {
+        return text.to_owned();
+    }
+    let mut out = String::with_capacity(text.len());
+    for c in masked.chars() {
+        if escaped.contains(&c) {
+            out.push('\\');
+        }
+        out.push(c);
+    }
+    out
+}
+
+/// Masks a secret header such as `X-Api-Key:value`. [`mask_nested`] handles the form with a space.
+pub(super) fn mask_header(word: &str) -> Option<String> {
+    let (open_quote, header, close_quote) = split_quotes(word);
+    let (name, value) = header.split_once(':')?;
+    let is_name = name
+        .chars()
+        .all(|c| c.is_alphanumeric() || "-_".contains(c));
+    let is_attached = value.starts_with(|c: char| !c.is_whitespace());
+    // `-H` can also name a host, as in `docker -H auth:2375`.
+    let is_port = value.parse::<u16>().is_ok();
+    (is_name && is_attached && !is_port && is_secret(name))
+        .then(|| format!("{open_quote}{name}:{MASK}{close_quote}"))
+}
+
 /// Splits text into pairs of a word and its following separator. Quoted text is not split.
 fn split_words(text: &str) -> Vec<(&str, &str)> {
     let is_separator = |c: char| c.is_whitespace() || ",;&|?()".contains(c);
     let mut words = Vec::new();
     let mut begin = 0;
     let mut quote = None;
-    for (index, c) in text.char_indices() {
+    let last_quote = text.rfind('"');
+    let mut chars = text.char_indices();
+    while let Some((index, c)) = chars.next() {
         match quote {
+            // An escaped quote does not close the text, unless no other can, as in `"C:\dir\"`.
+            Some('"') if c == '\\' && last_quote != Some(index + 1) => {
+                chars.next();
+            }
             Some(open_quote) if c == open_quote => quote = None,
             Some(_) => {}
             // A quote opens only if it is closed later, unlike the apostrophe in `it's`.
@@ -305,6 +371,54 @@ mod tests {
             ("-----BEGIN RSA PRIVATE KEY-----\nhunter2", "REDACTED"),
         ] {
             assert_eq!(mask_text(text), masked);
+        }
+    }
+
+    /// Checks that `secret`, put in place of `REDACTED`, is the only part that is masked.
+    fn assert_masks(secret: &str, masked: &str) {
+        assert_eq!(mask_text(&masked.replace("REDACTED", secret)), masked);
+    }
+
+    #[test]
+    fn secrets_in_escaped_quotes_are_masked() {
+        for secret in ["x", "a b,c", r#"a\\\"b"#, r"a\$b"] {
+            assert_masks(secret, r#"curl -d "{\"password\":\"REDACTED\"}" h"#);
+            assert_masks(secret, r#"curl --data="{\"a\":1,\"pw\":\"REDACTED\"}""#);
+        }
+        assert_masks("x", r#"sh -c "app --token \"REDACTED\" \$HOME""#);
+        assert_masks("x", r#"app "C:\dir\" --token REDACTED"#);
+    }
+
+    #[test]
+    fn headers_without_a_space_are_masked() {
+        for secret in ["hunter2", "Bearer aGk="] {
+            assert_masks(secret, r#"curl -H "X-Api-Key:REDACTED" auth:80/x"#);
+            assert_masks(secret, "curl -sH 'Authorization:REDACTED' h");
+            assert_masks(secret, "wget --header='X-Api-Key:REDACTED' h");
+        }
+    }
+
+    #[test]
+    fn punctuation_does_not_end_a_secret_argument() {
+        for secret in ["ab,cd", "ab?cd", "a,?b=c"] {
+            assert_masks(secret, "app --password=REDACTED --hosts=a,b");
+            assert_masks(secret, "app --password REDACTED;ls");
+            assert_masks(secret, "mysql -pREDACTED db");
+            assert_masks(secret, "curl -u me:REDACTED h");
+        }
+    }
+
+    #[test]
+    fn ordinary_values_stay_visible() {
+        for text in [
+            r#"curl -d "{\"user\": \"a b\"}" -H Accept:text/html"#,
+            "docker -H auth:2375 run -v secrets:/run token-service:latest",
+            "mount -o password=REDACTED,ro",
+            "--token=REDACTED,--port=1",
+            "token: REDACTED,port: 1",
+            "ps -u me,you",
+        ] {
+            assert_masks("x", text);
         }
     }
 

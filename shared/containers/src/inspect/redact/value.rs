@@ -50,14 +50,24 @@ fn is_secret_argument_name(name: &str) -> bool {
 /// Masks the values whose keys suggest a secret, and the secrets within the other values.
 pub(super) fn mask_map(map: &Map<String, Value>, depth: usize) -> Map<String, Value> {
     let mask = |(name, value): (&String, &Value)| {
-        let masked = match value {
-            Value::String(text) if text.is_empty() => value.clone(),
-            Value::String(_) | Value::Number(_) if is_secret(name) => json!(MASK),
-            _ => mask_json(value, depth),
+        let masked = if is_secret(name) {
+            mask_secret(value, depth)
+        } else {
+            mask_json(value, depth)
         };
         (name.clone(), masked)
     };
     map.iter().map(mask).collect()
+}
+
+/// Masks the value of a secret key. List items share that key, but an object has keys of its own.
+fn mask_secret(value: &Value, depth: usize) -> Value {
+    match value {
+        Value::String(text) if text.is_empty() => value.clone(),
+        Value::String(_) | Value::Number(_) => json!(MASK),
+        Value::Array(list) => list.iter().map(|item| mask_secret(item, depth)).collect(),
+        _ => mask_json(value, depth),
+    }
 }
 
 /// Masks any JSON value, reading a list of strings as a command line. `depth` is how deeply `value`
@@ -99,6 +109,18 @@ mod tests {
     #[test]
     fn the_depth_limit_applies_to_string_arrays() {
         assert_eq!(mask_json(&json!(["a"]), 99), json!([MASK]));
+    }
+
+    #[test]
+    fn lists_under_a_secret_name_are_masked() {
+        let with = |pw| json!({"passwords": [pw, [pw], "", {"user": "me"}], "hosts": ["a"]});
+        assert_eq!(mask_json(&with("hunter2"), 0), with(MASK));
+    }
+
+    #[test]
+    fn header_arguments_are_masked() {
+        let masked = mask_words(["curl", "-H", "X-Api-Key:aGk=", "auth:80/x"], 0);
+        assert_eq!(masked, ["curl", "-H", "X-Api-Key:REDACTED", "auth:80/x"]);
     }
 
     #[test]
