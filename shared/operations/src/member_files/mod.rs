@@ -6,6 +6,3 @@ pub mod divergence;
 pub mod files;
 mod inspect;
 pub mod workspace;
-
-#[cfg(test)]
-pub(crate) use divergence as forced;

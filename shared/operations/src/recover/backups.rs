@@ -255,7 +255,9 @@ impl Recovery {
         let database = state_if_sound(&report)
             .ok_or_else(|| ShownError::failed("it is damaged or is not a snapshot"))?;
         if !self.is_backup_of_this_cluster(&report) {
-            return Err(ShownError::failed("it belongs to another cluster"));
+            return Err(ShownError::failed(
+                "it belongs to another cluster, or to members that were not found",
+            ));
         }
         if !report.has_checksum {
             if backup.node.is_none() || !backup.path.ends_with(BARE_DATABASE) {

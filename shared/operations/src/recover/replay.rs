@@ -170,7 +170,15 @@ impl Recovery {
     ) -> Result<i64, ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let data_dir = format!("--data-dir={}", workspace.scratch_dir);
-        let flags = self.programs.etcd_flags.iter().map(String::as_str);
+        // etcd stores its name in the member list, from which a later recovery takes the members.
+        let log_owner = self.source.and_then(|source| source.log);
+        let name = log_owner.map(|owner| format!("--name={}", self.members[owner].name()));
+        let flags = self
+            .programs
+            .etcd_flags
+            .iter()
+            .chain(&name)
+            .map(String::as_str);
         let arguments: Vec<_> =
             (REPLAY_FLAGS.into_iter().chain([&*data_dir]).chain(flags)).collect();
         let work = async { use_client(self.replayed_client(workspace, last_index).await?).await };

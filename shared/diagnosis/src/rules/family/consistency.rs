@@ -167,7 +167,7 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
         // Only this member needs a backup, because a replacement takes a snapshot of the majority.
         [member] => {
             finding.subject = member.subject();
-            let remedy = "Save a snapshot of this member, then replace it. That loses any writes that only it has.";
+            let remedy = "Save a snapshot of this member, then replace it. That loses any writes that only it has, so first make sure that the other members were not wiped or restored. If they were, use `recover --source` with this member instead.";
             let backup = commands.backup_commands(member.observed);
             view.advise_replacement(finding.with_remedy(remedy).with_commands(backup), member)
         }

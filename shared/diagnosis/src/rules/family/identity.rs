@@ -8,7 +8,7 @@ use etcd_logs::Finding as LogFinding;
 
 use super::process;
 use crate::model::{
-    ClusterId, Finding, ListedMember, ProcessState, ResponseHeader, Severity, Subject,
+    Choice, ClusterId, Finding, ListedMember, ProcessState, ResponseHeader, Severity, Subject,
 };
 use crate::rules::{ClusterView, Family, MemberView, Rule, bootstrap_ids, rank};
 use crate::view::health::is_split_off;
@@ -77,7 +77,7 @@ pub(crate) const CLUSTER_REPLACED: Rule = Rule {
     authority: "kubectl-etcd",
     meaning: "A member that starts with an empty data directory can form a new cluster that looks \
               healthy. The data is on the members that do not answer.",
-    remedy: "Do not write to this cluster. Bring back the other members with their data. If the \
+    remedy: "Do not write to this cluster. Stop it, and bring back the members that have the data. If the \
              change was intended, delete this cluster's file in ~/.cache/kubectl-etcd/topology.",
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
 };
@@ -138,7 +138,21 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(several_clusters(view, cluster));
     if let Some(note) = view.observation.access.replaced_cluster_note() {
         let cause = "it has different ids or older data than the cluster seen earlier";
-        let finding = CLUSTER_REPLACED.finding(Subject::Cluster, cause);
+        let mut finding = CLUSTER_REPLACED.finding(Subject::Cluster, cause);
+        let processes = view
+            .responding_members()
+            .flat_map(|it| &it.observed.process);
+        let stops = Vec::from_iter(processes.filter_map(|it| view.commands().stop_command(it)));
+        if !stops.is_empty() {
+            let commands = stops.into_iter().chain([view.recover_dry_run_command()]);
+            finding = finding.with_remedy("Do not write to this cluster until you have decided.").with_choices([
+                Choice::new(
+                    "If it was started by mistake, stop it, and compare the members' files. Name every node of the earlier cluster in the access flags.",
+                    commands,
+                ),
+                Choice::new("If the change was intended, delete the cache file that the note names.", []),
+            ]);
+        }
         findings.push(finding.with_evidence("cache", note));
     }
     for (listed, member) in view.listed() {

@@ -11,7 +11,7 @@ use super::fixtures::{
 };
 
 use crate::member::refusals;
-use crate::member_files::forced::DivergedFileSummary;
+use crate::member_files::divergence::DivergedFileSummary;
 use crate::steps::is_temporary;
 use node::view::{RuntimeState, WalIdentity};
 
