@@ -122,6 +122,9 @@ impl Explain for EngineError {
             Self::NotFound { message } if message.contains("No such container") => {
                 "list the names with `docker ps --all` on that engine"
             }
+            Self::Api { message, .. } if message.contains("bind source path does not exist") => {
+                "mount that directory on the engine's machine, or move it back. If its data is gone, create it as an empty directory. Then repeat this command"
+            }
             _ => return None,
         };
         Some(text.to_owned())

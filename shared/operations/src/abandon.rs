@@ -5,7 +5,7 @@
 
 use base::error::ShownError;
 use diagnosis::model::{Choice, Observation, Refusal, RefusalId};
-use diagnosis::view::ClusterView;
+use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Event, Outcome, Run, load_runs};
 use engine::{Context, Environment, Kind, Options, command, exit, target};
 use node::NodeRequest;
@@ -43,6 +43,9 @@ pub async fn abandon(
     let unlocked_count = match context.cluster.observe_fully().await {
         Ok(observation) => {
             check_not_running(&context, &observation).await?;
+            // If this fails, the key expires with its lease.
+            context.set_peers(&observation, &Target::default());
+            let _ = context.release_etcd_lock().await;
             unlock_nodes(&context, &observation).await?
         }
         // The journal must be closed even if its cluster no longer exists.
@@ -62,7 +65,7 @@ pub async fn abandon(
         return Err(ShownError::usage(format!(
             "run \"{id}\" is not unfinished on this machine, and no reachable node has its lock"
         ))
-        .with_hint("pass the run id and the access flags from the message about the lock"));
+        .with_hint("Check the run id. If a node still has its lock, name every node with its own `--ssh` or `--docker-host`, because the member list may not lead to it."));
     }
     let result = format!(
         "abandoned: run {} is closed, and nothing was undone",

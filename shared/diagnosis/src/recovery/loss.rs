@@ -44,6 +44,13 @@ impl fmt::Display for Loss {
         match self {
             Self::None => f.write_str("No acknowledged write is missing."),
             Self::AtLeast { revisions: 1 } => f.write_str("At least 1 revision is missing."),
+            Self::AtLeast { revisions } if *revisions > super::REVISION_BUMP.unsigned_abs() / 2 => {
+                write!(
+                    f,
+                    "The members' revision was {revisions} higher. A recovery or a restore can add a billion \
+                 without any write, so the number of missing writes is unknown."
+                )
+            }
             Self::AtLeast { revisions } => write!(f, "At least {revisions} revisions are missing."),
             Self::Unknown { reason } => write!(
                 f,

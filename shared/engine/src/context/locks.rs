@@ -266,7 +266,7 @@ impl Context {
     }
 
     /// Releases the key in etcd, and leaves the lock file.
-    pub(crate) async fn release_etcd_lock(&self) -> Result<(), Failure> {
+    pub async fn release_etcd_lock(&self) -> Result<(), Failure> {
         let (client, tokens) = (self.survivor_client().await?, self.run().tokens);
         let is_ours = |holder: &LockHolder| {
             holder.run == self.lock_holder.run && tokens.contains(&holder.token)

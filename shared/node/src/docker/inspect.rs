@@ -7,6 +7,7 @@
 //! member's mounts. An *obstacle* is a finding that makes the tool refuse an operation. A replacement
 //! *sets aside* (renames) the old container and data, and `--aside-dir` moves that data to another disk.
 
+use base::error::Explain as _;
 use cluster::access::process_from_inspect;
 use diagnosis::model::{ProcessObservation, RefusalId, Version};
 use jiff::Timestamp;
@@ -149,9 +150,9 @@ impl DockerNode {
             let runner = self.runner_with(&template.inspect, program.clone(), mounts);
             data::inspect(&runner, paths).await
         };
-        let why = match inspect_paths(&template.paths).await {
+        let error = match inspect_paths(&template.paths).await {
             Ok(inspection) => return Ok(inspection),
-            Err(error) => error.to_string(),
+            Err(error) => error,
         };
         // An engine does not create a container that mounts a missing directory. If the inspection
         // works without `--aside-dir`, that directory is the cause.
@@ -163,14 +164,15 @@ impl DockerNode {
             inspection.obstacles.push(obstacle);
             return Ok(inspection);
         }
-        let remedy = match why.split_once("bind source path does not exist: ") {
-            Some((_, path)) => format!(
-                "Mount {path} on the node, or move it back. If it is the data directory and its data \
-                 is gone, create it as an empty directory. Then repeat this command."
-            ),
-            None => "check the engine's error, and that the directories which the container mounts exist".to_owned(),
-        };
-        Err(Obstacle::new(RefusalId::HelperFailed, why, &remedy))
+        let hint = error.hint();
+        let remedy = hint.as_deref().unwrap_or(
+            "check the engine's error, and that the directories which the container mounts exist",
+        );
+        Err(Obstacle::new(
+            RefusalId::HelperFailed,
+            error.to_string(),
+            remedy,
+        ))
     }
 
     /// Runs `etcd --version` in the member's image. The result is cached, even if it is `None`.

@@ -20,9 +20,15 @@ impl Recovery {
     /// Continuing or undoing it would then change members that somebody else has repaired.
     pub(super) fn check_not_superseded(&self) -> Result<(), ShownError> {
         let mut nodes = self.reached_nodes();
-        // A lock file outlasts a manual restore. Once the new cluster has started, only its data counts.
-        let is_in_place = nodes.any(|(_, node)| {
-            self.has_new_data(node) || (self.has_locked(node) && !self.has_new_cluster_started())
+        // A lock file outlasts a manual restore. Once the new cluster has started, only the data of its
+        // voters counts, because a member that was still joining cannot run the cluster alone.
+        let is_in_place = nodes.any(|(position, node)| match self.has_new_cluster_started() {
+            true => {
+                let is_voter =
+                    position == self.record.first || self.members[position].record.has_joined;
+                is_voter && self.has_new_data(node)
+            }
+            false => self.has_new_data(node) || self.has_locked(node),
         });
         // Before the swap, a recovery can begin again, provided that it is still needed.
         let can_begin_again = self.record.step <= StepId::Lock
@@ -30,12 +36,12 @@ impl Recovery {
         if is_in_place || can_begin_again || self.first_member().node.is_none() {
             return Ok(());
         }
-        let missing = match self.has_new_cluster_started() {
-            true => "its restored data",
-            false => "its lock",
+        let reason = match self.has_new_cluster_started() {
+            true => "no voter of the new cluster is known to have its restored data",
+            false => "no reachable node has its lock",
         };
         let error = ShownError::refused(format!(
-            "this recovery cannot be continued, because no reachable node has {missing}"
+            "this recovery cannot be continued, because {reason}"
         ));
         let data = self.record.data.iter().filter(|it| it.snapshot.exists());
         let hints = data.map(|it| format!("The recovered data is in {}.", it.snapshot.display()));
