@@ -279,7 +279,8 @@ impl<'s> Membership<'s> {
             if self.entry_of(member).is_some() || has_moved || self.database.is_none() {
                 continue;
             }
-            // An unlisted member was not left behind if a quorum removed it, or a logged change names it.
+            // An unlisted member was not left behind if a quorum removed the id in its log. Without such an
+            // id, it is enough that a logged change has its peer URL, unless `other_entries` has it too.
             match member.wal_member_id() {
                 Some(id) if self.removed.contains(&id) => {}
                 Some(_) => left_behind.push(position),

@@ -28,37 +28,45 @@ impl Survey<'_> {
         // creates one. So does a start with empty data, which has joined nothing until it hears from a
         // leader.
         let last_term = node.history().map(|log| log.end().term);
-        let is_blank = !node.has_writes_outside(None) && last_term == Some(BOOTSTRAP_TERM);
+        let has_any_write = node.has_writes_outside(None);
+        let is_blank = !has_any_write && last_term == Some(BOOTSTRAP_TERM);
         let is_only_configured = |id: &MemberId| {
-            (is_blank || node.wal_member_id() != Some(*id))
-                && logs.clone().all(|log| log.first_start_term(id.0).is_none())
-                && changes_at_node
-                    .iter()
-                    .any(|it| it.member_id == id.0 && it.position.term == BOOTSTRAP_TERM)
+            let has_data = !is_blank && node.wal_member_id() == Some(*id);
+            let has_started = logs.clone().any(|log| log.first_start_term(id.0).is_some());
+            let is_in_initial_cluster = changes_at_node
+                .iter()
+                .any(|it| it.member_id == id.0 && it.position.term == BOOTSTRAP_TERM);
+            is_in_initial_cluster && !has_data && !has_started
         };
         !removed_ids.is_empty() && other_ids.iter().all(is_only_configured)
     }
 
     /// Whether a log or the databases show that a quorum, not a forced start, removed `id`.
     fn was_removed(&self, id: MemberId) -> bool {
+        self.logs_show_committed_removal(id) || self.databases_show_removal_by_quorum(id)
+    }
+
+    fn logs_show_committed_removal(&self, id: MemberId) -> bool {
         let mut logs = self.members.iter().filter_map(MemberFacts::history);
-        let is_logged = logs.any(|log| {
+        logs.any(|log| {
             log.member_changes().iter().any(|change| {
                 (change.kind, change.member_id) == (ChangeKind::Remove, id.0)
                     && change.position.index <= log.commit().index
             })
-        });
+        })
+    }
+
+    fn databases_show_removal_by_quorum(&self, id: MemberId) -> bool {
         let lists = |db: &DatabaseFacts, id: MemberId| db.members.iter().any(|it| it.id == id);
         let databases = self.sound_databases();
         let mut after_removal = databases.clone().filter(|db| db.removed.contains(&id));
         // A database also records removals by `--force-new-cluster`, which leaves only one member. If
         // several of the earlier members remain, a quorum made the removal.
-        is_logged
-            || after_removal.any(|later| {
-                databases.clone().any(|earlier| {
-                    let remaining = earlier.members.iter().filter(|it| lists(later, it.id));
-                    lists(earlier, id) && remaining.count() > 1
-                })
+        after_removal.any(|later| {
+            databases.clone().any(|earlier| {
+                let remaining = earlier.members.iter().filter(|it| lists(later, it.id));
+                lists(earlier, id) && remaining.count() > 1
             })
+        })
     }
 }

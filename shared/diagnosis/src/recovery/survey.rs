@@ -20,7 +20,8 @@ pub struct Survey<'a> {
     pub snapshot: Option<DatabaseFacts>,
     /// What a salvage of the members' files is expected to give, if one was made.
     pub salvage: Option<SalvageFacts>,
-    /// The member list of a member that runs without a quorum. It is used if no database has one.
+    /// The member list of a member that runs without a quorum. It is used if no database has one,
+    /// or if only databases of a different history do.
     pub live_list: Vec<ListedMember>,
     /// The position in `members` of the member given with `--source`.
     pub requested_source: Option<usize>,

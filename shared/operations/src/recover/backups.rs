@@ -37,10 +37,10 @@ const SNAPSHOT_DIRECTORIES: [&str; 4] = [
 /// name, and the file in it.
 const DATED_DIRECTORIES: [(&str, &str, &str); 2] = [
     ("/var/backups", "etcd-", "snapshot.db"),
-    ("/etc/kubernetes/tmp", "kubeadm-backup-etcd-", BARE_DATABASE),
+    ("/etc/kubernetes/tmp", "kubeadm-backup-etcd-", KUBEADM_DB),
 ];
 /// kubeadm copies the data directory, so this file has no checksum.
-const BARE_DATABASE: &str = "etcd/member/snap/db";
+const KUBEADM_DB: &str = "etcd/member/snap/db";
 /// Each check downloads a file, so the search ends after this many usable backups, or this many files.
 const MAX_USABLE_BACKUPS: usize = 3;
 const MAX_CHECKS: usize = 20;
@@ -51,6 +51,13 @@ struct Backup {
     path: String,
     bytes: u64,
     modified: Timestamp,
+}
+
+struct CheckedBackups<'a> {
+    /// The results, as they are shown to the user.
+    lines: Vec<String>,
+    /// The usable backup with the highest revision, and that revision.
+    best: Option<(&'a Backup, i64)>,
 }
 
 impl Backup {
@@ -121,8 +128,34 @@ impl Recovery {
     /// Checks the newest backups, lists them in `refusal`, and advises the highest revision.
     async fn offer_backups(&self, refusal: &mut Refusal) {
         let backups = self.find_backups().await;
-        let current_copy = self.copy_directory.path.join("backup.db");
         let best_copy = self.copy_directory.path.join("best.db");
+        let CheckedBackups { lines, best } = self.check_newest(&backups, &best_copy).await;
+        let text = &mut refusal.remedy;
+        let searched_only_locally = self.nodes_to_search().is_empty();
+        *text += match (lines.is_empty(), searched_only_locally) {
+            (true, true) => {
+                "\nThe snapshot directory has no backup. To search the nodes too, use `--ssh`."
+            }
+            (true, false) => "\nNo backup was found in the usual directories.",
+            (false, true) => {
+                "\nThe snapshot directory has these backups. To search the nodes too, use `--ssh`."
+            }
+            (false, false) => "\nThese backups were found:",
+        };
+        text.extend(lines.iter().map(|line| format!("\n  {line}")));
+        if let Some((backup, revision)) = best {
+            *text += &format!("\nThe best is {}.", backup.location());
+            self.add_restore_advice(backup, revision, &best_copy, refusal);
+        }
+    }
+
+    /// Checks `backups` in order, up to the limits. If the best is on a node, it is left at `best_copy`.
+    async fn check_newest<'a>(
+        &self,
+        backups: &'a [Backup],
+        best_copy: &Path,
+    ) -> CheckedBackups<'a> {
+        let current_copy = self.copy_directory.path.join("backup.db");
         let (mut lines, mut usable_count) = (Vec::new(), 0);
         let mut best: Option<(&Backup, i64)> = None;
         for backup in backups.iter().take(MAX_CHECKS) {
@@ -141,7 +174,7 @@ impl Recovery {
             let Ok(revision) = checked else { continue };
             // Copying a file can change its time, so the revision decides.
             if best.is_none_or(|(_, highest)| revision > highest)
-                && (backup.node.is_none() || fs::rename(&current_copy, &best_copy).is_ok())
+                && (backup.node.is_none() || fs::rename(&current_copy, best_copy).is_ok())
             {
                 best = Some((backup, revision));
             }
@@ -155,23 +188,7 @@ impl Recovery {
             let rest = pluralize((backups.len() - lines.len()) as u64, "older file");
             lines.push(format!("not checked: {rest}"));
         }
-        let text = &mut refusal.remedy;
-        let searched_only_locally = self.nodes_to_search().is_empty();
-        *text += match (lines.is_empty(), searched_only_locally) {
-            (true, true) => {
-                "\nThe snapshot directory has no backup. To search the nodes too, use `--ssh`."
-            }
-            (true, false) => "\nNo backup was found in the usual directories.",
-            (false, true) => {
-                "\nThe snapshot directory has these backups. To search the nodes too, use `--ssh`."
-            }
-            (false, false) => "\nThese backups were found:",
-        };
-        text.extend(lines.iter().map(|line| format!("\n  {line}")));
-        if let Some((backup, revision)) = best {
-            *text += &format!("\nThe best is {}.", backup.location());
-            self.add_restore_advice(backup, revision, &best_copy, refusal);
-        }
+        CheckedBackups { lines, best }
     }
 
     /// Adds the way to restore `backup`, which was downloaded to `copy` if it is on a node.
@@ -219,39 +236,47 @@ impl Recovery {
         refusal.commands.insert(0, command);
     }
 
+    /// Checks a backup's file. One from a node is downloaded, and is left unpacked at `copy`.
+    async fn fetch_and_check(
+        &self,
+        backup: &Backup,
+        copy: &Path,
+    ) -> Result<DatabaseSummary, ShownError> {
+        let Some(node) = &backup.node else {
+            return self.check_backup(Path::new(&backup.path), copy).await;
+        };
+        let path = self.copy_directory.path.join("download");
+        let free = free_bytes(&self.copy_directory.path).map_err(local_error(&path))?;
+        if free.is_some_and(|free| free < backup.bytes) {
+            let size = human_bytes(backup.bytes.cast_signed());
+            return Err(ShownError::failed(format!(
+                "this machine has no room to check its {size}"
+            )));
+        }
+        let progress = self.context.progress("reading a backup", Some(0));
+        let copied = node
+            .download(&backup.path, backup.bytes, &path, &progress)
+            .await?;
+        copied.map_err(|error| node.error("read it", error))?;
+        drop(progress);
+        let report = self.check_backup(&path, copy).await;
+        // `copy` exists if the download was an archive. The archive is then deleted, because those of
+        // RKE1 hold private keys.
+        let moved = match copy.exists() {
+            true => fs::remove_file(&path),
+            false => fs::rename(&path, copy),
+        };
+        moved.map_err(local_error(&path))?;
+        report
+    }
+
     /// The revision of a backup that can be restored. One from a node is left at `copy`, as a plain snapshot.
     async fn verify_and_read_revision(
         &self,
         backup: &Backup,
         copy: &Path,
     ) -> Result<i64, ShownError> {
-        let mut path = PathBuf::from(&backup.path);
-        if let Some(node) = &backup.node {
-            path = self.copy_directory.path.join("download");
-            let free = free_bytes(&self.copy_directory.path).map_err(local_error(&path))?;
-            if free.is_some_and(|free| free < backup.bytes) {
-                let size = human_bytes(backup.bytes.cast_signed());
-                return Err(ShownError::failed(format!(
-                    "this machine has no room to check its {size}"
-                )));
-            }
-            let progress = self.context.progress("reading a backup", Some(0));
-            let copied = node
-                .download(&backup.path, backup.bytes, &path, &progress)
-                .await?;
-            copied.map_err(|error| node.error("read it", error))?;
-        }
-        let report = self.check_backup(&path, copy).await;
-        if backup.node.is_some() {
-            // `copy` exists if the download was an archive. The archive is then deleted, because those of
-            // RKE1 hold private keys.
-            let moved = match copy.exists() {
-                true => fs::remove_file(&path),
-                false => fs::rename(&path, copy),
-            };
-            moved.map_err(local_error(&path))?;
-        }
-        let report = report?;
+        let report = self.fetch_and_check(backup, copy).await?;
         let database = state_if_sound(&report)
             .ok_or_else(|| ShownError::failed("it is damaged or is not a snapshot"))?;
         if !self.is_backup_of_this_cluster(&report) {
@@ -260,7 +285,8 @@ impl Recovery {
             ));
         }
         if !report.has_checksum {
-            if backup.node.is_none() || !backup.path.ends_with(BARE_DATABASE) {
+            let is_kubeadm_copy = backup.node.is_some() && backup.path.ends_with(KUBEADM_DB);
+            if !is_kubeadm_copy {
                 return Err(ShownError::failed(
                     "it has no checksum, so it may be truncated",
                 ));

@@ -57,6 +57,7 @@ impl Recovery {
                 }
             }
         }
+        // Record how far the source has each member's writes, while running members can still show it.
         self.record_shared_revisions();
         let candidates = self.survey().evidence().candidates;
         for (member, candidate) in self.members.iter_mut().zip(candidates) {
@@ -69,11 +70,12 @@ impl Recovery {
     fn unread_observed_members(&self) -> Vec<ListedMember> {
         let mut unread = self.observed_list();
         let cluster = ClusterView::new(&self.observation);
-        // A restore or `--force-new-cluster` drops members from the list, but their data must also be
-        // read. Its signs are a quorum despite the need to recover, differing data, or a single voter.
+        // A restore or `--force-new-cluster` drops members from the list. That may have happened if the
+        // cluster has a quorum although it needs a recovery, has differing data, or has a single voter.
         let may_have_dropped_members =
             has_quorum(&self.observation) || cluster.has_diverged() || cluster.quorum.voters == 1;
         if may_have_dropped_members {
+            // Also read the data of the nodes that are configured for this cluster, but are not listed.
             unread.extend(cluster.unlisted_related_members());
         }
         for known in &self.members {
@@ -145,8 +147,8 @@ impl Recovery {
                 largest_file_bytes = largest_file_bytes.max(size);
             }
         }
-        // This machine stores the recovered snapshot and a copy with a raised revision. A salvage also stores
-        // the snapshot that its replay produces.
+        // This machine stores the recovered snapshot, and a copy whose revision is raised so that clients
+        // never see it go back. A salvage also stores the snapshot that its replay produces.
         let snapshots = if self.record.choices.salvage { 3 } else { 2 };
         let directory = &self.context.options.snapshot_dir();
         let needed = copy_bytes + snapshots * largest_file_bytes;
@@ -194,12 +196,14 @@ impl Recovery {
             members: members.collect(),
             snapshot: self.snapshot_summary.as_ref().and_then(database_facts),
             salvage: self.salvage_facts(),
+            // The survey uses this member list if no database has a usable one.
             live_list: match self.observation.list_source {
                 // This is how a member answers without a quorum. A configured or cached list may be wrong.
                 ListSource::Serializable { .. } => self.observed_list(),
                 _ => Vec::new(),
             },
             requested_source: requested,
+            // This is the highest revision of the earlier surveys, whose members may have stopped since.
             earlier_revision: self.record.highest_revision,
         }
     }
@@ -249,8 +253,10 @@ impl Recovery {
                 revision: status.header.revision,
             }),
             differs_from: self.members_differing_from(member),
+            // The source has all of this member's writes up to this revision. Only running members can
+            // be compared, so the recorded result comes first.
             shared_revision: (member.record.shared_revision)
-                .or_else(|| self.shared_revision(member, source?)),
+                .or_else(|| self.revision_shared_with_source(member, source?)),
             has_files: files.summary.is_some(),
             log: log_facts(member),
             database: files.database().and_then(database_facts),
@@ -259,8 +265,8 @@ impl Recovery {
         }
     }
 
-    /// Whether a database has ever listed a member whose log was read. A database records no cluster id to
-    /// compare instead. Also true if no log was read.
+    /// Whether a database or snapshot belongs to the cluster that is being recovered. It records no cluster
+    /// id, so it must list a member whose log was read, as current or removed. True if no log was read.
     pub(crate) fn is_of_this_cluster(&self, database: &Identity) -> bool {
         let current_ids = database.members.iter().map(|member| &member.id);
         let ids = Vec::from_iter(current_ids.chain(&database.removed_members));
@@ -305,7 +311,7 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
         owner: files.log_owner()?,
         cluster_id: ClusterId(log.identity?.cluster_id),
         history: &log.history,
-        // An unreadable file makes the ending at least as bad as `Cut`.
+        // A log with an unreadable file counts as having lost its last entries (`Cut`), or as worse.
         ending: match lacks_wal_file {
             true => log.ending.max(Ending::Cut),
             false => log.ending,

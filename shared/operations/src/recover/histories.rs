@@ -42,7 +42,11 @@ impl Recovery {
     }
 
     /// The revision of `member`, if the member at `source` has another history with all its writes.
-    pub(super) fn shared_revision(&self, member: &Member, source: usize) -> Option<i64> {
+    pub(super) fn revision_shared_with_source(
+        &self,
+        member: &Member,
+        source: usize,
+    ) -> Option<i64> {
         let view = ClusterView::new(&self.observation);
         let histories = view.histories();
         let own_history = self.history_of(&histories, member)?;
@@ -58,7 +62,7 @@ impl Recovery {
             let member = &self.members[position];
             let shared = self
                 .requested_source()
-                .and_then(|source| self.shared_revision(member, source));
+                .and_then(|source| self.revision_shared_with_source(member, source));
             self.members[position].record.shared_revision =
                 shared.or(member.record.shared_revision);
         }

@@ -20,6 +20,14 @@ use super::member::Member;
 /// cannot report that, because it answers nothing.
 const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The result of the attempt to remove the destroyed members.
+enum Removal {
+    Done,
+    /// Too few voters remain in this member list to agree on a removal.
+    NoQuorum(Vec<ListedMember>),
+    NoAnswer,
+}
+
 impl Recovery {
     /// Removes the destroyed members that had begun to join. If they took the new cluster's quorum
     /// with them, the run is closed so that another recovery can start.
@@ -42,16 +50,14 @@ impl Recovery {
         let removal = self
             .context
             .wait_for(activity, async || match self.member_list().await {
-                Some((client, list)) => {
-                    let has_quorum = self.remove_destroyed_entries(&client, &list).await?;
-                    Ok((list, has_quorum))
-                }
-                None if began.elapsed() >= timeout => Ok((Vec::new(), /* has_quorum */ false)),
+                Some((client, list)) => self.remove_destroyed_entries(&client, list).await,
+                None if began.elapsed() >= timeout => Ok(Removal::NoAnswer),
                 None => Err(ShownError::failed("no member of the new cluster answers")),
             });
-        let (list, has_quorum) = removal.await?;
-        if !has_quorum {
-            return Err(self.close_without_quorum(&list).await?.into());
+        match removal.await? {
+            Removal::Done => {}
+            Removal::NoQuorum(list) => return Err(self.close_without_quorum(&list).await?.into()),
+            Removal::NoAnswer => return Err(self.close_without_quorum(&[]).await?.into()),
         }
         for position in 0..self.members.len() {
             if self.was_destroyed_during_run(&self.members[position]) {
@@ -87,44 +93,55 @@ impl Recovery {
         None
     }
 
-    /// Removes the destroyed members. Returns false if too few voters remain to agree on that.
     async fn remove_destroyed_entries(
         &self,
         client: &EtcdClient,
-        list: &[ListedMember],
-    ) -> Result<bool, ShownError> {
+        list: Vec<ListedMember>,
+    ) -> Result<Removal, ShownError> {
         let voters = list.iter().filter(|entry| !entry.is_learner);
         let remaining = voters
             .clone()
             .filter(|entry| !self.is_destroyed_entry(entry));
         if remaining.count() < quorum_size(voters.count()) {
-            return Ok(false);
+            return Ok(Removal::NoQuorum(list));
         }
         for entry in list.iter().filter(|entry| self.is_destroyed_entry(entry)) {
             client.member_remove(entry.id).await?;
         }
-        Ok(true)
+        Ok(Removal::Done)
     }
 
-    /// Ends the run, unlocks its nodes and returns the error that says how to recover again. That
-    /// recovery starts from this run's snapshot if no remaining voter has the restored data.
+    /// Ends the run, unlocks its nodes and returns the error that says how to recover again.
     async fn close_without_quorum(&mut self, list: &[ListedMember]) -> Result<ShownError, Failure> {
         let (mut waiting, mut has_voter_with_new_data) = (Vec::new(), false);
         for (position, node) in self.reached_nodes() {
             let member = &self.members[position];
             let mut learners = list.iter().filter(|entry| entry.is_learner);
-            if self.has_new_data(node)
-                && !learners.any(|entry| member.has_any_peer_url(&entry.peer_urls))
-            {
+            let is_learner = learners.any(|entry| member.has_any_peer_url(&entry.peer_urls));
+            if self.has_new_data(node) && !is_learner {
                 has_voter_with_new_data = true;
             } else if self.has_locked(node) {
-                self.leave_waiting(position).await?;
-                waiting.push(quote(member.name()));
+                self.leave_waiting_to_join(position).await?;
+                waiting.push(member.name());
             }
             if self.has_locked(node) {
                 node.manager.release().await?;
             }
         }
+        let error = self.no_quorum_error(has_voter_with_new_data, &waiting)?;
+        self.context.write_event(Event::Finished {
+            outcome: Outcome::Withdrawn,
+        })?;
+        Ok(error)
+    }
+
+    /// Says how to recover again, and how to join the `waiting` members afterwards. That recovery starts
+    /// from this run's snapshot if no remaining voter has the restored data.
+    fn no_quorum_error(
+        &self,
+        has_voter_with_new_data: bool,
+        waiting: &[&str],
+    ) -> Result<ShownError, Failure> {
         let members = self.members.iter();
         let lost = members.filter(|member| self.was_destroyed_during_run(member));
         let lost: Vec<_> = lost.map(|member| quote(member.name())).collect();
@@ -144,20 +161,17 @@ impl Recovery {
             self.context.options.command(&command)
         ));
         if has_voter_with_new_data && !waiting.is_empty() {
-            let joins = waiting.iter().map(|name| format!("node {name}"));
+            let joins = waiting.iter().map(|name| format!("node {}", quote(name)));
             let joins = joins.map(|words| self.context.options.command(&words));
             let commands = Vec::from_iter(joins).join("\n  ");
             error = error.with_hint(format!("Then join the other members:\n  {commands}"));
         }
-        self.context.write_event(Event::Finished {
-            outcome: Outcome::Withdrawn,
-        })?;
         Ok(error)
     }
 
     /// Sets aside the data of a member that has not joined, and configures it to join, so that it
     /// cannot create a cluster. It keeps failing to start until it is added.
-    async fn leave_waiting(&self, position: usize) -> Result<(), Failure> {
+    async fn leave_waiting_to_join(&self, position: usize) -> Result<(), Failure> {
         let member = &self.members[position];
         let (node, _) = member.node_and_workspace()?;
         node.manager.stop().await?;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Rolls a recovery back. A recovery swaps restored data into the *first member*, and starts it as
-//! a new cluster. That can be undone until it accepts a write, or if `--destroyed` names it while
-//! it is the only member.
+//! a new cluster. A rollback is possible until the new cluster accepts a write. After that, it is possible
+//! only if `--destroyed` names the first member, and no other member has begun to join.
 
 use base::error::ShownError;
 use base::shell::quote;
@@ -12,6 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use node::view::RuntimeState;
 
 use super::Recovery;
+use super::member::Member;
 use super::plan::rejoins;
 use crate::member_files::files::read_history;
 use crate::steps::{not_restarted_warning, reason_not_to_restart};
@@ -34,7 +35,7 @@ impl Recovery {
     }
 
     fn is_new_cluster_destroyed(&self) -> bool {
-        self.is_only_member_unreachable() && self.is_destroyed(self.first_member())
+        self.is_first_alone_and_unreachable() && self.is_destroyed(self.first_member())
     }
 
     /// Whether the start of the first member has begun but not finished, and its node is reachable.
@@ -43,8 +44,9 @@ impl Recovery {
         self.record.step == StepId::Start && !first.record.has_joined && first.node.is_some()
     }
 
-    /// Stops the first member and returns to the step before its start, unless it has taken a write.
-    async fn undo_start(&mut self) -> Result<(), Failure> {
+    /// Stops the first member if its log proves that the new cluster has accepted no write. Returns whether
+    /// it was stopped without a write, so that its start can be undone.
+    async fn stop_first_if_unused(&self) -> Result<bool, Failure> {
         let (node, workspace) = self.first_member().node_and_workspace()?;
         let has_no_writes = async || {
             let history = read_history(&self.context, workspace, &self.copy_directory).await?;
@@ -55,28 +57,23 @@ impl Recovery {
         // Checking before the stop avoids stopping a cluster that is in use. The check is repeated
         // afterwards, because a write may have arrived in between.
         if !self.has_new_data(node) || !has_no_writes().await? {
-            return Ok(());
+            return Ok(false);
         }
         node.manager.stop().await?;
-        if has_no_writes().await? {
-            self.record.step = StepId::Swap;
-            self.save_record()?;
-        }
-        Ok(())
+        Ok(has_no_writes().await?)
     }
 
-    /// Whether the new cluster has only its first member, and that is unreachable. All other members that
-    /// this run has locked (those with a recorded `address`) must still have their old data in place.
-    pub(crate) fn is_only_member_unreachable(&self) -> bool {
-        let mut others = self.members.iter().filter(|member| {
+    /// Whether the first member is unreachable, and is the only member of the new cluster.
+    pub(crate) fn is_first_alone_and_unreachable(&self) -> bool {
+        // An `address` is recorded for each member that this run locks.
+        let mut other_locked_members = self.members.iter().filter(|member| {
             member.record.address.is_some() && member.name() != self.first_member().name()
         });
-        self.is_first_unreachable()
-            && others.all(|member| {
-                member.node.as_ref().is_some_and(|node| {
-                    node.view.data.identity.is_some() && !self.has_new_data(node)
-                })
-            })
+        let has_old_data = |member: &Member| {
+            let node = member.node.as_ref();
+            node.is_some_and(|node| node.view.data.identity.is_some() && !self.has_new_data(node))
+        };
+        self.is_first_unreachable() && other_locked_members.all(has_old_data)
     }
 
     fn is_first_unreachable(&self) -> bool {
@@ -89,9 +86,11 @@ impl Recovery {
     /// Fails if members still have to join through a first member that is unreachable.
     pub(crate) fn check_first_is_reachable(&self) -> Result<(), ShownError> {
         let mut members = self.members.iter();
-        let has_joins = members.any(|member| rejoins(member) && !member.record.has_joined);
-        let was_removed = self.is_destroyed(self.first_member()) && self.joined_member().is_some();
-        if !has_joins || was_removed || !self.is_first_unreachable() {
+        let has_pending_joins = members.any(|member| rejoins(member) && !member.record.has_joined);
+        // If the first member was destroyed, the rest can join through any member that has joined.
+        let can_join_elsewhere =
+            self.is_destroyed(self.first_member()) && self.joined_member().is_some();
+        if !has_pending_joins || can_join_elsewhere || !self.is_first_unreachable() {
             return Ok(());
         }
         let name = self.first_member().name();
@@ -100,7 +99,7 @@ impl Recovery {
         ))
         .with_hint("Bring its node back, then resume.");
         let context = &self.context;
-        let (action, command) = match self.is_only_member_unreachable() {
+        let (action, command) = match self.is_first_alone_and_unreachable() {
             true => ("roll back and recover again", context.rollback_command()),
             false => ("run", context.resume_command()),
         };
@@ -112,8 +111,10 @@ impl Recovery {
 
     /// Runs `undo` for the user's `rollback`, unless the new cluster may have writes to keep.
     pub(super) async fn undo_as_requested(&mut self) -> Result<Vec<String>, Failure> {
-        if self.is_start_pending() {
-            self.undo_start().await?;
+        if self.is_start_pending() && self.stop_first_if_unused().await? {
+            // Return to the step before the start, so that the rollback is not refused as too late.
+            self.record.step = StepId::Swap;
+            self.save_record()?;
         }
         self.too_late_refusal().map_or(Ok(()), refuse)?;
         let changed_members = self.undo().await?;
@@ -150,19 +151,20 @@ impl Recovery {
         for (position, node) in self.locked_nodes() {
             if let Some(saved) = self.saved_definition(position)? {
                 let member = &self.members[position];
-                let has_run =
-                    member.record.log_modified.is_some() && self.has_log_changed(position).await?;
-                // After a start with `--force-new-cluster`, the member would serve clients alone.
-                let may_be_forced = has_run && node.view.runtime == RuntimeState::Stopped;
+                let has_run_since_stop = self.has_run_since_stop(position).await?;
+                // Somebody who started and stopped the member may have used `--force-new-cluster`. If it
+                // were restarted, it would then serve clients alone.
+                let may_serve_alone =
+                    has_run_since_stop && node.view.runtime == RuntimeState::Stopped;
                 let reason = reason_not_to_restart(&self.context, &saved, &node.view)
-                    .or(may_be_forced.then_some("its log has changed since this run stopped it"));
+                    .or(may_serve_alone.then_some("its log has changed since this run stopped it"));
                 match reason {
                     Some(reason) => self
                         .context
                         .warn(&not_restarted_warning(member.name(), reason)),
                     None => node.manager.restore(&saved).await?,
                 }
-                if has_run || reason.is_some() || saved.had_displaced_data {
+                if has_run_since_stop || reason.is_some() || saved.had_displaced_data {
                     changed_members.push(member.name().to_owned());
                 }
             }
@@ -171,6 +173,12 @@ impl Recovery {
         self.check_stopped_nodes_reachable()?;
         self.report_kept_snapshots();
         Ok(changed_members)
+    }
+
+    /// Whether the modification time of the member's log shows that etcd ran after this run stopped it.
+    async fn has_run_since_stop(&self, position: usize) -> Result<bool, ShownError> {
+        let is_time_recorded = self.members[position].record.log_modified.is_some();
+        Ok(is_time_recorded && self.has_log_changed(position).await?)
     }
 
     /// Lists this run's snapshots. They are kept, because one may be the only sound copy of the data.

@@ -35,7 +35,7 @@ impl Recovery {
         }
         self.stop_old_members_again().await?;
         // Destroyed members can only be removed through a reachable member of the new cluster.
-        if !self.is_only_member_unreachable() {
+        if !self.is_first_alone_and_unreachable() {
             self.remove_destroyed().await?;
         }
         Ok(self.check_first_is_reachable()?)

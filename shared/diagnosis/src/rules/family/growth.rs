@@ -229,7 +229,8 @@ pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
     view.alarms().is_empty() && view.voters().any(may_grow)
 }
 
-/// Whether a database of some size is written to and has little room left. `None` if a metric is missing.
+/// Whether a database of some size is written to and has little room left. `None` if a metric other
+/// than `PUT_BYTES` is missing.
 fn suggests_growth(member: &MemberView<'_>) -> Option<bool> {
     let metrics = member.observed.metrics.value()?;
     let now = &metrics.now;
