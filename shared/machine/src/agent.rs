@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use node_helper::frames::{self, CHANNELS, INPUT_WINDOW, MAX_PAYLOAD};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{AcquireError, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
 const MAX_FRAMES_PER_WRITE: usize = 32;
@@ -40,7 +40,7 @@ struct Channels {
 
 struct Channel {
     /// The queue needs no limit, because the agent sends no more than its output window.
-    incoming: mpsc::UnboundedSender<Frame>,
+    frame_sender: mpsc::UnboundedSender<Frame>,
     input_window: Arc<Semaphore>,
 }
 
@@ -89,72 +89,107 @@ impl Agent {
 
     /// Starts the node helper with encoded arguments. Returns `None` if the connection is lost.
     pub async fn start(&self, arguments: &[u8]) -> Option<RemoteProcess> {
-        // The task below returns the permit when the process has ended.
-        self.channels.free_slots.acquire().await.ok()?.forget();
-        let (incoming, mut received) = mpsc::unbounded_channel();
-        let window = Arc::new(Semaphore::new(INPUT_WINDOW));
-        let mut open = self.channels.lock_open();
-        let id = (0..=u8::MAX).find(|id| !open.contains_key(id));
-        // If the connection was lost since the permit was taken, nothing would close this channel.
-        let id = id.filter(|_| self.is_connected())?;
+        let (frame_sender, frame_receiver) = mpsc::unbounded_channel();
+        let input_window = Arc::new(Semaphore::new(INPUT_WINDOW));
         let channel = Channel {
-            incoming,
-            input_window: Arc::clone(&window),
+            frame_sender,
+            input_window: Arc::clone(&input_window),
         };
-        open.insert(id, channel);
+        let relay = Relay {
+            channel_id: self.channels.add(channel).await?,
+            outgoing: self.outgoing.clone(),
+            input_window,
+        };
+        relay.send(frames::START, arguments.len(), arguments);
 
-        let (outgoing, channels) = (self.outgoing.clone(), Arc::clone(&self.channels));
-        let send = move |kind, number, payload: &[u8]| {
-            let _ = outgoing.send([&frames::header(kind, id, number), payload].concat());
-        };
-        send(frames::START, arguments.len(), arguments);
-        let (stdio, task_end) = tokio::io::duplex(MAX_PAYLOAD);
-        let (mut stdin, mut stdout) = tokio::io::split(task_end);
+        let (caller_stdio, relay_stdio) = tokio::io::duplex(MAX_PAYLOAD);
+        let (mut stdin, mut stdout) = tokio::io::split(relay_stdio);
         let (stderr_sender, stderr) = mpsc::unbounded_channel();
-        let exit = tokio::spawn(async move {
-            let input = async {
-                let mut buffer = vec![0; MAX_PAYLOAD];
-                while let Ok(read @ 1..) = stdin.read(&mut buffer).await {
-                    window.acquire_many(read as u32).await.ok()?.forget();
-                    send(frames::DATA, read, &buffer[..read]);
-                }
-                send(frames::KILL, 0, &[]);
-                // Let `output` finish, so that it receives the exit frame.
-                std::future::pending().await
+        let channels = Arc::clone(&self.channels);
+        let relay_task = tokio::spawn(async move {
+            let exit_code = tokio::select! {
+                _ = relay.forward_input(&mut stdin) => None,
+                code = relay.forward_output(frame_receiver, &mut stdout, &stderr_sender) => code,
             };
-            let output = async {
-                let mut unacknowledged = 0;
-                loop {
-                    match received.recv().await? {
-                        Frame::Stdout(bytes) => {
-                            unacknowledged += bytes.len();
-                            let _ = stdout.write_all(&bytes).await;
-                        }
-                        Frame::Stderr(bytes) => {
-                            unacknowledged += bytes.len();
-                            let _ = stderr_sender.send(bytes);
-                        }
-                        Frame::Exit(code) => return Some(code),
-                    }
-                    if unacknowledged >= ACK_BATCH_BYTES {
-                        send(frames::ACK, std::mem::take(&mut unacknowledged), &[]);
-                    }
-                }
-            };
-            let code = tokio::select! { code = input => code, code = output => code };
-            channels.lock_open().remove(&id);
+            channels.lock_open().remove(&relay.channel_id);
             channels.free_slots.add_permits(1);
-            code
+            exit_code
         });
         Some(RemoteProcess {
-            stdio,
+            stdio: caller_stdio,
             stderr,
-            exit,
+            exit: relay_task,
         })
     }
 }
 
+/// Copies data between the streams of a [`RemoteProcess`] and the frames of its channel.
+struct Relay {
+    channel_id: u8,
+    outgoing: mpsc::UnboundedSender<Vec<u8>>,
+    input_window: Arc<Semaphore>,
+}
+
+impl Relay {
+    fn send(&self, kind: u8, number: usize, payload: &[u8]) {
+        let header = frames::header(kind, self.channel_id, number);
+        let _ = self.outgoing.send([&header, payload].concat());
+    }
+
+    /// Sends the caller's input to the process, and kills the process when the input ends.
+    async fn forward_input(&self, mut stdin: impl AsyncRead + Unpin) -> Result<(), AcquireError> {
+        let mut buffer = vec![0; MAX_PAYLOAD];
+        while let Ok(read @ 1..) = stdin.read(&mut buffer).await {
+            self.input_window.acquire_many(read as u32).await?.forget();
+            self.send(frames::DATA, read, &buffer[..read]);
+        }
+        self.send(frames::KILL, 0, &[]);
+        // Returning would cancel `forward_output` before it receives the exit frame.
+        std::future::pending().await
+    }
+
+    /// Passes output to the caller. Returns the exit code, or `None` if the connection is lost first.
+    async fn forward_output(
+        &self,
+        mut frame_receiver: mpsc::UnboundedReceiver<Frame>,
+        mut stdout: impl AsyncWrite + Unpin,
+        stderr: &mpsc::UnboundedSender<Vec<u8>>,
+    ) -> Option<usize> {
+        let mut unacknowledged = 0;
+        loop {
+            match frame_receiver.recv().await? {
+                Frame::Stdout(bytes) => {
+                    unacknowledged += bytes.len();
+                    let _ = stdout.write_all(&bytes).await;
+                }
+                Frame::Stderr(bytes) => {
+                    unacknowledged += bytes.len();
+                    let _ = stderr.send(bytes);
+                }
+                Frame::Exit(code) => return Some(code),
+            }
+            if unacknowledged >= ACK_BATCH_BYTES {
+                self.send(frames::ACK, std::mem::take(&mut unacknowledged), &[]);
+            }
+        }
+    }
+}
+
 impl Channels {
+    /// Waits for an unused ID and assigns it to `channel`. Returns `None` if the connection is lost.
+    async fn add(&self, channel: Channel) -> Option<u8> {
+        // The relay task returns the permit when the process has ended.
+        self.free_slots.acquire().await.ok()?.forget();
+        let mut open = self.lock_open();
+        // If the connection was lost since the permit was taken, nothing would close this channel.
+        if self.free_slots.is_closed() {
+            return None;
+        }
+        let id = (0..=u8::MAX).find(|id| !open.contains_key(id))?;
+        open.insert(id, channel);
+        Some(id)
+    }
+
     fn lock_open(&self) -> MutexGuard<'_, BTreeMap<u8, Channel>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -181,7 +216,7 @@ impl Channels {
                 frames::EXIT => Frame::Exit(number),
                 _ => return None,
             };
-            let _ = self.lock_open().get(&id)?.incoming.send(frame);
+            let _ = self.lock_open().get(&id)?.frame_sender.send(frame);
         }
     }
 }

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads one saved log file. `FileReader` reassembles the log lines from terminal rows or from an *export*
-//! (JSON, CSV or journal fields). `Router` then passes each line to the timeline of its label.
+//! Reads one saved log file. `FileReader` restores the lines as they were logged, and `Router` groups
+//! them by the pod, host or container that wrote them.
 //!
+//! - A *row* is the part of a line that fits the width of the terminal from which it was copied.
+//! - An *export* is JSON, CSV or journal output. Each *entry* in it has named fields, and one holds log lines.
+//! - A *record* is a line in a structured log format, such as zap's JSON. Other lines are *plain text*.
 //! - A *wrapper* is what a runtime or supervisor put around a line. Its *label* is a pod, host or container.
 //! - A *timeline* scans the lines of one label in time order, and yields a *segment* for each member.
 //! - A *candidate* is a catalogue pattern that a quick text search suggests for a line.
@@ -75,7 +78,7 @@ pub(super) fn read_file<'c>(
     Ok(members)
 }
 
-/// Assembles records from the lines of a file.
+/// Restores the logged lines, by joining terminal rows and unpacking exports.
 struct FileReader<'c> {
     router: Router<'c>,
     /// The number of the file's lines that have been read.
@@ -121,14 +124,17 @@ impl FileReader<'_> {
     }
 
     /// Adds a terminal row to the pending line. A row that is not full ends the line.
-    fn read_terminal_row(&mut self, line: &str, columns: usize) -> Result<(), LogError> {
-        if self.joined_rows.is_empty() || !is_continuation(line) {
+    fn read_terminal_row(&mut self, row: &str, columns: usize) -> Result<(), LogError> {
+        if self.joined_rows.is_empty() || !is_continuation(row) {
             self.read_joined_rows()?;
             self.router.line_number = self.lines;
         }
-        self.joined_rows.push_str(line);
-        match columns.checked_sub(width(line)) {
-            _ if self.joined_rows.len() > MAX_LINE_BYTES => return Err(LogError::LineTooLong),
+        self.joined_rows.push_str(row);
+        if self.joined_rows.len() > MAX_LINE_BYTES {
+            return Err(LogError::LineTooLong);
+        }
+        let unused_columns = columns.checked_sub(width(row));
+        match unused_columns {
             Some(0) => {}
             // Terminals drop a space in the last column when text is copied.
             Some(1) => self.joined_rows.push(' '),
@@ -160,13 +166,13 @@ impl FileReader<'_> {
         // JSON shows by its own syntax whether it is complete.
         unwrapped.meta.truncated = truncated && unwrapped.meta.header.format != Format::ZapJson;
         if self.router.joiner.needs_joining(&unwrapped) {
-            return self.router.route_decoded(line, unwrapped);
+            return self.router.join_and_route(line, unwrapped);
         }
         if unwrapped.meta.header.format == Format::Plain && !unwrapped.meta.is_foreign() {
             if self.start_export(line, &unwrapped)? {
                 return Ok(());
             }
-            unwrapped = self.router.without_learned_prefix(unwrapped);
+            unwrapped = self.router.strip_plain_text_prefix(unwrapped);
         }
         self.router.route(&unwrapped, candidates)
     }
@@ -226,16 +232,16 @@ impl FileReader<'_> {
         self.read_joined_rows()?;
         self.end_export()?;
         let unfinished_line = self.router.joiner.flush();
-        unfinished_line.map_or(Ok(()), |line| self.router.route_decoded("", line))
+        unfinished_line.map_or(Ok(()), |line| self.router.join_and_route("", line))
     }
 }
 
-/// Sends each record to the timeline of its label.
+/// Sends each line to the timeline of its label.
 struct Router<'c> {
     catalogue: &'c Catalogue,
     template: Scanner<'c>,
     timelines: Vec<Timeline<'c>>,
-    /// The timeline of the previous record.
+    /// The timeline of the previous line.
     current: usize,
     line_number: u64,
     /// The number of words, such as a time and a host, before the previous record on its line.
@@ -258,27 +264,29 @@ impl Router<'_> {
             if meta.producer == Producer::Unknown || producer == Producer::Foreign {
                 meta.producer = producer;
             }
-            self.route_decoded(line, unwrapped)?;
+            self.join_and_route(line, unwrapped)?;
         }
         Ok(())
     }
 
-    /// Routes text that was decoded or rejoined, and searches it for candidates again. `raw` is the line
-    /// with its wrapper. It is needed only for a part of a split line, and may otherwise be empty.
-    fn route_decoded(&mut self, raw: &str, unwrapped: Unwrapped<'_>) -> Result<(), LogError> {
+    /// Routes a line, or keeps it until the rest arrives if a container runtime split it. `raw` is the
+    /// line with its wrapper. It is needed only for a part of a split line, and may otherwise be empty.
+    fn join_and_route(&mut self, raw: &str, unwrapped: Unwrapped<'_>) -> Result<(), LogError> {
         let whole = if self.joiner.needs_joining(&unwrapped) {
             self.joiner.join(raw, unwrapped)
         } else {
             Some(unwrapped)
         };
+        // Joined or unpacked text differs from the block that was searched, so search it again.
         whole.map_or(Ok(()), |line| {
             self.route(&line, &self.catalogue.candidates(&line.text))
         })
     }
 
     /// Strips as many words from plain text as the previous record had in its prefix, because plain
-    /// text has no recognizable start.
-    fn without_learned_prefix<'l>(&self, line: Unwrapped<'l>) -> Unwrapped<'l> {
+    /// text has no recognizable start. After `10:00:01 node1 {"level":…}`, the line `10:00:02 node1 some text`
+    /// becomes `some text` with the label `node1`.
+    fn strip_plain_text_prefix<'l>(&self, line: Unwrapped<'l>) -> Unwrapped<'l> {
         let mut rest = &*line.text;
         for _ in 0..self.prefix_words {
             let word_and_rest = rest.split_once([' ', '\t']);
@@ -294,24 +302,21 @@ impl Router<'_> {
         if !is_prefix {
             return line;
         }
-        Unwrapped {
-            label: label.into(),
-            ..unwrap_line(rest).into_owned()
-        }
-        .with_outer_wrapper(line)
+        let mut stripped = unwrap_line(rest).into_owned();
+        stripped.label = label.into();
+        // Keep what an already removed wrapper supplied, such as the time from `docker logs -t`.
+        stripped.with_outer_wrapper(line)
     }
 
     /// Adds a line to the timeline of its label. Foreign lines, of unrelated programs, are dropped.
     #[inline]
     fn route(&mut self, line: &Unwrapped<'_>, candidates: &[Candidate]) -> Result<(), LogError> {
-        if line.text.is_empty() || line.meta.producer == Producer::Foreign {
+        if line.text.is_empty() || line.meta.is_foreign() {
             return Ok(());
         }
         let is_record = line.meta.header.format.is_structured();
         if is_record {
             self.prefix_words = line.prefix_words;
-        } else if line.meta.is_foreign() {
-            return Ok(());
         }
         let current = self.timelines.get(self.current);
         let is_same_timeline = current.is_some_and(|timeline| match &*line.label {
@@ -322,13 +327,7 @@ impl Router<'_> {
         if !is_same_timeline {
             self.select_timeline(truncate(&line.label, MAX_LABEL_BYTES))?;
         }
-        // Lost line breaks leave several records, or a record and a panic, in one line. The quick search
-        // reports the word "panic" as a `ParseTrigger`.
-        let may_have_panic = || candidates.contains(&Candidate::ParseTrigger);
-        if is_record
-            && !candidates.is_empty()
-            && find_next_record(&line.text, may_have_panic()).is_some()
-        {
+        if is_record && has_lost_line_break(&line.text, candidates) {
             return self.route_each_record(line);
         }
         self.timelines[self.current].push(&Line {
@@ -371,4 +370,13 @@ impl Router<'_> {
         }
         Ok(())
     }
+}
+
+/// Whether another record or a Go panic follows the record that starts `text`. For speed, a line
+/// without candidates is not checked.
+#[inline]
+fn has_lost_line_break(text: &str, candidates: &[Candidate]) -> bool {
+    // The quick search reports a few words outside the catalogue as `ParseTrigger`. One is "panic".
+    let may_have_panic = candidates.contains(&Candidate::ParseTrigger);
+    !candidates.is_empty() && find_next_record(text, may_have_panic).is_some()
 }

@@ -25,8 +25,7 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
     if depth > MAX_DEPTH || text.contains("PRIVATE KEY-----") {
         return MASK.to_owned();
     }
-    let trimmed = text.trim_start();
-    if trimmed.starts_with(['{', '['])
+    if text.trim_start().starts_with(['{', '['])
         && let Ok(value) = serde_json::from_str::<Value>(text)
     {
         let masked = mask_json(&value, depth + 1);
@@ -37,68 +36,34 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
             masked.to_string()
         };
     }
-    let text = mask_urls(text);
+    mask_each_word(&mask_urls(text), depth)
+}
+
+/// Masks `text` as a command line or an option list, in which a word can announce a secret in the next.
+fn mask_each_word(text: &str, depth: usize) -> String {
     let mut out = String::with_capacity(text.len());
-    // `scanner.next` says whether the previous word, such as `--password`, announced a secret.
     let mut scanner = ArgumentScanner::default();
-    let mut words = split_words(&text).into_iter().peekable();
+    let mut words = split_words(text).into_iter().peekable();
     while let Some((word, mut separator)) = words.next() {
-        let mut is_secret_argument = false;
-        let (open_quote, unquoted, close_quote) = split_quotes(word);
-        if word.is_empty() {
-            // Two separators in a row.
-        } else if scanner.next == ExpectedWord::Secret && !unquoted.starts_with('-') {
-            // In `Authorization: Bearer TOKEN`, the scheme stays visible and the next word is the secret.
-            let is_scheme =
-                ["bearer", "basic", "token"].contains(&unquoted.to_lowercase().as_str());
-            let shown = if is_scheme { unquoted } else { MASK };
-            out.extend([open_quote, shown, close_quote]);
-            if !is_scheme {
-                is_secret_argument = scanner.follows_option;
-                scanner.next = ExpectedWord::Plain;
+        // A word is empty between two separators.
+        if !word.is_empty() {
+            let (open_quote, unquoted, close_quote) = split_quotes(word);
+            let masked = mask_option_value(unquoted, &mut scanner).unwrap_or_else(|| {
+                scanner.advance(unquoted);
+                if unquoted.strip_suffix(':').is_some_and(is_secret) {
+                    scanner.next = ExpectedWord::Secret;
+                }
+                mask_within_word(unquoted, open_quote, depth + 1)
+            });
+            out.extend([open_quote, &masked.text, close_quote]);
+            // Drop the rest of the secret. Quotes and `--` end it, because they suggest a list of arguments.
+            while masked.secret_may_continue
+                && close_quote.is_empty()
+                && matches!(separator, "," | "?")
+                && let Some((_, next)) = words.next_if(|(rest, _)| !rest.starts_with("--"))
+            {
+                separator = next;
             }
-        } else if scanner.next == ExpectedWord::Login && !unquoted.starts_with('-') {
-            out.extend([open_quote, &mask_user(unquoted), close_quote]);
-            is_secret_argument = out.ends_with(MASK);
-            scanner.next = ExpectedWord::Plain;
-        } else if let Some(masked) = scanner.mask_attached(unquoted) {
-            out.extend([open_quote, &masked, close_quote]);
-            is_secret_argument = out.ends_with(MASK);
-            scanner.next = ExpectedWord::Plain;
-        } else {
-            scanner.advance(unquoted);
-            if unquoted.strip_suffix(':').is_some_and(is_secret) {
-                scanner.next = ExpectedWord::Secret;
-            }
-            out.push_str(open_quote);
-            match unquoted.split_once('=') {
-                _ if open_quote == "\"" && unquoted.contains("\\\"") => {
-                    out.push_str(&mask_escaped(unquoted, depth + 1));
-                }
-                _ if !open_quote.is_empty() => out.push_str(&mask_nested(unquoted, depth + 1)),
-                Some((name, value)) if !value.is_empty() && is_secret(name) => {
-                    out.extend([name, "=", MASK]);
-                    is_secret_argument = name.starts_with('-');
-                }
-                Some((name, value)) if expected_after(name) == ExpectedWord::Login => {
-                    out.extend([name, "=", &mask_user(value)]);
-                    is_secret_argument = out.ends_with(MASK);
-                }
-                Some((name, value)) => {
-                    out.extend([name, "=", &mask_nested(value, depth + 1)]);
-                }
-                None => out.push_str(&mask_address(unquoted)),
-            }
-            out.push_str(close_quote);
-        }
-        // `,` and `?` divide mount options and URLs, but a shell keeps them in an argument, so the
-        // secret goes on. Quotes and `--` are the exception, because they suggest a list of arguments.
-        while is_secret_argument
-            && close_quote.is_empty()
-            && matches!(separator, "," | "?")
-            && let Some((_, next)) = words.next_if(|(rest, _)| !rest.starts_with("--"))
-        {
-            separator = next;
         }
         out.push_str(separator);
         if matches!(separator, ";" | "&" | "|") {
@@ -106,6 +71,67 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
         }
     }
     out
+}
+
+struct MaskedWord {
+    text: String,
+    /// `,` and `?` divide mount options and URLs, but a shell keeps them in an argument. The secret
+    /// therefore continues in `--password=a,b`, but not in `password=a,ro`.
+    secret_may_continue: bool,
+}
+
+/// Masks a value that the previous word announced, as in `--password x`, or that is attached to its
+/// option, as in `-px`. Returns `None` for any other word.
+fn mask_option_value(word: &str, scanner: &mut ArgumentScanner) -> Option<MaskedWord> {
+    let is_value = !word.starts_with('-');
+    if is_value && scanner.next == ExpectedWord::Secret {
+        // In `Authorization: Bearer TOKEN`, the scheme stays visible and the next word is the secret.
+        let is_scheme = ["bearer", "basic", "token"].contains(&word.to_lowercase().as_str());
+        if !is_scheme {
+            scanner.next = ExpectedWord::Plain;
+        }
+        return Some(MaskedWord {
+            text: if is_scheme { word } else { MASK }.to_owned(),
+            secret_may_continue: !is_scheme && scanner.follows_option,
+        });
+    }
+    let text = if is_value && scanner.next == ExpectedWord::Login {
+        mask_user(word)
+    } else {
+        scanner.mask_attached(word)?
+    };
+    scanner.next = ExpectedWord::Plain;
+    Some(MaskedWord {
+        secret_may_continue: text.ends_with(MASK),
+        text,
+    })
+}
+
+/// Masks quoted text, `name=value` or an address. `quote` enclosed the word, and is empty if none did.
+fn mask_within_word(word: &str, quote: &str, depth: usize) -> MaskedWord {
+    let mut secret_may_continue = false;
+    let text = if quote == "\"" && word.contains("\\\"") {
+        mask_escaped(word, depth)
+    } else if !quote.is_empty() {
+        mask_nested(word, depth)
+    } else if let Some((name, value)) = word.split_once('=') {
+        if !value.is_empty() && is_secret(name) {
+            secret_may_continue = name.starts_with('-');
+            format!("{name}={MASK}")
+        } else if expected_after(name) == ExpectedWord::Login {
+            let login = mask_user(value);
+            secret_may_continue = login.ends_with(MASK);
+            format!("{name}={login}")
+        } else {
+            format!("{name}={}", mask_nested(value, depth))
+        }
+    } else {
+        mask_address(word)
+    };
+    MaskedWord {
+        text,
+        secret_may_continue,
+    }
 }
 
 /// Masks double-quoted text without its shell escapes, which would keep JSON from being parsed.
