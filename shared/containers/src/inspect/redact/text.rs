@@ -258,13 +258,16 @@ fn url_login(after_scheme: &str) -> Option<&str> {
 /// A user name of at least this length is treated as a token, as in `https://ghp_…@github.com`.
 const MIN_TOKEN_LENGTH: usize = 20;
 
-/// Masks the password in `user:password`, or a lone user name that is long enough to be a token.
+/// Masks the password in `user[:password]`, and a user name that is long enough to be a token.
 fn mask_login(login: &str) -> String {
+    let mask_name = |name| match str::len(name) {
+        MIN_TOKEN_LENGTH.. => MASK,
+        _ => name,
+    };
     match login.split_once(':') {
-        Some((_, "")) => login.to_owned(),
-        Some((name, _)) => format!("{name}:{MASK}"),
-        None if login.len() >= MIN_TOKEN_LENGTH => MASK.to_owned(),
-        None => login.to_owned(),
+        Some((name, "")) => format!("{}:", mask_name(name)),
+        Some((name, _)) => format!("{}:{MASK}", mask_name(name)),
+        None => mask_name(login).to_owned(),
     }
 }
 
@@ -403,6 +406,16 @@ mod tests {
     /// Checks that `secret`, put in place of `REDACTED`, is the only part that is masked.
     fn assert_masks(secret: &str, masked: &str) {
         assert_eq!(mask_text(&masked.replace("REDACTED", secret)), masked);
+    }
+
+    #[test]
+    fn a_token_before_a_colon_is_masked() {
+        let token = "sk_live_0123456789ab";
+        let url = format!("https://{token}:x-oauth-basic@host");
+        assert_eq!(mask_text(&url), "https://REDACTED:REDACTED@host");
+        assert_masks(token, "curl -u REDACTED: https://REDACTED:@host");
+        assert_masks(token, "curl -uREDACTED: --user=REDACTED:");
+        assert_masks("x", "curl -u nineteen_characters:REDACTED -u me:");
     }
 
     #[test]
