@@ -88,6 +88,21 @@ fn the_definition_of_a_systemd_member_is_read() {
     assert_eq!(saved.definition["guarded"], false);
 }
 
+/// The outcome was first written by commit ef8ddb41, and the fingerprint by 415fcc1f. The definition was
+/// shortened, and `had_displaced_data` (18c43aa4) was added to it by hand.
+#[test]
+fn an_abandoned_run_and_the_fingerprint_of_its_data_are_read() {
+    let run = load_runs(&fixture("../format-abandoned"))
+        .unwrap()
+        .remove(0);
+    for line in read(run.folder.join(JOURNAL_FILE)).lines() {
+        parse_whole::<Entry>(line);
+    }
+    assert_eq!(run.outcome, Some(Outcome::Abandoned));
+    let saved: MemberDefinition = parse_whole(&read(run.folder.join("definition.json")));
+    assert!(saved.had_displaced_data && saved.data_fingerprint.is_some());
+}
+
 /// First written by commit d111a45.
 #[test]
 fn the_journal_of_a_recovery_is_read() {
