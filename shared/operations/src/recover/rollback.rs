@@ -60,7 +60,12 @@ impl Recovery {
             return Ok(false);
         }
         node.manager.stop().await?;
-        Ok(has_no_writes().await?)
+        let is_unused = has_no_writes().await?;
+        if !is_unused {
+            self.context
+                .warn("the new cluster is now stopped, but it may have accepted a write");
+        }
+        Ok(is_unused)
     }
 
     /// Whether the first member is unreachable, and is the only member of the new cluster.
