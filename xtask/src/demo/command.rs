@@ -38,23 +38,29 @@ impl Demo {
     /// Starts a cluster, corrupts one database, diagnoses it and, where possible, repairs it.
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         heading(printer, "Preparing the plugins, etcd and kubectl");
-        let plugins = match &self.from {
-            Some(directory) => directory.clone(),
-            None => build()?,
-        };
+        // The plugins are built beside this binary, while the cluster starts.
+        let own_binary = std::env::current_exe().unwrap_or_default();
+        let plugins = (self.from.as_deref().or(own_binary.parent())).unwrap_or(Path::new("."));
+        let builder = self.from.is_none().then(|| std::thread::spawn(build));
         let release = match &self.etcd {
             Some(release) => release.clone(),
             None if which::which("apt-get").is_ok() => EtcdRelease::Bookworm,
             None => "3.5.1".parse()?,
         };
         let version = EtcdBinaries::of(&release)?.version;
-        let mut session = Session::new(printer, &plugins)?;
+        let mut session = Session::new(printer, plugins)?;
 
         heading(
             printer,
             &format!("Starting a three-member cluster of etcd {version}"),
         );
-        match (!self.loopback).then(|| nodes::start(&self, &release)) {
+        let lab = (!self.loopback).then(|| nodes::start(&self, &release));
+        if let Some(builder) = builder {
+            builder
+                .join()
+                .map_err(|_| ShownError::failed("the build failed"))??;
+        }
+        match lab {
             Some(Ok(lab)) => nodes::run(lab, &mut session, self.explore)?,
             unavailable => {
                 if let Some(Err(error)) = unavailable {
@@ -71,13 +77,11 @@ impl Demo {
     }
 }
 
-/// Builds the plugins and returns their directory.
-fn build() -> Result<PathBuf, ShownError> {
-    // Read first, because the build may replace this binary.
-    let own = std::env::current_exe().unwrap_or_default();
+fn build() -> Result<(), ShownError> {
     let status = crate::cargo::cargo()
         // Selecting xtask too keeps the features of the libraries that were just compiled for it.
-        .args(["build", "--no-default-features", "--package=xtask"])
+        .args(["build", "--quiet", "--profile=xtask"])
+        .args(["--no-default-features", "--package=xtask"])
         .args(["--package=kubectl-etcd-health", "--bin=kubectl-etcd_health"])
         .args([
             "--package=kubectl-etcd-replace",
@@ -88,5 +92,5 @@ fn build() -> Result<PathBuf, ShownError> {
     if !status.success() {
         return Err(ShownError::failed("the build failed"));
     }
-    Ok(own.parent().unwrap_or(Path::new("target/debug")).to_owned())
+    Ok(())
 }
