@@ -15,12 +15,15 @@ use crate::report::{
     Cause, Conclusion, KeyGroupUsage, Object, Rates, Report, Resource, Source, format_size,
 };
 
+/// etcd's default, which is assumed if the quota is unknown.
 const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 /// An API server keeps up to ten minutes of history.
 const HISTORY_SECONDS: f64 = 600.0;
 /// Growth is reported if it would fill the quota within this time.
 const FORECAST_SECONDS: f64 = 4.0 * 3600.0;
+/// History of this age, three times [`HISTORY_SECONDS`], shows that compaction has stopped.
 const STALE_HISTORY_SECONDS: u64 = 1800;
+/// With this many objects, a resource counts as large from `notable_bytes` instead of a tenth of the quota.
 const MANY_OBJECTS: u64 = 10_000;
 /// Fewer than three writes in a sample do not show a rate. Counts are recomputed from rates, so this
 /// and the next threshold are 0.5 below the intended count, to allow for rounding.
@@ -72,6 +75,7 @@ impl Report {
             .saturating_sub(self.free_bytes.unwrap_or(0))
     }
 
+    /// Whether the file has reached 80% of a known quota.
     fn is_nearly_full(&self) -> bool {
         self.quota_bytes.is_some() && self.file_bytes >= Some(self.quota() / 5 * 4)
     }
@@ -81,7 +85,8 @@ impl Report {
         (self.quota() / 10).clamp(1, 32 << 20)
     }
 
-    /// Returns the bytes per second that new objects add, or 0 if the sample has too few of them.
+    /// Returns the bytes per second that new objects add, or 0 if the sample has fewer than ten of them.
+    /// Three are enough if their rate would fill the quota within an hour.
     fn growth_per_second(&self, usage: &KeyGroupUsage) -> f64 {
         let rates = usage.rates.unwrap_or_default();
         let objects =
@@ -103,7 +108,8 @@ impl Report {
         (rewritten.unwrap_or(0.0) * HISTORY_SECONDS) as u64
     }
 
-    /// Whether a resource's current objects take too much space or grow too fast.
+    /// Whether a resource takes a quarter of the quota, is large and holds half of all current bytes, or
+    /// grows fast enough to fill the quota within [`FORECAST_SECONDS`].
     fn is_accumulating(&self, group: &KeyGroupUsage) -> bool {
         let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
         let Some(bytes) = group.current_bytes else {
@@ -118,7 +124,8 @@ impl Report {
         dominates || bytes >= quota / 4 || fills_quota_soon
     }
 
-    /// Reports the resource that accumulates the most data, with the commands that delete it.
+    /// Reports the resource that accumulates the most data, with the commands that delete it. If none stands
+    /// out, suggests a larger quota when the file is nearly full and current values take 25% of the quota.
     fn accumulation(&self) -> Option<WeightedConclusion> {
         let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
         let weight = |group: &KeyGroupUsage| {
@@ -173,7 +180,8 @@ impl Report {
         Some((weight(&resource.total), result))
     }
 
-    /// Finds one object with a large history, either expected from its sampled writes or already stored.
+    /// Finds one object whose sampled writes predict a history of 100 MiB or a tenth of the quota, or else
+    /// one whose stored history reaches both `notable_bytes` and a quarter of the used space.
     fn rewritten_object(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
         let min_expected = (self.quota() / 10).clamp(1, 100 << 20);
         let rewritten_in_sample = self.most_written.iter().find(|candidate| {
@@ -268,7 +276,7 @@ impl Report {
 
     fn free_pages(&self) -> Option<WeightedConclusion> {
         let (file, free) = self.file_bytes.zip(self.free_bytes)?;
-        // These are the conditions under which health advises a defragmentation.
+        // Health advises a defragmentation under the same conditions. The first is OpenShift's rule.
         let applies = file >= 100_000_000 && free > file / 100 * 45
             || self.is_nearly_full() && free > file / 10;
         let text = format!(
@@ -280,7 +288,8 @@ impl Report {
         applies.then(|| (free, conclusion(Cause::FreePages, &text, command)))
     }
 
-    /// Attributes unexplained space to the history of deleted keys, which etcd's API does not list.
+    /// Attributes unexplained space to the history of deleted keys, which a member's API does not list. That
+    /// space must be three quarters of the used space, and some revisions must be uncompacted.
     fn deleted_history(&self) -> Option<WeightedConclusion> {
         let other = self
             .other_bytes

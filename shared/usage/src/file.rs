@@ -21,6 +21,7 @@ use crate::tally::Tally;
 
 /// No real tree is this deep, but a damaged one can contain a cycle.
 const MAX_DEPTH: usize = 32;
+/// A node (a page with its overflow pages) that claims to be larger counts as damaged.
 const MAX_NODE_BYTES: u64 = 128 << 20;
 
 /// Analyses a database, a snapshot or the database of a data directory. It does not verify checksums.
@@ -51,7 +52,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let meta = metas.max_by_key(|meta| meta.txid);
     let meta = meta.ok_or_else(|| io::Error::other("it has no valid meta page"))?;
     let page_bytes = u64::from(meta.page_size);
-    // bbolt extends the file in advance, but only the pages below this mark count towards the quota.
+    // bbolt extends the file in advance, but only the pages below `high_water` count towards the quota.
     let file_bytes = meta.high_water.saturating_mul(page_bytes).min(file.len());
     let mut walker = TreeWalker {
         reader: ReadAheadBuffer::new(&file),
@@ -81,6 +82,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
                     let pair = KeyValue::parse(value, value.len() as u64)?;
                     // `etcdutl snapshot restore --bump-revision` writes a record without a key.
                     if !pair.key.is_empty() {
+                        // Learn any custom `--etcd-prefix` now, while the value is in memory.
                         tally.roots.learn(pair.key, pair.value);
                         let record = offset..offset + value.len() as u64;
                         keys.add(&pair, last_revision.is_tombstone, record);
@@ -110,6 +112,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     }))
 }
 
+/// Reads the record at these file offsets again, and decodes its Kubernetes writer and owner.
 fn metadata_at(file: &FileSource, record: &Range<u64>) -> Option<Metadata> {
     let length = record.end - record.start;
     let mut bytes = vec![0; length as usize];

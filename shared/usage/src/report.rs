@@ -18,7 +18,7 @@ pub struct Report {
     pub file_bytes: Option<u64>,
     pub current_bytes: Option<u64>,
     pub history_bytes: Option<u64>,
-    /// Used space that is neither current nor history. For a member, it includes deleted keys.
+    /// Used space that is neither current nor history: page overhead and, for a member, deleted keys.
     pub other_bytes: Option<u64>,
     pub free_bytes: Option<u64>,
     pub revision: Option<i64>,
@@ -28,10 +28,12 @@ pub struct Report {
     pub history_seconds: Option<u64>,
     /// Whether a member reported the NOSPACE alarm.
     pub has_alarm: bool,
+    /// How long writes were watched to measure the rates.
     pub sample_seconds: Option<f64>,
     /// The largest comes first.
     pub resources: Vec<Resource>,
     pub largest: Vec<Object>,
+    /// Ranked by the sampled writes or, without a sample, by history bytes.
     pub most_written: Vec<Object>,
     pub conclusion: Conclusion,
     /// Further causes, which account for less space.
@@ -74,6 +76,7 @@ pub enum Source {
 pub struct Resource {
     #[serde(flatten)]
     pub total: KeyGroupUsage,
+    /// The start of the resource's etcd keys, such as `/registry/pods/`.
     pub prefix: Option<String>,
     pub is_kubernetes: bool,
     /// The largest comes first. Non-Kubernetes keys are grouped by their second path segment.

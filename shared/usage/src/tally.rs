@@ -91,7 +91,7 @@ struct Writes {
 struct Ranking(Vec<(u64, Object)>);
 
 impl Tally {
-    /// Counts a key once.
+    /// Adds a stored key to the sums and rankings. The caller must add each key only once.
     pub fn add(&mut self, key: &[u8], value: &[u8], key_usage: KeyUsage) {
         self.roots.learn(key, value);
         self.add_lazily(key, key_usage, &|| Metadata::from_stored_value(value));
@@ -157,7 +157,7 @@ impl Tally {
         }
     }
 
-    /// The part of `key` that all keys of its resource share.
+    /// Returns `key` up to the end of its resource or, outside Kubernetes, of its second path segment.
     pub fn resource_prefix<'a>(&self, key: &'a [u8]) -> &'a [u8] {
         let parts = self.roots.split_key(key);
         match parts.root_bytes {
@@ -234,6 +234,7 @@ impl Tally {
         report
     }
 
+    /// Ranks the keys by the bytes written to them during a sample of `seconds`.
     fn most_written(&self, seconds: f64) -> Vec<Object> {
         let mut ranking = Ranking::default();
         for (key, writes) in &self.writes_by_key {
@@ -269,8 +270,8 @@ impl ResourceSums {
 }
 
 impl Sums {
-    /// Counts a key. If its value should be decoded, returns its weight in each `MajorityVote`: the
-    /// bytes since the last decoded key. That happens when they reach a sixteenth of the total.
+    /// Counts a key. Once the bytes since the last decoded value reach a sixteenth of the total, returns
+    /// them: the caller then decodes this value, and gives it that weight in each `MajorityVote`.
     fn add(&mut self, key_usage: KeyUsage) -> Option<u64> {
         self.objects += u64::from(key_usage.current_bytes > 0);
         self.current_bytes += key_usage.current_bytes;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Probes one endpoint over gRPC, HTTP and TLS.
+//! Probes one endpoint over gRPC, HTTP and TLS, requests its hash, and identifies servers that are not etcd.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -105,7 +105,6 @@ pub struct FirstResponse {
     pub endpoint: Endpoint,
     /// `None` if the endpoint did not respond.
     pub header: Option<ResponseHeader>,
-    /// The endpoint's member list.
     pub members: Vec<ListedMember>,
     pub client: Option<EtcdClient>,
 }
@@ -120,7 +119,6 @@ pub struct Prober {
     pub reaches_peers: bool,
     /// A strict verifier, which is used for the report even if verification is skipped.
     pub verifier: Arc<dyn ServerCertVerifier>,
-    /// Whether any server certificate is accepted.
     pub skips_verification: bool,
     pub call_timeout: Duration,
     pub login: Option<SharedLogin>,
@@ -261,7 +259,7 @@ impl Prober {
         }
     }
 
-    /// Retries briefly if the member has not reached the revision yet.
+    /// Requests the hash at `revision`. If the member still lacks it after brief retries, hashes its latest.
     async fn hash_with_retries(&self, client: &EtcdClient, revision: i64) -> Probe<HashKv> {
         let began = Instant::now();
         for _ in 0..HASH_ATTEMPTS {
@@ -345,8 +343,8 @@ impl Prober {
         }
     }
 
-    /// Reuses the connection of the other pages if they are quick. Without a quorum, both `/health`
-    /// and `/readyz` take all of their time, so they must not wait for each other.
+    /// Reads `/readyz`, on the connection of the other pages if `idle` delivers it soon. Without a quorum,
+    /// both `/health` and `/readyz` use their whole timeout, so they must not wait for each other.
     async fn readyz(
         &self,
         endpoint: &Endpoint,
@@ -404,8 +402,8 @@ impl Prober {
         })
     }
 
-    /// After gRPC has failed, checks whether the server is etcd v2, is not etcd, or uses TLS behind an
-    /// http:// endpoint.
+    /// Replaces an unspecific gRPC error if the server turns out to reject the client certificate, to be etcd
+    /// v2 or not etcd at all, or to use TLS behind an http:// endpoint.
     async fn identify_server(&self, probes: &mut EndpointProbes) {
         use ProbeErrorKind::{NotEtcd, Other, PlainHttp};
         let kind = probes.status.error().map(|error| error.kind);

@@ -39,8 +39,8 @@ pub fn choose(
             clusters.entry(header.cluster_id).or_default().push(answer);
         }
     }
-    // Drop a cluster that a recovery has replaced. Also drop a one-member cluster whose member
-    // another cluster lists, unless it was recovered from that other cluster.
+    // Drop a cluster that a recovery has replaced. Also drop a one-member cluster whose member a rival lists,
+    // unless the one-member cluster is the result of recovering that rival.
     let ineligible: Vec<ClusterId> = clusters
         .iter()
         .filter(|(cluster, candidate)| {
@@ -107,8 +107,9 @@ fn is_lone_former_member(candidate: &[&EndpointProbes], others: &[&EndpointProbe
     })
 }
 
-/// Whether `alone` left the cluster of `other` but kept the cluster id. Had it removed `other` in the
-/// regular way, it would be ahead, and `other` would have no quorum.
+/// Whether `alone` started over as a one-member cluster with the same cluster id, while `other` still lists
+/// it. A regular removal of `other` can leave the same two lists, but then `alone` is not behind and `other`
+/// has no quorum.
 fn has_split_from(alone: &EndpointProbes, other: &EndpointProbes) -> bool {
     let revision = |probes: &EndpointProbes| probes.header().map(|header| header.revision);
     let statuses = alone.status.value().zip(other.status.value());
@@ -126,8 +127,8 @@ fn has_quorum(answer: &EndpointProbes) -> bool {
     answer.linearizable_read.value().is_some()
 }
 
-/// Returns the list of the most advanced member, preferring those with a quorum. A member that was
-/// removed during a partition has an outdated list.
+/// Returns the list of the most advanced member that has not split off, preferring those with a quorum. A
+/// member that was removed during a partition has an outdated list.
 fn most_advanced_list(
     cluster: ClusterId,
     mut answers: Vec<&EndpointProbes>,
@@ -205,8 +206,8 @@ fn sorted(mut members: Vec<ListedMember>) -> Vec<ListedMember> {
     members
 }
 
-/// Builds a list from the processes' `--initial-cluster`, with the ids that a first start derives from
-/// it. The membership may have changed since then.
+/// Builds a list from the longest `--initial-cluster` of the processes, with the ids that etcd derives from
+/// that flag at its first start. The membership may have changed since then.
 fn from_configuration(processes: &[ProcessObservation]) -> ReferenceList {
     let with_ids = processes
         .iter()

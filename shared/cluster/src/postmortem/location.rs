@@ -96,7 +96,7 @@ pub(super) async fn find(
     if engine.host().starts_with("unix://") {
         let container = engine.inspect_container(&id).await.ok()?;
         let location = location_on_host(&container, &data_dir, wal_dir.as_deref());
-        // A socket may lead to another machine, where the same path is another member's.
+        // The socket may lead to another machine, and the local path may then hold another member's files.
         if let Some(location) = location.filter(|location| location.belongs_to(candidate)) {
             return Some(location);
         }
@@ -139,6 +139,7 @@ async fn wal_writer_id(machine: &dyn Machine, directory: &str) -> Option<u64> {
     Some(parse_wal_identity(&head.ok()?).ok()?.member_id)
 }
 
+/// Maps the container's directories to this machine's paths. Returns `None` if `data_dir` is not mounted.
 fn location_on_host(
     container: &Value,
     data_dir: &str,
@@ -181,6 +182,7 @@ fn engine(
         host: Some(process.seen_on.clone()),
         ..EngineOptions::default()
     };
+    // DOCKER_HOST and DOCKER_CONTEXT must not select another engine.
     let environment = Environment {
         docker_host: None,
         docker_context: None,

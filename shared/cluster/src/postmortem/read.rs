@@ -24,7 +24,7 @@ use crate::access::DiscoveredNodes;
 
 /// The timeout for reading files, which is enough for several gigabytes on a fast local disk.
 const READ_DEADLINE: Duration = Duration::from_secs(10);
-/// How long a copy through an engine may take.
+/// The timeout for copying a database, or checking the copy, when `--read-db` was given.
 const COPY_DEADLINE: Duration = Duration::from_secs(120);
 
 /// The largest database that is read over ssh unless `--read-db` sets another limit.
@@ -35,7 +35,6 @@ const SSH_LIMIT_BYTES: u64 = 256 << 20;
 pub struct PostmortemOptions {
     /// The size limit from `--read-db`. Without it, no database is copied through a Docker engine.
     pub copy_bytes: Option<u64>,
-    /// The Docker context that the user chose.
     pub docker_context: Option<String>,
     /// The machines that the observation reached.
     pub nodes: DiscoveredNodes,
@@ -109,7 +108,7 @@ async fn read_local(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> 
             check: CheckOptions::for_this_machine(),
             wal_dir,
         };
-        // The files may be missing or belong to another user. The log's evidence is then enough.
+        // The files may be missing or belong to another user. The finding then rests on etcd's log output.
         inspect(&data_dir, &options, /* progress */ &|_| ())
             .map_or_else(|_| Vec::new(), |report| describe_files(&report))
     };
@@ -156,7 +155,7 @@ pub(super) async fn read_remote(
             /* progress */ &|_| (),
         );
         let faults = describe_file_faults(log.faults.iter());
-        // `compare_with_log` may have found damage in the database, so its verdict is read again. A
+        // The comparison with the WAL may have found damage in the database, so its verdict is read again. A
         // sound database is mentioned only if there is no WAL fault to report.
         Ok(if segments.is_empty() || faults.is_empty() {
             describe_database(&report)
@@ -171,6 +170,7 @@ pub(super) async fn read_remote(
         .unwrap_or_else(|_| Ok(vec![timeout_message(deadline)]))
 }
 
+/// Reads a whole file. Fails if it exceeds `limit` bytes or changes during the read.
 async fn read_unchanged_file(
     machine: &dyn Machine,
     path: &str,

@@ -16,6 +16,7 @@ use usage::{Page, PageLimits};
 use crate::access::api::etcdctl::PodEtcdctl;
 
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
+/// How long `compact_revision` waits for each response to its watch.
 const COMPACTED_WATCH_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) enum MemberReader {
@@ -67,6 +68,7 @@ impl MemberReader {
                 let revision_flag = format!("--rev={}", revision.unwrap_or(0));
                 let start = key_argument(&page.start)?;
                 let end = page.end.as_deref().map(key_argument).transpose()?;
+                // `s` means serializable, which needs no quorum.
                 let mut command = vec!["get", "--consistency=s", &limit, &revision_flag];
                 command.extend(revision.map(|_| "--keys-only"));
                 command.extend(end.is_none().then_some("--from-key"));
@@ -81,7 +83,7 @@ impl MemberReader {
         }
     }
 
-    /// Watches all keys. etcd loads every record from `revision` on, so it must be recent or compacted.
+    /// Watches all keys. `revision` must be recent or compacted, because etcd loads every later record.
     pub async fn watch(
         &self,
         revision: i64,
@@ -125,8 +127,8 @@ impl MemberReader {
         Ok(response.header.unwrap_or_default().revision)
     }
 
-    /// Returns the compact revision, or 0 if there is none. etcd reports it only when it refuses a watch,
-    /// so this watches from revision 1 after checking that it has been compacted.
+    /// Returns the compact revision, or 0 if there is none. etcd reports that number only when refusing a
+    /// watch, so this checks that revision 1 has been compacted and then requests a watch from there.
     pub async fn compact_revision(&self) -> Result<i64, ShownError> {
         match self.revision(Some(1)).await {
             Err(error) if is_compacted(&error) => {}

@@ -38,8 +38,8 @@ pub struct HelperPod {
 }
 
 impl HelperPod {
-    /// Creates a pod that runs the binary `program`, or reuses a running one with that name. It is removed if
-    /// it fails to start, and when this process exits unless [`Self::keep_after_exit`] is called.
+    /// Creates a pod that runs the binary `program`, or reuses a running one named `spec.name`. The pod is
+    /// removed if it fails to start, and when this process exits unless [`Self::keep_after_exit`] is called.
     pub async fn start(
         target: &Arc<KubeTarget>,
         spec: &HelperPodSpec,
@@ -100,8 +100,8 @@ impl HelperPod {
         remove(&self.target, &self.namespace, &self.name, &self.node).await
     }
 
-    /// Starts the helper in the pod with `arguments`, and connects to it. It retries while
-    /// the API server is briefly unavailable.
+    /// Starts the helper in the pod with `arguments` and connects to it, retrying brief API server failures.
+    /// Records whether the kubelet was reachable, which decides how long the cleanup at exit waits.
     pub async fn connect_agent(
         &self,
         arguments: &[&str],
@@ -268,7 +268,8 @@ impl HelperPod {
         }
     }
 
-    /// Polls until the container runs. Fails before the timeout if it is clear that it never will.
+    /// Polls until the container runs. Fails early if the pod ends, lacks its image or a host path, or is not
+    /// picked up by the kubelet.
     async fn wait_running(&self, image: &str) -> Result<(), HelperPodError> {
         let began = Instant::now();
         let node = self.node.clone();
@@ -308,7 +309,7 @@ impl HelperPod {
         })
     }
 
-    /// Returns the kubelet's message about a missing host path, which it would retry forever.
+    /// Returns the kubelet's message about a missing host path. The kubelet would retry that mount forever.
     async fn missing_path(&self) -> Option<String> {
         // Without permission to read events, the wait ends at its timeout.
         let events = pod_events(&self.target, &self.namespace, &self.name).await;

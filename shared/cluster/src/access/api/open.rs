@@ -42,13 +42,13 @@ pub struct ApiAccess {
 }
 
 impl ApiAccess {
-    /// Uses direct connections with these certificates.
+    /// Uses direct connections, with advice for the user if `tls` has no client certificate.
     pub fn direct(tls: TlsMaterial, settings: &Settings) -> Self {
         Self::new(tls).advise_if_no_certificate(settings, GENERAL_ADVICE)
     }
 
-    /// Adds a note if there is no client certificate. With neither a CA nor a password, it also skips
-    /// TLS verification: no secret is sent, and the server's error says more than "unknown CA".
+    /// Adds `advice` as a note if there is no client certificate. If a CA and a password are missing too,
+    /// skips TLS verification: no secret is sent, and the server's error says more than "unknown CA".
     fn advise_if_no_certificate(mut self, settings: &Settings, advice: &str) -> Self {
         if self.tls.cert.is_none() {
             self.tls.insecure |= self.tls.ca.is_none() && settings.login.is_none();
@@ -102,8 +102,8 @@ pub async fn open(
     let mut needs_certificate = access.tls.cert.is_none() && !is_plain_http;
     let mut read_error = None;
     if needs_certificate && etcd.placement != Placement::External {
-        // Start etcdctl now, so that its answers are ready if no certificate can be read. Skip it
-        // with an etcd password, which it cannot be given, and in a repair, which has a helper pod.
+        // Start etcdctl now, so that its answers are ready if no certificate can be read. This is skipped
+        // with an etcd password, which an exec would expose, and in a repair, which has a helper pod.
         if settings.via.is_none() && settings.login.is_none() && !settings.is_repair {
             etcdctl.start_probes();
         }
@@ -222,7 +222,7 @@ async fn read_certificate<'a>(
         .enumerate()
         .map(|(index, pod)| async move {
             if index > 0 {
-                // If the first pod has no shell, the other execs are not needed.
+                // Wait only briefly for the first pod, so that a slow one cannot block the others.
                 let _ = tokio::time::timeout(Duration::from_secs(1), first_answer.notified()).await;
             }
             let answer = certificates::read(target, pod, deadline).await;

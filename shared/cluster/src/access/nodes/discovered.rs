@@ -23,7 +23,7 @@ pub struct DiscoveredNode {
     pub installation: Option<Installation>,
     /// The node name, member name and addresses, as far as they are known.
     pub(crate) names: Vec<String>,
-    /// Whether only etcd's member list led to this node. It is not found again once its member is removed.
+    /// Whether only etcd's member list led to this node, so that discovery misses it once its member is gone.
     pub is_from_member_list: bool,
 }
 
@@ -55,13 +55,13 @@ impl DiscoveredNodes {
         lock(&self.nodes).clone()
     }
 
-    /// Returns the machine with this [`Machine::name`], which is also the `seen_on` of its processes.
+    /// Returns the machine with this [`Machine::name`]. A process observed there has that name in `seen_on`.
     pub fn machine(&self, name: &str) -> Option<Arc<dyn Machine>> {
         let mut machines = self.all().into_iter().filter_map(|node| node.machine.ok());
         machines.find(|machine| machine.name() == name)
     }
 
-    /// Fails if every connection has been lost, after which a member's silence means nothing.
+    /// Fails if every connection has been lost, because healthy members would then appear to be down.
     pub(crate) fn check_connections(&self) -> Result<(), ShownError> {
         let nodes = self.all();
         if nodes.is_empty() || nodes.iter().any(|node| node.connected_machine().is_some()) {
@@ -125,12 +125,13 @@ impl StreamFactory for DiscoveredNodes {
         stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
     }
 
+    /// Returns the extra time that a connection through a node may take.
     fn overhead(&self) -> Duration {
         Duration::from_millis(500)
     }
 }
 
-/// Returns the member name and the hosts that an etcd with this configuration advertises.
+/// Returns the member name and, if a peer URL is configured, the hosts of its peer and client URLs.
 pub(crate) fn advertised_names(config: &diagnosis::model::EtcdConfig) -> Vec<String> {
     let Some(peer_urls) = config.get("initial-advertise-peer-urls") else {
         return config.get("name").map(str::to_owned).into_iter().collect();

@@ -26,20 +26,19 @@ pub(super) type ApiResponse = (Arc<KubeTarget>, ApiDiscovery);
 
 /// A query of the Kubernetes API that runs in the background.
 pub(super) struct KubeTask {
-    /// The API server's address.
     pub server: String,
     result: JoinHandle<Result<ApiResponse, KubeError>>,
-    /// Caps the wait for the result. The caller lowers it after finding that etcd has no quorum.
+    /// Caps the timeouts of `into_receiver` and `list_nodes`. `early_visits` lowers it if etcd has no quorum.
     pub max_wait: Duration,
-    /// The time from which timeouts are measured. `None` until a required query has logged in.
+    /// The time from which a new wait measures its timeout. See [`Self::spawn`].
     started_at: watch::Receiver<Option<Instant>>,
 }
 
 impl KubeTask {
     /// Logs in, and lists the nodes and the etcd pods, optionally in one namespace.
     ///
-    /// The login may be interactive. If the result `is_required`, timeouts start after the login.
-    /// Otherwise the result only adds to the report, and they start immediately.
+    /// Timeouts count from the end of the login, which may be interactive. Unless it `is_required`, the
+    /// result only adds to the report, so a wait that begins during the login counts from this call instead.
     pub fn spawn(login: KubeLogin, namespace: Option<String>, is_required: bool) -> Self {
         let server = login.server.clone();
         let (start_sender, started_at) = watch::channel((!is_required).then(Instant::now));
@@ -96,7 +95,7 @@ impl KubeTask {
         timeout_at(began + limit, task_end).await.is_err()
     }
 
-    /// Returns `None` if the login failed before timeouts started.
+    /// Returns `started_at`. A required query first waits for its login, and gives `None` if that fails.
     async fn wait_for_start_time(&mut self) -> Option<Instant> {
         let began = self.started_at.wait_for(Option::is_some).await;
         began.ok().and_then(|instant| *instant)
@@ -131,7 +130,7 @@ impl KubeTask {
     }
 }
 
-/// Reports a server that rejects this account as reachable, and any other failure as missing.
+/// Reports the server as reachable after a rejection (such as a 403), and otherwise as missing.
 pub(super) fn result_from_error(
     server: String,
     error: KubeError,

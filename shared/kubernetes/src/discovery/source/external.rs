@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Recognises an etcd from the API server's `--etcd-servers` flag.
+//! Reads the API servers' `--etcd-servers`, to find etcd and to list the members that each server uses.
 
 use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Pod;
@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use super::node_service::control_plane_nodes;
 use crate::model::{ApiObjects, EtcdDeployment, Placement, host_addresses};
 
-/// Finds etcd in the API server's `--etcd-servers`, unless they are loopback addresses. This covers
+/// Finds etcd at the non-loopback URLs in `--etcd-servers`, and notes a second etcd for events. This covers
 /// kubeadm with an external etcd, kubespray and Helm charts.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let mut servers: Vec<Endpoint> = Vec::new();
@@ -55,7 +55,7 @@ fn events_servers(objects: &ApiObjects) -> Option<String> {
     })
 }
 
-/// Returns each API server's node, with the members that it uses.
+/// Returns each API server's node and the etcd URLs that the server connects to.
 pub(crate) fn api_servers(objects: &ApiObjects) -> Vec<diagnosis::model::ApiServer> {
     let describe = |pod: &Pod| diagnosis::model::ApiServer {
         node: String::from_iter(pod.spec.iter().flat_map(|spec| spec.node_name.clone())),

@@ -37,6 +37,7 @@ struct ProcessContext {
 }
 
 impl ProcessContext {
+    /// Converts a path as etcd sees it to the node's path. Returns `None` if it is relative or not mounted.
     fn host_path(&self, path: &str) -> Option<String> {
         let path = match &self.mounts {
             Some(mounts) => host_path(&mounts.iter().collect::<Vec<_>>(), path)?,
@@ -173,7 +174,7 @@ async fn container_context(
 /// Reads the user and the `hostPath` mounts from a static pod's manifest.
 async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Option<ProcessContext> {
     if installation.manifest_directory().is_none() {
-        // RKE2 mounts the directory at the same path.
+        // Only RKE2 has a pod without a known manifest. It mounts the data directory at the same path.
         return Some(ProcessContext::default());
     }
     let spec = pod_from_yaml(&machine.read_text(&installation.file).await.ok()?)?.spec?;
@@ -193,8 +194,8 @@ async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Opti
     })
 }
 
-/// Finds a file of etcd or a parent directory that `user` cannot use. Other files, such as
-/// `lost+found`, do not matter. Returns `None` if `find` fails.
+/// Finds a file of etcd that `user` does not own or cannot use (`obstacle`), and a parent that `user` cannot
+/// enter (`closed_parent`). Files such as `lost+found` do not matter. Returns `None` if `find` fails.
 async fn ownership(
     machine: &dyn Machine,
     data_dir: &str,
