@@ -77,7 +77,6 @@ pub struct RunSpec {
     pub losses: Vec<Loss>,
     /// Set for Podman, which does not report attached streams. Suppresses the notes about them.
     pub streams_unknown: bool,
-    /// Whether secrets were masked.
     pub redacted: bool,
     /// Whether the command is for the podman CLI instead of the docker CLI.
     pub uses_podman: bool,

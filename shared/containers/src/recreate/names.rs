@@ -61,7 +61,6 @@ pub fn temporary_old_name(old: &OldContainerName) -> String {
     )
 }
 
-/// Parses a [`temporary_old_name`].
 pub fn parse_temporary_old_name(text: &str) -> Option<OldContainerName> {
     // Parse from the end, because the original name may contain dots.
     let mut parts = text.rsplitn(6, '.');
@@ -92,7 +91,6 @@ pub fn parse_final_old_name(text: &str) -> Option<(String, String)> {
     split_name_and_stamp(text, "-before-")
 }
 
-/// Parses a [`temporary_new_name`].
 pub fn parse_temporary_new_name(text: &str) -> Option<NewContainerName> {
     let (rest, machine_id) = text
         .rsplit_once('.')

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Creates containers and sets restart policies, for `docker-inspect-run` and `kubectl etcd-replace`.
+//! Creates, connects and removes containers, and reads and sets restart policies, for `docker-inspect-run`
+//! and `kubectl etcd-replace`.
 
 use docker_client::{CreatedContainer, Engine, EngineError};
 use serde_json::Value;
@@ -60,8 +61,8 @@ pub async fn create(
     Ok(created)
 }
 
-/// Connects a container to the requested networks that it has not joined. Before API 1.44, creation
-/// accepts only one network, and a run can be interrupted before it adds the others.
+/// Connects a container to the requested networks that it has not joined. Before API 1.44, a container is
+/// created with only one network, and the tool can be interrupted before it connects the others.
 pub async fn connect_missing_networks(
     engine: &Engine,
     container: &str,
@@ -80,7 +81,7 @@ pub async fn connect_missing_networks(
     Ok(())
 }
 
-/// The networks beyond the first that `current` is not connected to.
+/// Returns the requested networks, apart from the first, that the inspect data `current` does not list.
 fn missing_endpoints<'a>(request: &'a CreateRequest, current: &Value) -> Vec<&'a Endpoint> {
     let is_joined = |endpoint: &Endpoint| {
         let networks = current["NetworkSettings"]["Networks"].as_object();

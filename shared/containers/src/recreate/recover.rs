@@ -73,7 +73,6 @@ fn leftovers_in(list: &[Value], name: &str) -> Vec<Leftover> {
     leftovers
 }
 
-/// The names of a listed container, each with its state.
 fn names_and_states(container: &Value) -> impl Iterator<Item = (&str, &str)> {
     let names = texts(&container["Names"]).into_iter();
     names.map(move |name| (name.trim_start_matches('/'), text(&container["State"])))

@@ -97,7 +97,8 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
     }
 }
 
-/// Lists the members of the cluster whose ID occurs most often in the input. Returns `None` for a tie.
+/// Lists the members and their states for the cluster whose ID occurs most often in the input. Members of
+/// other clusters count as down, unless this cluster's input shows them with a leader. A tie gives `None`.
 fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
     let mut logs = Vec::from_iter(logs.iter().filter(|log| !log.is_from_other_programs()));
     // If etcdctl reached no member, its flags may be wrong, so it counts only without logs.
@@ -105,6 +106,7 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
         .iter()
         .filter(|output| logs.is_empty() || output.reached_etcd());
     let mut answers = Vec::from_iter(usable.flat_map(|output| &output.answers));
+    // etcdctl's tables have no cluster ID, which leaves it at 0.
     let answer_cluster_id =
         |answer: &Answer| Some(answer.status()?.header.cluster_id).filter(|id| id.0 != 0);
     let logged_ids = logs.iter().filter_map(|log| log_cluster_id(log));
@@ -172,7 +174,8 @@ fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> 
     names_with_role(/* is_voter */ true).or_else(|| names_with_role(/* is_voter */ false))
 }
 
-/// Returns the verdict and summary. Only complete, consistent input can show a healthy cluster.
+/// Returns the verdict and summary. Only complete, consistent input can show a healthy cluster. In `roster`,
+/// `split` describes two sides that each have a leader, and `is_complete` means that all voters are listed.
 fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
     if let Some(summary) = &roster.split {
         return (Verdict::Degraded, summary.clone());
@@ -247,6 +250,7 @@ fn verdict_without_leader(roster: &Roster, view: &ClusterView<'_>) -> (Verdict, 
     (Verdict::QuorumLost, summary)
 }
 
+/// Chooses a read-only command to run next. `Workload` is a pod of a StatefulSet or an operator.
 fn remedy(verdict: Verdict, platform: Option<Platform>) -> Option<Remedy> {
     const CHECK: &str = "Saved files can be outdated, so check the cluster before you change it:";
     let (text, command) = match (verdict, platform) {

@@ -48,6 +48,7 @@ pub struct SavedMember {
     pub detail: String,
     /// False for a learner and for a member that the member list lacks.
     pub is_voter: bool,
+    /// The member's entry in the output of `etcdctl member list`.
     #[serde(skip)]
     pub(super) listed: Option<ListedMember>,
     #[serde(skip)]
@@ -82,7 +83,8 @@ pub(super) struct Roster {
 }
 
 impl Roster {
-    /// Returns the position of the member with this ID, or else with this name. Adds it if it is new.
+    /// Returns the position of the member with this ID, or else this name, and fills in its missing name or
+    /// ID. Adds an unknown member, which counts as a voter only while the list of voters is incomplete.
     pub(super) fn index_or_insert(&mut self, id: Option<MemberId>, name: &str) -> usize {
         let known = self.members.iter().position(|it| it.matches(id, name));
         let position = known.unwrap_or(self.members.len());
@@ -132,7 +134,7 @@ impl Roster {
         remaining + unseen < quorum_size(self.voters().count() + unseen)
     }
 
-    /// Leaves out learners and former members, but not members whose ID is unknown.
+    /// Returns the voters, and the members without an ID, which may be voters under other names.
     pub(super) fn possible_voters(&self) -> impl Iterator<Item = &SavedMember> {
         self.members
             .iter()

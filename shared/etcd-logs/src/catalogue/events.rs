@@ -18,7 +18,6 @@ pub(crate) enum EventKind {
     Ready,
     /// A leader is known.
     Leader,
-    /// No leader is known.
     Leaderless,
     /// The member sent or received something that only a leader sends.
     LeaderActivity,
@@ -36,7 +35,6 @@ pub(crate) enum EventKind {
     PeerRemoved,
     /// An alarm, such as NOSPACE, was disarmed.
     Disarmed,
-    /// The database was defragmented.
     Defragmented,
     /// A hash check or compaction succeeded, which it would not if the members' data differed.
     Consistent,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Builds findings by filling a signature's templates with the values captured from the log.
-//! A signature describes a known problem, and a hit summarizes its lines.
+//! Builds findings by filling a signature's templates with values from the log, and builds those for
+//! unrecognized exits and errors. A signature describes a known problem, and a hit summarizes its lines.
 
 use std::collections::BTreeMap;
 
@@ -56,6 +56,7 @@ pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -
     }
 }
 
+/// Counts the lines that match the signature `id`, unless a later event resolved the problem (`over`).
 fn unresolved_count(scan: &Scan, id: &str) -> u64 {
     let unresolved = scan.hits.iter().filter(|hit| hit.id == id && !hit.over);
     unresolved.map(|hit| hit.count).sum()
@@ -67,7 +68,6 @@ pub(super) fn has_mostly_waited(scan: &Scan) -> bool {
     unresolved_count(scan, "request-waited") > 10 * unresolved_count(scan, "expensive-read")
 }
 
-/// Returns the finding for an exit that no signature explains.
 pub(super) fn unrecognized_exit_finding(failure: &Failure) -> Finding {
     let message = failure.error.as_ref().unwrap_or(&failure.evidence.text);
     let (summary, remedy, reference) = match failure.reporter {
@@ -107,7 +107,6 @@ pub(super) fn unrecognized_exit_finding(failure: &Failure) -> Finding {
     }
 }
 
-/// Returns the finding for a recurring error that no signature explains.
 pub(super) fn unrecognized_error_finding(hit: &Hit) -> Finding {
     Finding {
         id: UNLISTED_ERROR.to_owned(),
@@ -138,7 +137,7 @@ fn fill_template(template: &str, values: &BTreeMap<String, String>) -> Option<St
     Some(out)
 }
 
-/// Inserts the member's name and address. A value that is missing or unsafe stays a placeholder.
+/// Inserts the member's name and the hit's address. A missing or shell-unsafe value becomes a placeholder.
 fn fill_command(command: &str, identity: &Identity, hit: &Hit) -> String {
     let is_safe_byte = |b: u8| b.is_ascii_alphanumeric() || b"-._".contains(&b);
     let is_shell_safe = |name: &&String| {

@@ -73,7 +73,7 @@ fn unknown_state_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
     lacks_evidence.then(|| note(text, check_cluster_command(scan)))
 }
 
-/// A wiped member can work and still have other data than its peers.
+/// Warns that the member restarted without its data. It can work and still have other data than its peers.
 fn wiped_note(scan: &Scan) -> Option<Note> {
     let text = "This member started with an empty data directory under an ID that it had used before, so it may lack data. Keep the other members' data directories, and compare the members:";
     (scan.identity.was_wiped() && !has_crashed(scan))
@@ -110,7 +110,7 @@ fn unknown_error_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
     (!has_worse_problem).then(|| note(&text, check_cluster_command(scan)))
 }
 
-/// Offers the last resort after a corrupt database has crashed the member.
+/// Advises `recover --salvage`, the last resort, after a corrupt database has crashed the member.
 fn salvage_note(scan: &Scan, cause: Option<&Signature>) -> Option<Note> {
     const DATABASE_GROUP: char = 'A';
     let cause = cause?;
@@ -127,7 +127,8 @@ fn alarm_note(scan: &Scan) -> Option<Note> {
     let has_unlogged_alarm = shows_any(&["nospace", "corrupt-cluster", "hash-divergence"])
         && !shows_any(&["alarm-raised"]);
     let is_rancher = scan.stats.platform == Some(Platform::Rancher);
-    // On k3s and RKE2, the line in which the server accepts its member shows that NOSPACE has ended.
+    // `awaits_disarm` means that space was freed after NOSPACE, but no line shows that the alarm ended. On
+    // k3s and RKE2, the line in which the server accepts its member shows that.
     let is_uncertain = scan.run.awaits_disarm || (has_unlogged_alarm && !is_rancher);
     let text = "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:";
     is_uncertain.then(|| note(text, check_cluster_command(scan)))

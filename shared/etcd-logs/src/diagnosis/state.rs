@@ -26,6 +26,8 @@ pub(super) fn state(run: &RunSummary) -> MemberState {
 pub(super) fn verdict(scan: &Scan) -> Verdict {
     let run = &scan.run;
     let is_looping = scan.hits.iter().any(|hit| hit.id == RESTART_LOOP);
+    // Unrecognized or truncated lines may hide a problem. `awaits_disarm` means that space was freed, but the
+    // log does not show whether the NOSPACE alarm has ended.
     let is_inconclusive = is_mostly_unrecognized(scan)
         || run.unreadable_warnings > 0
         || run.unmatched_error.is_some()
@@ -52,7 +54,7 @@ pub(super) fn is_mostly_unrecognized(scan: &Scan) -> bool {
     scan.stats.unrecognized_lines > scan.stats.recognized_lines
 }
 
-/// Describes how the process exited, or returns `None` if the log shows no exit.
+/// Describes how the process exited and infers its exit code. Returns `None` if the log shows no exit.
 pub(super) fn exit_note(run: &RunSummary) -> Option<ExitNote> {
     let Some(failure) = &run.failure else {
         return Some(ExitNote {
@@ -65,6 +67,7 @@ pub(super) fn exit_note(run: &RunSummary) -> Option<ExitNote> {
             evidence: None,
         });
     };
+    // `failure.ids` names the catalogue's known problems that match the lines of the exit.
     let exit_matches = |id: &str| failure.ids.iter().any(|known| known == id);
     // Exit code 137 is 128 plus SIGKILL, and Go exits with 2 after a panic.
     let was_killed = exit_matches("oom") || exit_matches("unit-killed");

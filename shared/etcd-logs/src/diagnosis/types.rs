@@ -52,7 +52,6 @@ pub enum MemberState {
     Running,
 }
 
-/// How a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ExitKind {
@@ -127,7 +126,6 @@ pub struct DiagnosedWindow {
     pub stats: LogStats,
 }
 
-/// The diagnosis of one member's log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LogDiagnosis {
     pub verdict: Verdict,

@@ -56,7 +56,6 @@ impl Format {
         )
     }
 
-    /// Whether zap wrote the line.
     pub(crate) fn is_zap(self) -> bool {
         matches!(self, Self::ZapJson | Self::ZapConsole)
     }
@@ -82,7 +81,6 @@ pub enum Wrapper {
     Export,
 }
 
-/// A parsed log line.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LogLine {
     /// The original line, with invalid UTF-8 replaced.

@@ -123,6 +123,7 @@ fn refuse_binary(start: &[u8]) -> Result<(), LogError> {
             "a binary journal",
             "journalctl --file FILE | kubectl etcd-health logs -",
         ),
+        // bbolt's magic number follows the 16-byte header of the first page.
         _ if has_magic(16, b"\xed\xda\x0c\xed") => ("a database", "kubectl etcd-health db FILE"),
         _ if is_binary(start) => ("binary data", "kubectl etcd-health db FILE"),
         _ => return Ok(()),
@@ -155,10 +156,12 @@ pub(super) fn normalize_text(text: &str) -> Cow<'_, str> {
         ("&lt;", "<"),
         ("&gt;", ">"),
         ("&amp;", "&"),
+        // rsyslog writes a tab as its octal code.
         ("#011", "\t"),
     ];
     let bytes = text.as_bytes();
     let mut text = Cow::Borrowed(text);
+    // Text without any line feed is taken to end its lines with carriage returns.
     if memchr(b'\n', bytes).is_none() && memchr(b'\r', bytes).is_some() {
         text = text.replace('\r', "\n").into();
     }

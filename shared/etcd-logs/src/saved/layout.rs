@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Detects text that was copied from a terminal, which wraps or truncates lines at its width.
+//! Handles text that was copied from a terminal or a web form. It detects lines that were wrapped or cut at
+//! the terminal's width, strips borders, and finds records (logged lines) that lost their line break.
 
 use std::ops::RangeInclusive;
 
@@ -23,7 +24,7 @@ pub(super) enum Layout {
 }
 
 impl Layout {
-    /// Detects the layout from the longest lines in the first block of a file.
+    /// Detects the layout from the widest of the first 2000 lines in `block`, which is the start of a file.
     pub(super) fn detect(block: &str) -> Self {
         let lines: Vec<&str> = block.lines().take(2000).map(strip_border).collect();
         let widest = lines.iter().map(|line| width(line)).max().unwrap_or(0);
@@ -95,8 +96,8 @@ pub(super) fn is_continuation(line: &str) -> bool {
         && !starts_record(line)
 }
 
-/// Returns the offset of a second log record in the line `text`, if there is one. Web forms drop
-/// line breaks, and so does a power failure.
+/// Returns the offset of a second log record in the line `text`, or of a Go panic if `may_have_panic` is set.
+/// Web forms drop line breaks, and so does a power failure.
 #[inline]
 pub(super) fn find_next_record(text: &str, may_have_panic: bool) -> Option<usize> {
     /// The length of `2021-07-30 06:56:50.766417 E `.
@@ -125,6 +126,7 @@ pub(super) fn find_next_record(text: &str, may_have_panic: bool) -> Option<usize
         .or(record)
 }
 
+/// Whether a line has a log header or a collector's time, so that it cannot continue the previous line.
 fn starts_record(line: &str) -> bool {
     let meta = unwrap_line(line).meta;
     !matches!(meta.header.format, Format::Plain | Format::GoTrace)

@@ -15,7 +15,7 @@ use crate::catalogue::Event;
 pub(crate) const JITTER_SECONDS: i64 = 2;
 
 impl Scanner<'_> {
-    /// Whether `later` starts before this segment ends.
+    /// Whether `later` starts more than [`JITTER_SECONDS`] before this segment ends.
     pub(crate) fn overlaps(&self, later: &Self) -> bool {
         let times = self.stats.last_time.zip(later.stats.first_time);
         times.is_some_and(|(end, start)| start.as_second() + JITTER_SECONDS < end.as_second())
@@ -48,6 +48,7 @@ impl Scanner<'_> {
     /// Adds the segment that follows this one in time.
     pub(crate) fn append(&mut self, mut later: Self) {
         let overlaps = self.overlaps(&later);
+        // A member that starts without data under the ID that it had before was wiped.
         let empty_start_id = later.identity.empty_start_id.as_deref();
         if !overlaps && empty_start_id.is_some() && empty_start_id == self.member_id() {
             self.identity.wiped_member_id = empty_start_id.map(str::to_owned);
@@ -122,8 +123,8 @@ impl Scanner<'_> {
         }
     }
 
-    /// Moves the current run to a new scanner if etcd is still starting. etcd logs its name a few
-    /// lines into a start, so only then can the run turn out to be another member's.
+    /// Returns a scanner for another member, and moves the current run to it if etcd is still starting. etcd
+    /// logs its name a few lines into a start, so only then can the run turn out to be another member's.
     pub(crate) fn split_off_start(&mut self) -> Self {
         let mut other = self.empty_clone();
         if !self.run.is_same_start(Event::NAME_STEP) {

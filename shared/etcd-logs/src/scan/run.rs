@@ -60,6 +60,7 @@ pub(super) struct Run {
     pub(super) version: Option<[u16; 3]>,
     /// The `local-member-id` in the run's lines.
     pub(super) member_id: Option<String>,
+    /// Whether etcd announced a start without a WAL.
     pub(super) has_started_empty: bool,
     pub(super) ready_time: Option<Timestamp>,
     /// The events that resolved problems. They also apply to other segments of the same run.
@@ -97,6 +98,7 @@ impl Run {
         self.start_step > 0 && step > self.start_step && !self.has_outcome()
     }
 
+    /// Notes that the member serves clients, which implies a leader and clears any earlier failure.
     pub(super) fn mark_ready(&mut self, line: u64, time: Option<Timestamp>) {
         self.summary.ready_line = Some(line);
         self.summary.failure = None;
@@ -129,8 +131,9 @@ impl Run {
         self.resolution(event)?.time
     }
 
-    /// Takes over the alarms of an earlier run, because alarms survive a restart. If an event in
-    /// this run ended an alarm, that alarm is resolved in `earlier` instead.
+    /// Takes over the alarms of an earlier run, because alarms survive a restart. If an event in this run
+    /// ended an alarm, that alarm is resolved in `earlier` instead. Also inherits `awaits_disarm`, which
+    /// means that space was freed but no line shows that NOSPACE was disarmed.
     pub(super) fn inherit_alarms(&mut self, catalogue: &Catalogue, earlier: &mut Self) {
         for event in ALARM_EVENTS {
             if let Some(resolution) = self.resolution(event) {
@@ -216,7 +219,7 @@ impl Run {
         }
     }
 
-    /// Whether this etcd logs when an alarm is raised and disarmed, as releases up to 3.5 do.
+    /// Whether this etcd logs alarms, as releases up to 3.5 do. Without a version, a logged alarm shows it.
     fn logs_alarms(&self, catalogue: &Catalogue) -> bool {
         let mut active = self.active.signature_indexes();
         match self.version {

@@ -191,7 +191,6 @@ pub struct LogStats {
     pub first_time: Option<Timestamp>,
     /// The time of the last line that has one.
     pub last_time: Option<Timestamp>,
-    /// The number of times that the process started.
     pub starts: u64,
     /// The number of runs that ended abnormally.
     pub crashes: u64,

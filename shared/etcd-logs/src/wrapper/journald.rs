@@ -47,7 +47,8 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
     None
 }
 
-/// Parses `<host> etcd[<pid>]: <line>`, which is what remains when someone removes the time.
+/// Parses `<host> etcd[<pid>]: <line>` or systemd's equivalent, which remain when someone removes the time.
+/// To count as a header, the tag must be in the first 100 bytes and follow at most two words.
 pub(super) fn strip_header_without_time(line: &str) -> Option<Unwrapped<'_>> {
     let (before, _) = truncate(line, 100).split_once("]: ")?;
     let text = &line[before.len() + "]: ".len()..];
@@ -63,7 +64,8 @@ pub(super) fn strip_header_without_time(line: &str) -> Option<Unwrapped<'_>> {
     Some(unwrapped)
 }
 
-/// The seconds in `07:32:27`, an ISO time, `1795332763.650000` or `[ 12.650000]`.
+/// Returns the seconds since midnight (`07:32:27` or an ISO time), since the epoch (`1795332763.650000`) or
+/// since boot (`[ 12.650000]`). journalctl writes the last two with six decimals.
 fn parse_clock(word: &str) -> Option<u32> {
     let bytes = word.as_bytes();
     time_of_day(bytes)
@@ -122,6 +124,7 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
                 Producer::Foreign
             }
         }
+        // `Client` is a Kubernetes component that writes about etcd. `Supervisor` above reports etcd's exit.
         "kubelet" if contains_any(&["container=etcd "]) => Producer::Client,
         "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => Producer::Foreign,
         // These embed etcd or pass its output on.

@@ -11,7 +11,7 @@ use crate::format::json::{split_string, unescape};
 use crate::format::{Header, parse_rfc3339, time_of_day};
 use crate::line::{Wrapper, truncate};
 
-/// How far into a line a record may start.
+/// How far into a line a *record*, the text that the logger itself wrote, may start.
 const MAX_PREFIX_BYTES: usize = 1024;
 
 /// Strips `[pod/NAME/CONTAINER] ` from `kubectl logs --prefix`, and `NAME  | ` from Docker Compose.
@@ -38,7 +38,7 @@ pub(super) fn strip_timestamp(line: &str) -> Option<Unwrapped<'_>> {
     Some(unwrapped)
 }
 
-/// Strips any text in front of something that starts like a record or a wrapper.
+/// Strips any text before the first match of [`starts_record`], or extracts and unescapes a quoted record.
 pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
     // A line that starts as JSON has no prefix. A log collector's JSON is unwrapped elsewhere.
     if matches!(line.get(..2), Some("{\"" | "[{" | "[\"")) {
@@ -71,7 +71,10 @@ pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
     None
 }
 
+/// Whether `text` starts with a log record, a Go crash or a wrapper: a JSON envelope, logrus (`time="`), CRI
+/// or klog. This runs at every word of a line, so the searches are bounded. A CRI header fits in 64 bytes.
 fn starts_record(text: &str) -> bool {
+    // An envelope is a JSON object with log lines in a field. `_lines` matches Ansible's `stdout_lines`.
     let is_envelope = || {
         text.starts_with("{\"")
             && ["\"log\"", "\"message\"", "\"msg\"", "_lines\""]
@@ -101,6 +104,7 @@ pub(super) fn strip_decoration(line: &str) -> Option<Unwrapped<'_>> {
 /// Returns the words of a prefix that identify a member. Dates, levels and counters change from line to
 /// line, so they are left out.
 pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
+    // The program, its streams, log levels and Ansible's results (`ok`, `changed`) name no member.
     const IGNORED_WORDS: &[&str] = &[
         "etcd", "stderr", "stdout", "debug", "info", "notice", "warn", "warning", "error",
         "critical", "fatal", "panic", "unknown", "ok", "changed",
@@ -120,7 +124,7 @@ pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
         // Next to a time, a short word is taken for a month, a weekday or a zone.
         let is_date =
             has_date && word.chars().count() <= 4 && word.chars().all(char::is_alphabetic);
-        // A UUID or a trace ID differs on every line. A container ID has 12 or 64 digits.
+        // A UUID or a trace ID differs on every line. The range leaves out container IDs (12 or 64 digits).
         let is_event_id = (20..=40).contains(&word.len())
             && word.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
         let equals_word = |ignored: &&str| ignored.eq_ignore_ascii_case(word);

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Strips what container runtimes and Kubernetes distributions put around a line. Each `strip_` function
-//! returns `None` for another format. The `producer` is the line's author, and `Foreign` lines are dropped.
+//! Strips what container runtimes and the loggers logrus and klog put around a line. Each `strip_` function
+//! returns `None` for another format. For the loggers, it also sets the line's [`Producer`], which says what
+//! program wrote the line and whether it concerns etcd. Callers drop the lines that are marked `Foreign`.
 
 use super::{Producer, Unwrapped};
 use crate::format::json::{split_string, unescape};
@@ -11,8 +12,9 @@ use crate::line::{Level, Wrapper};
 /// Docker splits lines at this length.
 const DOCKER_PART_BYTES: usize = 16 * 1024;
 
-/// Parses `{"log":"…\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}`. Only the last part of
-/// a split line ends with a line feed. `None` if a log shipper has added Kubernetes metadata.
+/// Parses `{"log":"…\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}`. Only the last part of a split
+/// line ends with a line feed. Returns `None` if a log shipper has added Kubernetes metadata, which leaves
+/// the line to the reader of JSON exports.
 pub(super) fn strip_docker_json(line: &str) -> Option<Unwrapped<'_>> {
     let (log, rest) = split_string(line.strip_prefix(r#"{"log":""#)?)?;
     let up_to_time = rest.trim_ascii_end().strip_suffix("\"}")?;
@@ -26,7 +28,7 @@ pub(super) fn strip_docker_json(line: &str) -> Option<Unwrapped<'_>> {
     Some(unwrapped)
 }
 
-/// Parses `2026-11-22T07:32:27.123456789Z stderr F <line>`. The tag `P` marks part of a line.
+/// Parses `2026-11-22T07:32:27.123456789Z stderr F <line>`. The tag `F` ends a line, and `P` marks a part.
 pub(super) fn strip_cri(line: &str) -> Option<Unwrapped<'_>> {
     if line.as_bytes().get("YYYY-MM-DD".len()) != Some(&b'T') {
         return None;
@@ -46,8 +48,9 @@ pub(super) fn strip_cri(line: &str) -> Option<Unwrapped<'_>> {
     Some(unwrapped)
 }
 
-/// Parses `time="…" level=info msg="…"`, or `INFO[0003] …` on a terminal. k0s wraps the lines of each
-/// component this way and adds `component=etcd`. k3s and RKE2 write their own messages this way.
+/// Parses `time="…" level=info msg="…"`, or `INFO[0003] …` on a terminal, and sets the producer. k0s wraps
+/// each component's lines this way, and only those with `component=etcd` are kept. Without a component, JSON
+/// may be etcd's own record (`Unknown`), and any other text is a message of k3s or RKE2.
 pub(super) fn strip_logrus(line: &str) -> Option<Unwrapped<'_>> {
     if is_logrus_on_terminal(line) {
         let (header, message) = line.split_once("] ")?;
@@ -70,7 +73,8 @@ pub(super) fn strip_logrus(line: &str) -> Option<Unwrapped<'_>> {
         Some(_) => Producer::Foreign,
         None if unwrapped.text.starts_with('{') => Producer::Unknown,
         None => {
-            // Recent releases report the reason for their exit as an error.
+            // Recent k3s and RKE2 releases log the reason for their exit as an error, in a shutdown request.
+            // A request that only reports a canceled context does not count as a failure.
             let is_exit = matches!(level, "fatal" | "panic")
                 || unwrapped.text.starts_with("Shutdown request received: ")
                     && !unwrapped.text.contains("context canceled");
@@ -84,10 +88,12 @@ pub(super) fn is_logrus_on_terminal(line: &str) -> bool {
     matches!(line.get(..5), Some("INFO[" | "WARN[" | "ERRO[" | "FATA["))
 }
 
-/// Sets the producer of a k3s or RKE2 message: `Foreign` unless it is fatal or concerns etcd.
+/// Records whether a k3s or RKE2 message is fatal, and sets its producer: `Rancher` if it concerns etcd or
+/// the server's start, `RancherExit` for any other fatal message, and otherwise `Foreign`.
 fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unwrapped<'_> {
     unwrapped.meta.wrapper = Some(Wrapper::Logrus);
-    // RKE1 logs this way too, but it runs on a workstation and its exit is not etcd's.
+    // This prefix is from RKE1's installer, which runs on a workstation. The line stays `Unknown` and gets no
+    // level, so that it is scanned for problems without being taken for k3s or for an exit of etcd.
     if unwrapped.text.starts_with("[etcd] ") {
         return unwrapped;
     }
@@ -112,7 +118,8 @@ fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unw
     unwrapped
 }
 
-/// Parses `E1122 07:32:27.101112 1 file.go:7] …`, which Kubernetes components write.
+/// Parses and filters `E1122 07:32:27.101112 1 file.go:7] …`, which Kubernetes components write. A line that
+/// is fatal or contains one of `topics` is marked `Client` (of etcd), and any other line `Foreign`.
 pub(super) fn strip_klog(line: &str) -> Option<Unwrapped<'_>> {
     // The word "etcd" is not enough, because errors about the API server name etcd's pod.
     let topics = [
@@ -127,6 +134,7 @@ pub(super) fn strip_klog(line: &str) -> Option<Unwrapped<'_>> {
         "\"command failed\" err=\"context deadline exceeded",
         "unable to transform key",
         "leaderelection lost",
+        // The API server opens its port only after it has connected to etcd.
         "Serving securely on ",
     ];
     let clock = klog_clock(line)?;

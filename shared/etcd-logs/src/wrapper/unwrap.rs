@@ -11,7 +11,6 @@ use crate::format::Header;
 use crate::line::{Wrapper, truncate};
 use crate::matching::MAX_SEARCHED_BYTES;
 
-/// The most wrappers that are removed from one line.
 const MAX_WRAPPERS: usize = 6;
 
 /// The parsers of wrappers. They are tried in this order, and again on the unwrapped text.
@@ -49,7 +48,6 @@ pub(crate) enum Producer {
 }
 
 impl Producer {
-    /// Whether another program wrote the line about etcd.
     pub(crate) fn is_other_program_about_etcd(self) -> bool {
         matches!(
             self,

@@ -11,7 +11,7 @@ use crate::inspect::spec::RunSpec;
 
 const FIELD: &str = "HostConfig.DeviceRequests";
 
-/// Adds the options for one device request, or records as a loss that no option can express it.
+/// Adds the options for one device request, or records a *loss*: a setting that no option can express.
 pub(super) fn emit(request: &Value, spec: &mut RunSpec) {
     let devices = texts(&request["DeviceIDs"]);
     let is_cdi = text(&request["Driver"]) == "cdi"
@@ -40,6 +40,7 @@ fn gpus_value(request: &Value) -> Result<String, String> {
         "" => {}
         driver => fields.push(format!("driver={driver}")),
     }
+    // The engine stores "all" as -1. A request that names its devices needs no count.
     match count {
         -1 => fields.push("count=all".to_owned()),
         0 if !devices.is_empty() => {}
@@ -56,6 +57,7 @@ fn gpus_value(request: &Value) -> Result<String, String> {
     let [capabilities] = list(&request["Capabilities"]) else {
         return Err("--gpus accepts only one list of capabilities".to_owned());
     };
+    // The CLI appends "gpu" itself, so only the capabilities before it are printed.
     match texts(capabilities).as_slice() {
         ["gpu"] => {}
         [others @ .., "gpu"] if others.iter().all(|capability| !capability.contains(',')) => {

@@ -25,7 +25,7 @@ const SECRET_SUBSTRINGS: &[&str] = &[
     "signature",
     "basicauth",
     "htpasswd",
-    // redis
+    // These two are the password settings of Redis.
     "requirepass",
     "masterauth",
 ];
@@ -51,6 +51,8 @@ const NOT_PASSWORDS: &[&str] = &["askpass", "bypass", "compass", "multipass", "o
 /// A name that ends with one of these words holds a location instead of a secret.
 const LOCATION_WORDS: &[&str] = &["file", "path", "dir", "folder"];
 
+/// Whether `name` has one of the markers above or a word that ends in "pw" or "pass", or its last word is
+/// "key". Locations, such as `PASSWORD_FILE` and the shell's `PWD`, are not secrets.
 pub(super) fn is_secret(name: &str) -> bool {
     let spaced = split_camel_case(name);
     let words: Vec<&str> = spaced
@@ -71,7 +73,7 @@ pub(super) fn is_secret(name: &str) -> bool {
         || last == "key"
 }
 
-/// Splits camel case, so that `AccountKey` becomes `account key`.
+/// Splits camel case and converts it to lower case, so that `AccountKey` becomes `account key`.
 fn split_camel_case(name: &str) -> String {
     let mut spaced = String::with_capacity(name.len() + 4);
     let mut was_lower = false;
