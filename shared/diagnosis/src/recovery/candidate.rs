@@ -12,9 +12,9 @@ pub struct Candidate {
     pub name: String,
     pub role: Role,
     pub presence: Presence,
-    /// The cluster that its log belongs to.
+    /// The cluster that its WAL belongs to.
     pub cluster_id: Option<ClusterId>,
-    /// Its write-ahead log, unless that is missing or damaged.
+    /// The member's write-ahead log (WAL), unless that is missing or damaged.
     pub log: Option<Log>,
     /// Its database, unless that is missing or damaged.
     pub database: Option<AppliedState>,
@@ -24,7 +24,7 @@ pub struct Candidate {
     pub is_intact: bool,
     pub problems: Vec<String>,
     pub history: Lineage,
-    /// Its id in the newest member list, or else in its log.
+    /// Its id in the newest member list, or else in its WAL.
     #[serde(skip)]
     pub id: Option<MemberId>,
     #[serde(skip)]
@@ -38,22 +38,22 @@ pub struct Candidate {
     /// Whether a quorum removed it. It can still count as a voter of an older member list.
     #[serde(skip)]
     pub(super) is_retired: bool,
-    /// Whether its log shares the source's history, and is not known to end before its database's state.
+    /// Whether its WAL shares the source's history, and is not known to end before its database's state.
     #[serde(skip)]
     pub(super) is_database_verified: bool,
-    /// The index of the last write that its log, even a damaged one, shows to be committed.
+    /// The index of the last write that its WAL, even a damaged one, shows to be committed.
     #[serde(skip)]
     pub(super) last_committed_write: u64,
     /// Whether it may hold writes that the source lacks, if their histories differ.
     #[serde(skip)]
     pub(super) has_own_writes: bool,
-    /// Whether its database differs from the source's, although their logs agree.
+    /// Whether its database differs from the source's, although their WALs agree.
     #[serde(skip)]
     pub(super) has_other_database: bool,
-    /// Whether the log of the `--source` member has every write that its own log has.
+    /// Whether the WAL of the `--source` member has every write that this member's WAL has.
     #[serde(skip)]
     pub(super) is_log_in_source: bool,
-    /// Its revision, or an estimate of it from its log, for comparing different histories.
+    /// Its revision, or an estimate of it from its WAL, for comparing different histories.
     #[serde(skip)]
     pub(super) estimated_revision: u64,
 }
@@ -72,12 +72,12 @@ impl Candidate {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Lineage {
-    /// The logs have an entry in common, and do not contradict each other.
+    /// The WALs have an entry in common, and do not contradict each other.
     Same,
     /// There is nothing to compare.
     #[default]
     Unverified,
-    /// They cannot both come from one uninterrupted cluster.
+    /// The two members' files cannot both come from one uninterrupted cluster.
     Different,
 }
 
@@ -99,7 +99,7 @@ pub enum Presence {
     Running,
     /// Stopped, paused or crashing.
     Down,
-    /// It may be running.
+    /// The node was not reached, so etcd may be running there.
     #[default]
     Unreachable,
     /// Unreachable, and the user has stated that it will never start again.
@@ -127,7 +127,7 @@ pub struct Log {
     /// The last entry that the member knew to be committed.
     pub commit: u64,
     /// A replay needs a database that has applied at least this entry. `None` if etcd cannot open
-    /// the log at any point, because the raft snapshots are missing.
+    /// the WAL at any point, because the raft snapshots are missing.
     pub replayable_from: Option<u64>,
     /// Whether it can be replayed into an empty database.
     pub has_full_history: bool,
@@ -135,7 +135,7 @@ pub struct Log {
     pub is_complete: bool,
 }
 
-/// The last log entry that a database has applied, and the resulting revision.
+/// The last WAL entry that a database has applied, and the resulting revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AppliedState {
     pub applied_index: u64,

@@ -2,10 +2,10 @@
 
 //! Which data a recovery restores, and what that may lose.
 //!
-//! The *source* is a database, called the *base*, and optionally a member's write-ahead log that is
-//! replayed on top of it. A *salvage* rebuilds a database from damaged files.
-//! A member's `history` says whether its files and the source's come from one uninterrupted
-//! cluster. The members are *split* if their histories or databases differ.
+//! The *source* is a database, called the *base*, and optionally a member's write-ahead log (WAL) that is
+//! replayed on top of it. A *salvage* rebuilds a database from damaged files. A member's `history` says
+//! whether its files and the source's come from one uninterrupted cluster. The members are *split* if their
+//! histories or databases differ.
 
 use super::candidate::{AppliedState, Candidate, Lineage, Log, LogPosition, Role};
 use super::loss::{Loss, Uncertainty};
@@ -17,7 +17,7 @@ use crate::view::quorum_size;
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
     pub candidates: Vec<Candidate>,
-    /// False if no sound database lists the members, or a log changes the list afterwards.
+    /// False if no sound database lists the members, or a WAL changes the list afterwards.
     /// Majorities cannot be counted then, so every member has to be accounted for.
     pub is_membership_settled: bool,
     /// Whether databases of one history differ, and nothing shows which one is wrong.
@@ -26,7 +26,7 @@ pub struct Evidence {
     pub are_restored_separately: bool,
     /// Whether every cluster that the files belong to was made for the surveyed nodes.
     pub are_clusters_related: bool,
-    /// Whether any log shows a start with `--force-new-cluster`.
+    /// Whether any WAL shows a start with `--force-new-cluster`.
     pub was_forced: bool,
     /// A reason for which raft's guarantees may not hold for these members.
     pub uncertainty: Option<Uncertainty>,
@@ -44,7 +44,7 @@ pub struct Evidence {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Source {
     pub base: BaseData,
-    /// The member whose log is replayed on top of the base.
+    /// The member whose WAL is replayed on top of the base.
     pub log: Option<usize>,
 }
 
@@ -54,12 +54,12 @@ pub enum BaseData {
     Member(usize),
     Snapshot,
     Empty,
-    /// Rebuilt from damaged files. The salvage replays a log by itself.
+    /// Rebuilt from damaged files. The salvage replays a WAL by itself.
     Salvaged,
 }
 
 impl Evidence {
-    /// The data to restore: the log with the highest term and then index that can be replayed,
+    /// The data to restore: the WAL with the highest term and then index that can be replayed,
     /// unless a database is further ahead. A salvage or `--snapshot` wins. `None` if nothing fits.
     pub fn source(&self) -> Option<Source> {
         let without_log = |base| Source { base, log: None };
@@ -78,7 +78,7 @@ impl Evidence {
         };
         // The order is reversed so that the first member wins a tie in `max_by_key`.
         let members = (0..self.candidates.len()).rev().filter(is_eligible);
-        // Among equally advanced logs, prefer one that is replayed on the same member's database.
+        // Among equally advanced WALs, prefer one that is replayed on the same member's database.
         let is_on_own_database = |it: Source| it.log.map(BaseData::Member) == Some(it.base);
         let replays = members.clone().filter_map(|it| self.replay_source(it));
         let best_replay = replays.max_by_key(|&it| (self.replay_end(it), is_on_own_database(it)));
@@ -97,10 +97,10 @@ impl Evidence {
     }
 
     /// Whether a salvage may recover more than the files that are sound. It cannot choose between
-    /// histories, and is never better than the replay of the best log on a sound database.
+    /// histories, and is never better than the replay of the best WAL on a sound database.
     pub fn may_gain_from_salvage(&self) -> bool {
         let needs_no_salvage = |source: Source| match self.is_split() {
-            // The user chose this member's database. Its log may come from a later start, so it is optional.
+            // The user chose this member's database. Its WAL may come from a later start, so it is optional.
             true => source.log.is_some() || matches!(source.base, BaseData::Member(_)),
             false => source.log.is_some() && self.members_ahead_of(source).is_empty(),
         };
@@ -108,7 +108,7 @@ impl Evidence {
         is_history_chosen && !self.source().is_some_and(needs_no_salvage)
     }
 
-    /// Chooses the database on which to replay a member's log. A learner's log is never replayed:
+    /// Chooses the database on which to replay a member's WAL. A learner's WAL is never replayed:
     /// etcd cannot make a learner the only member.
     pub(super) fn replay_source(&self, member: usize) -> Option<Source> {
         let log = self
@@ -140,7 +140,7 @@ impl Evidence {
         let best_owner = (0..self.candidates.len())
             .filter(is_usable)
             .max_by_key(|&owner| (is_verified(owner), owner == member, applied_index(owner)));
-        // Prefer a database that its owner's log confirms, then a full replay, then any other.
+        // Prefer a database that its owner's WAL confirms, then a full replay, then any other.
         match best_owner {
             Some(owner) if is_verified(owner) => Some(source(BaseData::Member(owner))),
             _ if log.has_full_history => Some(source(BaseData::Empty)),
@@ -149,7 +149,7 @@ impl Evidence {
     }
 
     /// Whether `log` has the entries that the database of `owner` applied. Above its commit index, `log` may
-    /// differ from them. That is ruled out if the owner's log ends in the same term, or `log` has every write.
+    /// differ from them, unless the owner's WAL ends in the same term, or `log` has every write.
     fn log_agrees_with(&self, log: Log, owner: &Candidate, applied: u64) -> bool {
         let confirms = |own: Log| own.end.term == log.end.term && applied <= own.end.index;
         applied <= log.commit || owner.log.is_some_and(confirms) || self.holds_every_write(log)
@@ -164,7 +164,7 @@ impl Evidence {
         intact.max_by_key(|member| member.log.map(|log| log.end))
     }
 
-    /// The base of a source. An empty one has applied nothing.
+    /// Returns the applied index and revision of the base. Both are 0 for an empty or a salvaged one.
     pub fn base(&self, source: Source) -> AppliedState {
         let database = match source.base {
             BaseData::Member(member) => self.candidates[member].database,
@@ -174,7 +174,7 @@ impl Evidence {
         database.unwrap_or_default()
     }
 
-    /// The highest revision in any sound database or running member.
+    /// The highest revision in any undamaged database, or that a member reports or reported before its stop.
     pub fn highest_revision(&self) -> i64 {
         let databases = self.candidates.iter().flat_map(databases_of);
         databases
@@ -188,7 +188,7 @@ impl Evidence {
         if let Some(salvage) = &self.salvage {
             let behind = replayed.map_or(0, |revision| self.highest_revision() - revision);
             return match salvage.missing_revisions.max(behind.max(0).unsigned_abs()) {
-                // A disk that has lost pages can have lost the end of the log as well.
+                // A disk that has lost pages can have lost the end of the WAL as well.
                 0 => Loss::Unknown {
                     reason: Uncertainty::Salvaged,
                 },
@@ -223,7 +223,7 @@ impl Evidence {
         Loss::Unknown { reason }
     }
 
-    /// Why the replay of a complete log may still miss a write.
+    /// Why the replay of a complete WAL may still miss a write.
     fn uncertainty_of_replay(&self, source: Source) -> Option<Uncertainty> {
         let if_affected = |member: &Candidate, releases: Releases| {
             let is_affected = member.version.is_none_or(|it| releases.contains(it));
@@ -243,7 +243,7 @@ impl Evidence {
     }
 
     /// Whether `log` has every acknowledged write. A quorum stored each acknowledged write, so one of the
-    /// logs that were read has it. By raft's election rule, so does every log that is at least as advanced.
+    /// WALs that were read has it. By raft's election rule, so does every WAL that is at least as advanced.
     pub(super) fn holds_every_write(&self, log: Log) -> bool {
         let voters = self.candidates.iter().filter(|it| self.may_vote(it));
         let mut logs = voters.filter_map(|member| member.log);
@@ -261,7 +261,7 @@ impl Evidence {
         }
     }
 
-    /// The members that are known to hold entries which the source lacks.
+    /// Returns the names of the members that hold, or may hold, writes which the source lacks.
     pub(super) fn members_ahead_of(&self, source: Source) -> Vec<String> {
         self.names_where(|it| self.is_ahead_of(it, source))
     }
@@ -272,7 +272,7 @@ impl Evidence {
             .log
             .is_some_and(|it| it.end.index > base.applied_index)
             || databases_of(member).any(|database| database.revision > base.revision);
-        // Even writes that the member shares with the source's log are lost without a replay.
+        // Even writes that the member shares with the source's WAL are lost without a replay.
         let may_lose_writes = member.has_own_writes || (replay_end.is_none() && is_past_base);
         if may_lose_writes && self.is_incomparable(member, source) {
             return true;
@@ -302,13 +302,13 @@ impl Evidence {
     }
 
     /// Whether the indexes of `member` cannot be compared with those of the `--source` member. Once
-    /// there are several histories, only a shared log entry makes them comparable.
+    /// there are several histories, only a shared WAL entry makes them comparable.
     fn is_incomparable(&self, member: &Candidate, source: Source) -> bool {
         let chosen = match self.requested_source {
             Some(at) if self.salvage.is_none() => &self.candidates[at],
             _ => return false,
         };
-        // The remains of a damaged log can be too short to reveal that the histories differ.
+        // The remains of a damaged WAL can be too short to reveal that the histories differ.
         let has_unverified_log = member.log.is_some() && member.history == Lineage::Unverified;
         let may_hide_split = self.replay_end(source).is_none() && has_unverified_log;
         let share_an_entry = chosen.history == Lineage::Same && member.history == Lineage::Same;
@@ -329,7 +329,7 @@ impl Evidence {
         member.log.is_some_and(is_ahead) || has_committed_past(member, end.index)
     }
 
-    /// While the member list is unsettled, any member may be a voter.
+    /// Whether `member` may be a voter. Any member may be one unless `is_membership_settled` is set.
     pub(super) fn may_vote(&self, member: &Candidate) -> bool {
         member.role == Role::Voter || !self.is_membership_settled
     }

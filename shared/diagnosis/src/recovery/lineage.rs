@@ -2,9 +2,9 @@
 
 //! Compares the members' files before a recovery, to tell whether one uninterrupted cluster wrote them all.
 //!
-//! etcd derives its ids from the peer URLs and the cluster token alone. A member therefore keeps
-//! its ids after a wipe, a restore or `--force-new-cluster`, although the same raft term and index
-//! then name a different entry. A log is a member's write-ahead log.
+//! etcd derives its ids from the peer URLs and the cluster token alone. A member therefore keeps its ids
+//! after a wipe, a restore or `--force-new-cluster`, although the same raft term and index then name a
+//! different entry.
 
 use etcd_files::{EntryKind, LogEntry, WalHistory};
 
@@ -13,13 +13,14 @@ use super::survey::{MemberFacts, Survey};
 
 /// How each member's files relate to those of the reference member.
 pub(super) struct Lineages {
-    /// The position of the member that the others are compared with. `None` if none has a log.
+    /// The position of the member that the others are compared with. `None` if none has a WAL.
     pub reference: Option<usize>,
     pub by_member: Vec<Lineage>,
 }
 
 impl Survey<'_> {
-    /// Compares every member with the `--source` member, or else with the most advanced log.
+    /// Compares every member with the `--source` member, or else with the most advanced WAL. If that WAL
+    /// conflicts with another, the member with the highest revision becomes the reference.
     pub(super) fn lineages(&self) -> Lineages {
         // The order is reversed so that the first member wins a tie in `max_by_key`.
         let with_log = (0..self.members.len())
@@ -42,7 +43,7 @@ impl Survey<'_> {
     }
 
     /// Classifies every member, starting with only `reference` accepted as `Same`. A member is
-    /// accepted if its log shares an entry with an accepted member's, and contradicts none of them.
+    /// accepted if its WAL shares an entry with an accepted member's, and contradicts none of them.
     fn relative_to(&self, reference: Option<usize>) -> Lineages {
         let mut by_member = vec![Lineage::Unverified; self.members.len()];
         let mut accepted = Vec::from_iter(reference);
@@ -75,7 +76,7 @@ impl Survey<'_> {
 }
 
 impl MemberFacts<'_> {
-    /// Compares the logs. If they are inconclusive, the databases can still show a conflict.
+    /// Compares the WALs. If they are inconclusive, the databases can still show a conflict.
     fn compare(&self, other: &Self) -> Lineage {
         let by_log = match self.log.zip(other.log) {
             Some((a, b)) if a.cluster_id != b.cluster_id => Lineage::Different,
@@ -93,7 +94,7 @@ impl MemberFacts<'_> {
         }
     }
 
-    /// Returns the member's revision, or estimates it from the log if the database is damaged. The
+    /// Returns the member's revision, or estimates it from the WAL if the database is damaged. The
     /// raft index alone would overstate it, because health checks also raise the index.
     pub(super) fn estimated_revision(&self) -> u64 {
         let databases = self.sound_database().map(|database| database.state);
@@ -103,14 +104,14 @@ impl MemberFacts<'_> {
             let history = self.history()?;
             let entries = history.entries();
             let writes = entries.filter(|(_, entry)| entry.kind == EntryKind::Write);
-            // The log no longer holds the first `offset` entries, so all of them count as writes.
+            // The WAL no longer holds the first `offset` entries, so all of them count as writes.
             Some(history.offset().saturating_add(writes.count() as u64))
         };
         revision.or_else(estimate).unwrap_or(0)
     }
 
     /// Whether this member may hold writes that `history` lacks. If `history` is `None` or shares
-    /// no past with this member's log, any write counts.
+    /// no past with this member's WAL, any write counts.
     pub(super) fn has_writes_outside(&self, history: Option<&WalHistory>) -> bool {
         let pair = self.history().zip(history);
         if let Some((ours, other)) = pair.filter(|(ours, other)| share_their_past(ours, other)) {
@@ -123,7 +124,7 @@ impl MemberFacts<'_> {
     }
 }
 
-/// Counts the writes in `ours`, the log of member `id`, that `cluster` lacks. Returns 0 unless
+/// Counts the writes in `ours`, the WAL of member `id`, that `cluster` lacks. Returns 0 unless
 /// `--force-new-cluster` removed that member, because otherwise they were never committed.
 pub fn writes_lost_by_force(
     ours: &WalHistory,
@@ -171,7 +172,7 @@ fn compare_logs(a: &WalHistory, b: &WalHistory) -> Lineage {
 /// Whether `log` conflicts with the entries of `other`, so that one raft cluster cannot have written both.
 fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
     let (end, commit) = (log.end(), other.commit());
-    // The logs must agree up to this index. If `log` has reached the term of `other`'s commit, its
+    // The WALs must agree up to this index. If `log` has reached the term of `other`'s commit, its
     // leader had all of those committed entries. Otherwise only what both have committed counts.
     let must_agree_until = match end.term >= commit.term {
         true => commit.index,
@@ -187,14 +188,14 @@ fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
     ends_too_early || log.entries().any(is_replaced)
 }
 
-/// Whether the logs have an identical entry at one index. Bootstrap entries and a new leader's
+/// Whether the WALs have an identical entry at one index. Bootstrap entries and a new leader's
 /// empty entry (`Generic`) do not count, because unrelated histories can have the same ones.
 fn share_an_entry(a: &WalHistory, b: &WalHistory) -> bool {
     a.entries()
         .any(|(index, entry)| entry.kind != EntryKind::Generic && b.entry(index) == Some(entry))
 }
 
-/// Whether the logs agree up to an entry that they share, which also covers the entries that they no
+/// Whether the WALs agree up to an entry that they share, which also covers the entries that they no
 /// longer hold. A restored or forced member can receive shared entries on top of a different past.
 fn share_their_past(a: &WalHistory, b: &WalHistory) -> bool {
     a.entries()

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Derives a member list from a write-ahead log, for when the member's database cannot be read.
+//! Derives a member list from a write-ahead log (WAL), for when the member's database cannot be read.
 
 use etcd_files::{Ending, WalHistory};
 
 use crate::model::{ListedMember, MemberId};
 
-/// Returns every member whose address the log records, even if it was removed later. A list of one
-/// would imply that the cluster never had another member, so a partial log gives none instead.
+/// Returns every member whose address the WAL records, even if it was removed later. A list of one would
+/// imply that the cluster never had another member, so a partial WAL gives an empty list instead.
 pub fn logged_members(log: &WalHistory, ending: Ending) -> Vec<ListedMember> {
     let mut members: Vec<ListedMember> = Vec::new();
     for change in log.member_changes().iter().rev() {
@@ -39,7 +39,7 @@ mod tests {
         vec![format!("https://10.0.0.{}:2380", id % 10)]
     }
 
-    /// A log that adds and then removes members. The last digit of an id is the member's node.
+    /// A WAL that adds and then removes members. The last digit of an id is the member's node.
     fn log(term: u64, added: &[u64], removed: &[u64]) -> WalHistory {
         let added = added
             .iter()

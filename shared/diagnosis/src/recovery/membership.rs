@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Reconstructs the member list from the members' files, so that a recovery can count quorums and find the
-//! machines that may still run the old cluster. An *entry* is an item of that list, a *log* is a write-ahead
-//! log, and a database is *sound* if it is undamaged.
+//! machines that may still run the old cluster. An *entry* is an item of that list, and a database is *sound*
+//! if it is undamaged.
 
 use etcd_files::{BOOTSTRAP_TERM, ChangeKind, Ending, MemberChange, WalHistory};
 
@@ -18,13 +18,13 @@ pub(super) struct Membership<'s> {
     survey: &'s Survey<'s>,
     /// The newest sound database of that history.
     pub database: Option<&'s DatabaseFacts>,
-    /// Everyone who may be a member, oldest first. A surplus entry only adds caution.
+    /// Everyone who may be a member, oldest first. A surplus entry only makes the checks stricter.
     entries: Vec<ListedMember>,
     /// The members that a quorum removed.
     removed: Vec<MemberId>,
-    /// Whether the list is final: its database matches a log, and no change is still in progress.
+    /// Whether the list is final: its database matches a WAL, and no change is still in progress.
     pub is_settled: bool,
-    /// The logs of that history.
+    /// The WALs of that history.
     logs: Vec<&'s WalHistory>,
     /// The members listed by a snapshot file, a salvaged database or this cluster's other histories.
     other_entries: Vec<&'s ListedMember>,
@@ -118,7 +118,7 @@ impl<'s> Membership<'s> {
             .is_none_or(|db| change.position.index > db.state.applied_index)
     }
 
-    /// Updates the database's member list with the changes in the logs, and clears `is_settled` if
+    /// Updates the database's member list with the changes in the WALs, and clears `is_settled` if
     /// one may be unfinished.
     fn apply_changes(&mut self) {
         let changes = self.changes();
@@ -160,7 +160,7 @@ impl<'s> Membership<'s> {
         }
     }
 
-    /// Whether `change` leaves no doubt about who forms a quorum. `commit` is the logs' highest commit index.
+    /// Whether `change` leaves no doubt about who forms a quorum. `commit` is the WALs' highest commit index.
     fn is_finished(&self, change: &MemberChange, commit: Option<u64>) -> bool {
         let is_applied = !self.is_pending(change);
         match change.kind {
@@ -174,9 +174,9 @@ impl<'s> Membership<'s> {
         }
     }
 
-    /// Whether half of the current voters could all lack a committed write. After a change of
-    /// voters, the previous ones go on committing until the leader applies it, and only a further
-    /// change shows when it did. Their quorum need not overlap with half of an even number.
+    /// Whether half of the current voters could all lack a committed write. After a change of voters, the
+    /// previous ones go on committing until the leader applies the change, and only a further change shows
+    /// when that was. Their quorum need not overlap with half of an even number.
     pub(super) fn may_miss_previous_quorum(&self) -> bool {
         let voters = self.entries.iter().filter(|entry| !entry.is_learner);
         let has_new_voters = self.changes().last().is_some_and(|change| {
@@ -189,7 +189,7 @@ impl<'s> Membership<'s> {
         has_new_voters && voters.count().is_multiple_of(2)
     }
 
-    /// Whether `added` has joined a single member whose log is whole. That member is part of every
+    /// Whether `added` has joined a single member whose WAL is whole. That member is part of every
     /// quorum, before and after the change.
     fn joined_sole_member(&self, added: MemberId) -> bool {
         let others = Vec::from_iter(self.entries.iter().filter(|entry| entry.id != added));
@@ -201,7 +201,7 @@ impl<'s> Membership<'s> {
             .is_some_and(|log| self.logs.iter().any(|it| std::ptr::eq(*it, log.history)))
     }
 
-    /// Finds a member's entry by the id in its log, which survives a move, or else by address.
+    /// Finds a member's entry by the id in its WAL, which survives a move, or else by address.
     pub(super) fn entry_of(&self, member: &MemberFacts<'_>) -> Option<&ListedMember> {
         let mut entries = self.entries.iter().rev();
         entries.find(|entry| match self.log_owner_of(entry) {
@@ -224,7 +224,7 @@ impl<'s> Membership<'s> {
         })
     }
 
-    /// Whether `member` has no sound database, but its log made it a voter and no database records its
+    /// Whether `member` has no sound database, but its WAL made it a voter and no database records its
     /// removal by a quorum.
     pub(super) fn votes_in_own_log(&self, member: &MemberFacts<'_>) -> bool {
         let (Some(log), None) = (member.log, member.sound_database()) else {
@@ -256,7 +256,7 @@ impl<'s> Membership<'s> {
     /// quorum of their own.
     pub(super) fn members_left_behind(&self, lineages: &[Lineage]) -> Vec<usize> {
         let changes = self.changes();
-        // These changes added the founding members that no log of this history shows starting.
+        // These changes added the founding members that no WAL of this history shows starting.
         let never_started = changes.iter().filter(|change| {
             let mut logs = self.logs.iter();
             change.position.term == BOOTSTRAP_TERM
@@ -279,7 +279,7 @@ impl<'s> Membership<'s> {
             if self.entry_of(member).is_some() || has_moved || self.database.is_none() {
                 continue;
             }
-            // An unlisted member was not left behind if a quorum removed the id in its log. Without such an
+            // An unlisted member was not left behind if a quorum removed the id in its WAL. Without such an
             // id, it is enough that a logged change has its peer URL, unless `other_entries` has it too.
             match member.wal_member_id() {
                 Some(id) if self.removed.contains(&id) => {}
@@ -298,7 +298,7 @@ impl<'s> Membership<'s> {
         left_behind
     }
 
-    /// Whether `count` machines that appear in no list or log may all be former members, which settings
+    /// Whether `count` machines that appear in no list or WAL may all be former members, which settings
     /// often still name. Each removed id without a known address accounts for one. An earlier recovery,
     /// which adds `REVISION_BUMP` to the revision, accounts for all.
     fn may_be_former_members(&self, count: usize, changes: &[&MemberChange]) -> bool {

@@ -2,7 +2,7 @@
 
 //! What was read from the members' files, before any conclusion is drawn from it.
 //!
-//! A *log* is a write-ahead log. A *salvage* (`--salvage`) rebuilds a database from damaged files.
+//! A *salvage* (`--salvage`) rebuilds a database from damaged files.
 
 use std::net::IpAddr;
 
@@ -55,17 +55,17 @@ pub struct MemberFacts<'a> {
     pub problems: Vec<String>,
 }
 
-/// A write-ahead log, up to its first damage.
+/// A write-ahead log (WAL), up to its first damage.
 #[derive(Clone, Copy, Debug)]
 pub struct LogFacts<'a> {
     pub owner: MemberId,
     pub cluster_id: ClusterId,
-    /// The log's entries, commit index and membership changes.
+    /// The WAL's entries, commit index and membership changes.
     pub history: &'a WalHistory,
     pub ending: Ending,
     /// See [`Log::replayable_from`](super::Log::replayable_from).
     pub replayable_from: Option<u64>,
-    /// Whether the log holds every write ever made, so that a replay needs no database.
+    /// Whether the WAL holds every write ever made, so that a replay needs no database.
     pub has_full_history: bool,
 }
 
@@ -83,7 +83,7 @@ pub struct DatabaseFacts {
 /// The database that a salvage rebuilds.
 #[derive(Clone, Debug, Default)]
 pub struct SalvageFacts {
-    /// The last log entry that it contains.
+    /// The last WAL entry that it contains.
     pub applied_index: u64,
     pub members: Vec<ListedMember>,
     /// Whether the damaged files held a whole bbolt tree that nothing contradicts. Otherwise keys
@@ -91,7 +91,7 @@ pub struct SalvageFacts {
     pub is_complete: bool,
     /// At least this many revisions appear in the damaged files, but not in the rebuilt database.
     pub missing_revisions: u64,
-    /// Whether a log holds writes that the rebuilt database lacks.
+    /// Whether a WAL holds writes that the rebuilt database lacks.
     pub leaves_out_writes: bool,
 }
 
@@ -129,7 +129,7 @@ impl MemberFacts<'_> {
         self.database.as_ref().filter(|database| database.is_sound)
     }
 
-    /// The last entry that its log or its database shows to be committed.
+    /// The last entry that its WAL or its database shows to be committed.
     pub(super) fn committed_index(&self) -> u64 {
         let databases = self.sound_database().map(|database| database.state);
         let applied = databases.iter().chain(&self.live);
@@ -139,8 +139,8 @@ impl MemberFacts<'_> {
             .fold(commit, u64::max)
     }
 
-    /// Whether its own log reaches the state of its database. Nothing else shows that the database
-    /// was built from that log. A log whose end is unreadable is assumed to reach the state.
+    /// Whether its own WAL reaches the state of its database. Nothing else shows that the database
+    /// was built from that WAL. A WAL whose end is unreadable is assumed to reach the state.
     pub(super) fn has_log_of_database(&self) -> bool {
         let pair = self.log.zip(self.sound_database());
         pair.is_some_and(|(log, database)| {

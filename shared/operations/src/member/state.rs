@@ -71,7 +71,7 @@ pub enum ProcessState {
     RunningSilent,
     CrashLooping,
     Stopped,
-    /// There is no process, nor one that an earlier run set aside.
+    /// There is no process, nor a container that an earlier run set aside.
     Absent,
 }
 
@@ -130,7 +130,7 @@ impl ReplacementState {
         Candidate::new(self.view(), self.target.clone())
     }
 
-    /// Like [`Self::base_candidate`], with what the node, the journal and the options add.
+    /// Like [`Self::base_candidate`], with the process state, the run's progress and the user's flags.
     pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
         // Whether the data belongs to a member that is not listed and that this run did not remove.
         let has_unlisted_data = self.node.data.identity.is_some_and(|identity| {
@@ -259,7 +259,7 @@ impl ReplacementState {
             return self.node.data.in_container_layer || !view.has_wrong_data(entry.id);
         }
         if self.node.data.in_container_layer {
-            // The WAL is unreadable inside a container, but a re-created one has only new data.
+            // A WAL outside any volume is unreadable, but a re-created container has only new data.
             return self.has_join_settings();
         }
         self.data_matches_entry() && !self.has_died()
@@ -316,8 +316,8 @@ impl ReplacementState {
         }
     }
 
-    /// Whether the process already has the new settings: `existing`, the current member list, and
-    /// no forbidden flag. RKE2 and k3s (`joins_itself`) need no list, because they fetch their own.
+    /// Whether the process already has the new settings: `--initial-cluster-state=existing`, the current
+    /// member list, and no flag that a join must remove. RKE2 and k3s (`joins_itself`) fetch their own list.
     pub(crate) fn has_join_settings(&self) -> bool {
         let sorted_peers = |text: &str| {
             let mut peers: Vec<String> = text.split(',').map(|p| p.trim().to_owned()).collect();

@@ -21,23 +21,23 @@ use crate::nodes::{self, ReachedNode};
 /// that they were not read.
 #[derive(Clone, Debug, Default)]
 pub struct DivergedFileSummary {
-    /// The members in its database or, if none can be read there, those in its log.
+    /// The members in its database or, if none can be read there, those in its WAL.
     pub members: Vec<ListedMember>,
-    /// Whether its log shows that its cluster never had a second member.
+    /// Whether its WAL shows that its cluster never had a second member.
     pub is_alone_in_log: bool,
     pub revision: Option<i64>,
     pub is_database_sound: bool,
-    /// Whether the log lacks the history from an empty database, as it does after a restore.
+    /// Whether the WAL lacks the history from an empty database, as it does after a restore.
     pub is_restored: bool,
     /// Whether hashes showed that the running cluster has all of its data.
     pub is_contained_in_cluster: bool,
-    /// Whether the member responded with revision 1. This is also known without the files.
+    /// Whether the member responded with revision 1, that of an empty database. This needs no files.
     pub has_answered_empty: bool,
-    /// The number of writes in its log.
+    /// The number of writes in its WAL. `None` if the WAL was not read or has lost entries.
     pub writes: Option<usize>,
 }
 
-/// Checks the member's files on its node. Returns `None` if they cannot be checked there.
+/// Summarises the member's files on its node. Returns `None` if they cannot be checked there.
 pub async fn read_file_summary(
     context: &Context,
     observation: &Observation,
@@ -79,7 +79,7 @@ pub async fn read_file_summary(
 }
 
 /// Counts the writes that only the member `id` has, because another member dropped them when it
-/// started with `--force-new-cluster`. Returns `None` if the logs could not be read.
+/// started with `--force-new-cluster`. Returns `None` if the WALs could not be read.
 pub async fn unreplicated_writes(
     context: &Context,
     observation: &Observation,
@@ -95,7 +95,7 @@ pub async fn unreplicated_writes(
     let mut lost_writes = None;
     let may_use_pod = false;
     let view = ClusterView::new(observation);
-    // Read every healthy voter: the removal may only be in the log of the one that was forced.
+    // Read every healthy voter: the removal may only be in the WAL of the one that was forced.
     for member in view.voters().filter(|member| member.health.is_healthy()) {
         let resolved = nodes::resolve_member(member);
         let request = nodes::open_request(context, observation, &resolved);
@@ -120,7 +120,7 @@ async fn read_log(
 /// Opens the files only for reading, so the timestamp that would name a scratch directory is left empty.
 async fn open_workspace(node: &ReachedNode) -> Option<Workspace> {
     let view = node.manager.observe().await.ok()?;
-    // On RKE2 and k3s, the view has the parent of etcd's data directory.
+    // On RKE2 and k3s (`joins_itself`), the view has the parent of etcd's data directory.
     let nesting = if view.joins_itself { "/etcd" } else { "" };
     let paths = DataPaths {
         data_dir: view.data.data_dir + nesting,

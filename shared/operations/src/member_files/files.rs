@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Lists and checks a member's database and log, for a recovery or before they are set aside. The check
+//! Lists and checks a member's database and WAL, for a recovery or before they are set aside. The check
 //! runs on the member's node if possible, and otherwise on copies on this machine.
 
 use std::collections::BTreeMap;
@@ -79,7 +79,7 @@ pub(crate) enum NodeCheck {
     NeedsCopy { reason: String },
 }
 
-/// One member's files and their check.
+/// The list of one member's files, and the result of checking them.
 #[derive(Default)]
 pub(crate) struct MemberFiles {
     /// Whether the files must be copied to `directory` and checked there, instead of on their node.
@@ -93,7 +93,7 @@ pub(crate) struct MemberFiles {
     pub summary: Option<MemberSummary>,
 }
 
-/// The files that etcd reads when it starts.
+/// Lists the member's database, its temporary copies, the raft snapshots and the WAL segments.
 pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, ShownError> {
     let paths = &workspace.paths;
     let mut listing = Listing::new();
@@ -185,7 +185,7 @@ impl MemberFiles {
         Ok(())
     }
 
-    /// Makes the next check read the end of the log, which a coarse timestamp may show as unchanged.
+    /// Makes the next check read the end of the WAL, which a coarse timestamp may show as unchanged.
     pub(crate) fn forget_last_segment(&mut self) {
         // The listing is sorted by path, so the newest file in `wal/` comes last.
         self.listing.pop_last();
@@ -195,7 +195,7 @@ impl MemberFiles {
         self.summary.as_ref()?.log.as_ref()
     }
 
-    /// The member id in the write-ahead log.
+    /// Returns the member id in the WAL.
     pub fn log_owner(&self) -> Option<MemberId> {
         Some(MemberId(self.log()?.identity?.member_id))
     }
@@ -263,7 +263,7 @@ pub(crate) async fn append_checksum(path: &Path) -> Result<(), ShownError> {
     run_blocking(move || append(&path).map_err(local_error(&path))).await
 }
 
-/// The history in a member's log. `None` if the log is not sound.
+/// Reads the entries of a member's WAL, on its node or else from a copy. `None` if the WAL is damaged.
 pub(crate) async fn read_history(
     context: &Context,
     workspace: &Workspace,
@@ -271,7 +271,7 @@ pub(crate) async fn read_history(
 ) -> Result<Option<WalHistory>, ShownError> {
     match workspace.inspect_log().await? {
         Ok(history) => return Ok(history),
-        // The log holds Secrets, so the user should know that it leaves its node.
+        // The WAL holds Secrets, so the user should know that it leaves its node.
         Err(reason) => context.note(&format!(
             "The write-ahead log on {} is copied to this machine, because it could not be checked there: {reason}.",
             workspace.machine.name()

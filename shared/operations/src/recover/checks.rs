@@ -17,7 +17,7 @@ use super::plan::rejoins;
 use crate::member::refusals::certificate::validity_problem;
 use crate::nodes::obstacle_refusal;
 
-/// A log segment and the next one, which etcd preallocates.
+/// The size of two WAL segments: the current one, and the next one, which etcd preallocates.
 const NEW_LOG_BYTES: u64 = 128_000_000;
 
 impl Recovery {
@@ -80,7 +80,7 @@ impl Recovery {
                 Some(observed) => view.with_repair_precaution(observed, refusal),
                 None => refusal,
             });
-            // Once this run has stopped a member, its log no longer shows why it is down.
+            // Once this run has stopped a member, etcd's output no longer shows why the member is down.
             node_refusal
                 .or_else(|| would_fail(&view, observed.filter(|_| !self.context.has_begun())?))
         };
@@ -103,6 +103,7 @@ impl Recovery {
                 .filter(|obstacle| obstacle.refusal != RefusalId::WouldFail)
                 .filter(|obstacle| !self.context.options.overrides(obstacle.refusal));
             refusals.extend(obstacles.map(obstacle_refusal));
+            // The join uses learners (from 3.4), and 3.5.0 can panic after a member removal (etcd#13196).
             let is_unsafe = |version: &Version| {
                 version.minor_pair() < (3, 4) || *version == Version::new(3, 5, 0)
             };
@@ -148,7 +149,7 @@ impl Recovery {
     pub(crate) fn check_space(&self, source: Source) -> Result<(), Failure> {
         let databases = self.databases().chain(&self.snapshot_summary);
         let database_bytes = databases.map(|report| report.file_bytes).max().unwrap_or(0);
-        // A salvage replays at most one log. The first member's log serves as its size estimate.
+        // A salvage replays at most one WAL. The first member's WAL serves as its size estimate.
         let salvage_log_owner = self.salvage.as_ref().map(|_| self.record.first);
         let files = (source.log.or(salvage_log_owner).into_iter())
             .flat_map(|member| &self.members[member].files.listing);
@@ -179,7 +180,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// Refuses if the etcd that replays the log needs a password and none was given. That etcd runs without
+    /// Refuses if the etcd that replays the WAL needs a password and none was given. That etcd runs without
     /// TLS, so a client certificate cannot log in.
     pub(crate) fn check_login(&self) -> Result<(), Failure> {
         let mut identities = (self.databases().chain(&self.snapshot_summary))

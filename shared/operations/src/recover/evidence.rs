@@ -57,7 +57,7 @@ impl Recovery {
                 }
             }
         }
-        // Record how far the source has each member's writes, while running members can still show it.
+        // Record up to which revision the source has each member's writes. Only running members show that.
         self.record_shared_revisions();
         let candidates = self.survey().evidence().candidates;
         for (member, candidate) in self.members.iter_mut().zip(candidates) {
@@ -265,8 +265,9 @@ impl Recovery {
         }
     }
 
-    /// Whether a database or snapshot belongs to the cluster that is being recovered. It records no cluster
-    /// id, so it must list a member whose log was read, as current or removed. True if no log was read.
+    /// Whether a database or snapshot belongs to the cluster that is being recovered. A database records no
+    /// cluster id, so it must list a member whose WAL was read, as current or removed. True if no WAL was
+    /// read.
     pub(crate) fn is_of_this_cluster(&self, database: &Identity) -> bool {
         let current_ids = database.members.iter().map(|member| &member.id);
         let ids = Vec::from_iter(current_ids.chain(&database.removed_members));
@@ -301,7 +302,7 @@ fn file_problems(files: &MemberFiles) -> Vec<String> {
     problems
 }
 
-/// Describes the member's log. Returns `None` without a log that names its member and cluster.
+/// Describes the member's WAL. Returns `None` without a WAL that names its member and cluster.
 fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
     let (files, log) = (&member.files, member.files.log()?);
     let replay = log.replay.as_ref();
@@ -311,7 +312,7 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
         owner: files.log_owner()?,
         cluster_id: ClusterId(log.identity?.cluster_id),
         history: &log.history,
-        // A log with an unreadable file counts as having lost its last entries (`Cut`), or as worse.
+        // A WAL with an unreadable file counts as having lost its last entries (`Cut`), or as worse.
         ending: match lacks_wal_file {
             true => log.ending.max(Ending::Cut),
             false => log.ending,
@@ -325,7 +326,7 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
 /// Returns the lowest index from which etcd `version` can replay `log`. 0 is before the first entry.
 fn earliest_replay_start(log: &LogSummary, version: Option<Version>) -> Option<u64> {
     let oldest_start = log.replay.as_ref()?.starts.first()?;
-    // Some releases can only replay from the log's last snapshot record, even if older snapshots exist.
+    // Some releases can only replay from the WAL's last snapshot record, even if older snapshots exist.
     let ignores_older = version.is_some_and(|version| IGNORES_SNAPSHOT_FILES.contains(version));
     match log.last_snapshot {
         Some(last) if ignores_older => Some(last.index),

@@ -29,12 +29,12 @@ pub struct Recovery {
     /// Members are only ever appended, because `record` refers to them by position.
     pub(super) members: Vec<Member>,
     pub(super) copy_directory: CopyDirectory,
-    /// The check of `--snapshot`.
+    /// The result of checking the `--snapshot` file.
     pub(super) snapshot_summary: Option<DatabaseSummary>,
     /// The result of `--salvage`, unless the sound files are enough. A refusal is stored here, so
     /// that other refusals can be reported first.
     pub(super) salvage: Option<Result<Salvage, Refusal>>,
-    /// The database and log that were chosen for the restore.
+    /// The database and WAL that were chosen for the restore.
     pub(super) source: Option<Source>,
     /// The check of the replayed database, if that is restored on its node and not from a snapshot.
     pub(super) replayed_summary: Option<DatabaseSummary>,
@@ -90,12 +90,12 @@ impl Operation for Recovery {
     }
 
     fn rollback_refusal(&self) -> Option<Refusal> {
-        // If `Start` was interrupted, `roll_back` itself decides, from the new cluster's log.
+        // If `Start` was interrupted, `roll_back` itself decides, from the new cluster's WAL.
         self.too_late_refusal().filter(|_| !self.is_start_pending())
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
-        // `undo` changes only the nodes that this run still locks.
+        // Find nodes that this run locked (they have an `address`) but no longer holds. `undo` skips them.
         let unlocked: Vec<_> = self
             .reached_nodes()
             .filter(|(_, node)| self.record.step > StepId::Lock && !self.has_locked(node))
@@ -186,7 +186,7 @@ impl Step<Recovery> for Stage {
             Self::Reobserve => false,
             Self::Join { position, .. } => {
                 let record = &recovery.members[*position].record;
-                // A node that was unreachable when the others were locked is left alone.
+                // A node without an `address` was unreachable when the others were locked, and is skipped.
                 record.has_joined
                     || (recovery.has_new_cluster_started() && record.address.is_none())
             }

@@ -2,7 +2,7 @@
 
 //! Chooses the source and the first member, and builds the plan that the user confirms.
 //!
-//! The source is the database and log to restore. The first member starts the new cluster alone.
+//! The source is the database and WAL to restore. The first member starts the new cluster alone.
 
 use base::error::ShownError;
 use diagnosis::blockers::CLUSTER_API_DIRECTORY;
@@ -65,7 +65,7 @@ impl Recovery {
     /// Runs the checks in order, and fills in `plan` until one of them refuses.
     pub(crate) async fn prepare(&mut self, plan: &mut Plan) -> Result<(), Failure> {
         self.check_snapshot().await?;
-        // Refuse a working cluster early. The check is repeated once the files can show a split.
+        // Refuse a working cluster early. The check is repeated once the files show if the data differs.
         self.check_quorum_is_lost(/* evidence */ None)?;
         self.read_members().await?;
         // Reject unknown or reachable members in `--destroyed`. `reopen` does so for a resumed run.
@@ -180,7 +180,7 @@ impl Recovery {
             .iter()
             .filter(|member| member.node.is_some() || member.find_in(&self.observation).is_some());
         // Each restore changes the ids, so an older backup only has the addresses in common. That
-        // is enough unless the log of a `--source` member is replayed on it.
+        // is enough unless the WAL of a `--source` member is replayed on it.
         let shares_address = known_members.any(|member| member.is_listed_in(&identity.members));
         let is_restored_alone = self.record.choices.source.is_none();
         if self.is_of_this_cluster(identity) || (shares_address && is_restored_alone) {
@@ -194,7 +194,7 @@ impl Recovery {
         ))
     }
 
-    /// Returns a refusal if a member's database belongs to another cluster than the logs.
+    /// Returns a refusal if a member's database belongs to another cluster than the WALs.
     fn foreign_database_refusal(&self) -> Option<Refusal> {
         let is_foreign = |database: &DatabaseSummary| {
             let identity = database.identity.as_ref();
@@ -216,8 +216,9 @@ impl Recovery {
         ))
     }
 
-    /// Returns the position of the member that starts the new cluster. Prefers the oldest etcd
-    /// version, which the others can join, and then the node that has the source's database.
+    /// Returns the position of the member that starts the new cluster. Prefers the oldest etcd version, which
+    /// the others can join, and then the node that has the source's database. A member with `--wal-dir` is
+    /// excluded, because the restore puts the new WAL in `member/wal`.
     fn choose_first_member(&self, source: Source) -> Result<usize, Failure> {
         let possible = self.reached_nodes().filter_map(|(position, node)| {
             let (member, view) = (&self.members[position], &node.view);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the programs that a recovery runs on a node: etcdutl or etcdctl to restore a snapshot, and
-//! etcd for the *replay*, in which an isolated etcd applies a member's write-ahead log.
+//! Finds the programs that a recovery runs on a node: etcdutl or etcdctl to restore a snapshot, and etcd for
+//! the *replay*, in which an isolated etcd applies a member's write-ahead log (WAL).
 
 use std::io;
 use std::path::Path;
@@ -65,9 +65,9 @@ pub(crate) struct ReplayRequirements {
     /// False only if a snapshot is restored alone.
     pub replays: bool,
     pub peers_use_tls: bool,
-    /// Whether the replayed part of the log adds a learner.
+    /// Whether the replayed part of the WAL adds a learner.
     pub replays_a_learner: bool,
-    /// An older etcd would misread the authentication data in the log.
+    /// An older etcd would misread the authentication data in the WAL.
     pub oldest_etcd: Option<MinorVersion>,
 }
 
@@ -135,7 +135,7 @@ impl Program {
 }
 
 impl Programs {
-    /// Finds the restore tool for the node that starts the new cluster, and etcd if a replay may be needed.
+    /// Finds the restore tool for `member`, which starts the new cluster, and etcd if a replay may be needed.
     pub async fn find(
         member: &Member,
         choices: &Choices,
@@ -169,7 +169,7 @@ impl Programs {
     }
 }
 
-/// Returns the flags that let etcd 3.6 accept the log's learners and v2 data, if `help` lists them.
+/// Returns the flags that let etcd 3.6 accept the WAL's learners and v2 data, if `help` lists them.
 fn replay_flags(help: &str, settings: &EtcdConfig) -> Vec<String> {
     let flags = [
         ("max-learners", Some("255")),
@@ -237,7 +237,7 @@ async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Progra
     refuse(download_refusal(sentence, version, "etcdutl", "--etcdutl"))
 }
 
-/// Finds an etcd of the member's minor release that can replay the log, and isolates it.
+/// Finds an etcd of the member's minor release that can replay the WAL, and isolates it.
 async fn find_replay_etcd(
     member: &Member,
     choices: &Choices,
@@ -254,7 +254,7 @@ async fn find_replay_etcd(
     if let Some(refusal) = too_old_refusal(member.name(), installed, needs.oldest_etcd) {
         return refuse(refusal);
     }
-    // The replay uses `--force-new-cluster`, with which some releases panic if the log adds a learner.
+    // The replay uses `--force-new-cluster`, with which some releases panic if the WAL adds a learner.
     let release_with_learner_fix = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
     let required_upgrade =
         |version| release_with_learner_fix(version).filter(|_| needs.replays_a_learner);
@@ -276,7 +276,7 @@ async fn find_replay_etcd(
     refuse(download_refusal(sentence, wanted, "etcd", "--etcd-binary"))
 }
 
-/// Refuses an etcd that would misread the log. The member with the oldest etcd does the replay, so the log
+/// Refuses an etcd that would misread the WAL. The member with the oldest etcd does the replay, so the WAL
 /// may come from a newer release.
 fn too_old_refusal(
     name: &str,
@@ -342,7 +342,7 @@ fn download_refusal(sentence: String, version: Version, program: &str, flag: &st
     Refusal::new(RefusalId::NoRestoreTool, sentence, remedy).with_commands([command])
 }
 
-/// The file that the user gave, or else the programs in the member's image and on its node.
+/// Returns the file that the user gave, or else the programs `names` in the member's image and on its node.
 async fn candidate_programs(
     member: &Member,
     given: Option<&Path>,

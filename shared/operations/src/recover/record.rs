@@ -29,7 +29,7 @@ pub struct Choices {
     pub etcd_binary: Option<PathBuf>,
 }
 
-/// The progress of a recovery. The *source* is the database and log that it restores.
+/// The progress of a recovery. The *source* is the database and WAL that it restores.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub choices: Choices,
@@ -54,7 +54,7 @@ pub(crate) struct MemberRecord {
     pub role: Role,
     /// The Docker engine or machine on which the member is locked and stopped, if it was reached.
     pub address: Option<String>,
-    /// The modification time of the member's log when the source was chosen.
+    /// The modification time of the member's WAL when the source was chosen.
     pub log_modified: Option<Timestamp>,
     pub has_joined: bool,
     /// Up to this revision, the data to restore has all of this member's writes, as hashes showed.
@@ -75,7 +75,7 @@ pub(crate) struct RecoveredData {
     pub salvage: Option<Salvaged>,
 }
 
-/// The result of a salvage or, in a plan, the expected result.
+/// The result of rebuilding a database from damaged files (`--salvage`) or, in a plan, the expected result.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Salvaged {
     #[serde(flatten)]

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Replays a write-ahead log by running a temporary etcd on copies of it and of a *base* database.
-//! `Source` says which log and base the recovery chose. The copies are *staged* (laid out as a data
+//! Replays a write-ahead log (WAL) by running a temporary etcd on copies of it and of a *base* database.
+//! `Source` says which WAL and base the recovery chose. The copies are *staged* (laid out as a data
 //! directory) in a scratch directory on the node of the new cluster's first member.
 
 use std::io::ErrorKind;
@@ -29,7 +29,7 @@ use crate::member_files::workspace::{Workspace, with_io_timeout};
 const CHECKSUM_BYTES: u64 = 32;
 
 impl Recovery {
-    /// Whether the part of the log that is replayed on `base` adds a learner.
+    /// Whether the part of the WAL that is replayed on `base` adds a learner.
     pub(crate) fn replays_a_learner(&self, source: Source, base: AppliedState) -> bool {
         let adds_learner = |member: usize| {
             let log = self.members[member].files.log()?;
@@ -82,7 +82,7 @@ impl Recovery {
         }
     }
 
-    /// Replays the staged log up to `last_index`, and saves etcd's snapshot. Returns the revision.
+    /// Replays the staged WAL up to `last_index`, and saves etcd's snapshot. Returns the revision.
     pub(super) async fn replay_to_snapshot(
         &self,
         last_index: u64,
@@ -92,7 +92,7 @@ impl Recovery {
         self.replay(last_index, save).await
     }
 
-    /// Assembles a data directory in which the whole log is committed. Returns its last index.
+    /// Assembles a data directory in which the whole WAL is committed. Returns its last index.
     pub(super) async fn stage_for_replay(&self, source: Source) -> Result<u64, ShownError> {
         let workspace = self.recreate_scratch().await?;
         let applied_index = self.evidence()?.base(source).applied_index;
@@ -129,6 +129,7 @@ impl Recovery {
             self.stage(log_owner, &name, None, &progress).await?;
         }
         let last_path = staged(&format!("wal/{}", last_segment.name));
+        // This record marks every entry as committed, so that etcd applies all of them.
         workspace.append(&last_path, &replay.commit_record).await?;
         Ok(replay.end.index)
     }
@@ -190,7 +191,7 @@ impl Recovery {
         }
     }
 
-    /// Waits until the replaying etcd has applied entry `last_index`.
+    /// Waits for the replaying etcd and returns a client. Fails unless etcd has applied entry `last_index`.
     async fn replayed_client(
         &self,
         workspace: &Workspace,
@@ -209,7 +210,7 @@ impl Recovery {
         let endpoint = Endpoint::parse("http://replay:2379", /* default_tls */ false)?;
         let replayed = self.context.wait_for("replaying the log", async || {
             let client = EtcdClient::connect(&dialer, &endpoint, timeout).await?;
-            // etcd answers nothing, not even with a denial, until it has replayed the log.
+            // etcd answers nothing, not even with a denial, until it has replayed the WAL.
             match client.read(/* serializable */ false).await {
                 Err(error) if error.probe_error_kind() != ProbeErrorKind::Auth => Err(error.into()),
                 _ => Ok(client),
@@ -229,7 +230,7 @@ impl Recovery {
         }
     }
 
-    /// Waits until the replay's socket closes, which happens when its last thread has ended.
+    /// Waits until the replay's socket closes, which happens when etcd's last thread has ended.
     async fn wait_for_exit(&self, workspace: &Workspace) -> Result<(), ShownError> {
         let UnixSocket(machine, path) = UnixSocket::of_replay(workspace);
         self.context

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Turns the data that a recovery chose (the *source*) into a new data directory, and keeps a snapshot of
-//! it on this machine. The work is done in a scratch directory on the node of the *first member*, which
-//! starts the new cluster. A database is *replayed* once a temporary etcd has applied the source's log to
-//! it.
+//! Turns the data that a recovery chose (the *source*) into a new data directory, and keeps a snapshot of it
+//! on this machine. The work is done in a scratch directory on the node of the *first member*, which starts
+//! the new cluster. A database is *replayed* once a temporary etcd has applied the source's WAL to it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -26,8 +25,8 @@ pub(crate) const RESTORED_MEMBER_DIR: &str = "restored/member";
 const IMPLAUSIBLE_REVISION: i64 = 1 << 50;
 
 impl Recovery {
-    /// Whether the replayed database is restored where it is. Otherwise it is saved on this machine
-    /// first, where its revision is bumped, and then sent back.
+    /// Whether the replayed database is restored on its node. Otherwise it is saved on this machine first,
+    /// where its revision is bumped, and then sent back.
     pub(super) fn restores_on_node(&self) -> bool {
         let is_replayed =
             |source: Source| source.log.is_some() && source.base != BaseData::Salvaged;
@@ -134,7 +133,7 @@ impl Recovery {
         }
         let (_, workspace) = self.first_member().node_and_workspace()?;
         adopt_ownership(workspace).await?;
-        // The new cluster id is at the start of the first log segment, which has sequence number and index 0.
+        // The new cluster id is at the start of the first WAL segment, which has sequence number and index 0.
         let segment = format!("{RESTORED_MEMBER_DIR}/wal/{0:016x}-{0:016x}.wal", 0);
         let segment = workspace.scratch_path(&segment);
         let head = workspace.machine.read_range(&segment, 0, 4096).await;
@@ -195,7 +194,7 @@ impl Recovery {
         workspace.remove_scratch().await
     }
 
-    /// Redirects an unsaved snapshot to the `--snapshot-dir` of `resume`. The old one may be full.
+    /// Redirects an unsaved snapshot to the `--snapshot-dir` of `resume`. The earlier directory may be full.
     pub(super) async fn update_snapshot_path(&mut self) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let path = self.snapshot_path("");

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rolls a recovery back. A recovery swaps restored data into the *first member*, and starts it as
-//! a new cluster. A rollback is possible until the new cluster accepts a write. After that, it is possible
-//! only if `--destroyed` names the first member, and no other member has begun to join.
+//! Rolls a recovery back, and tells a resumed run what to do if its *first member* is unreachable. That
+//! member gets the restored data and starts the new cluster. Once the step `Start` has begun, a rollback is
+//! refused, with two exceptions: that step is unfinished and the new WAL holds no write, or `--destroyed`
+//! names the first member and no other member has begun to join.
 
 use base::error::ShownError;
 use base::shell::quote;
@@ -23,7 +24,8 @@ impl Recovery {
         self.record.step >= StepId::Start
     }
 
-    /// Refuses a rollback once the new cluster has started, unless its only member was destroyed.
+    /// Refuses a rollback from the step `Start` on, unless the new cluster's only member was destroyed. This
+    /// does not look for writes. `undo_as_requested` does, and first undoes an unfinished start without any.
     pub(super) fn too_late_refusal(&self) -> Option<Refusal> {
         (self.has_new_cluster_started() && !self.is_new_cluster_destroyed()).then(|| {
             Refusal::new(
@@ -44,13 +46,13 @@ impl Recovery {
         self.record.step == StepId::Start && !first.record.has_joined && first.node.is_some()
     }
 
-    /// Stops the first member if its log proves that the new cluster has accepted no write. Returns whether
+    /// Stops the first member if its WAL proves that the new cluster has accepted no write. Returns whether
     /// it was stopped without a write, so that its start can be undone.
     async fn stop_first_if_unused(&self) -> Result<bool, Failure> {
         let (node, workspace) = self.first_member().node_and_workspace()?;
         let has_no_writes = async || {
             let history = read_history(&self.context, workspace, &self.copy_directory).await?;
-            // Only a log that still begins at its first entry can prove that nothing was written.
+            // Only a WAL that still begins at its first entry can prove that nothing was written.
             let complete_history = history.filter(|history| history.offset() == 0);
             Ok::<_, ShownError>(complete_history.is_some_and(|history| !history.has_writes()))
         };
@@ -68,7 +70,8 @@ impl Recovery {
         Ok(is_unused)
     }
 
-    /// Whether the first member is unreachable, and is the only member of the new cluster.
+    /// Whether the first member is unreachable, and is the only member of the new cluster. A join begins by
+    /// setting the old data aside, so nobody has joined if every other locked node still shows its old WAL.
     pub(crate) fn is_first_alone_and_unreachable(&self) -> bool {
         // An `address` is recorded for each member that this run locks.
         let mut other_locked_members = self.members.iter().filter(|member| {
@@ -81,6 +84,7 @@ impl Recovery {
         self.is_first_unreachable() && other_locked_members.all(has_old_data)
     }
 
+    /// Whether the first member's node was not reached, and its client and peer ports did not respond.
     fn is_first_unreachable(&self) -> bool {
         let observed = self.first_member().find_in(&self.observation);
         self.first_member().node.is_none()
@@ -88,7 +92,8 @@ impl Recovery {
                 .is_some_and(|observed| observed.answered() || observed.peer_tls.value().is_some())
     }
 
-    /// Fails if members still have to join through a first member that is unreachable.
+    /// Fails a resumed run if members still have to join through an unreachable first member. The hint shares
+    /// its test with `too_late_refusal`, so it advises `rollback --destroyed` only if that would be accepted.
     pub(crate) fn check_first_is_reachable(&self) -> Result<(), ShownError> {
         let mut members = self.members.iter();
         let has_pending_joins = members.any(|member| rejoins(member) && !member.record.has_joined);
@@ -146,8 +151,9 @@ impl Recovery {
         Ok(changed_members)
     }
 
-    /// Restores the saved container, manifest or unit on each locked node, and unlocks the node.
-    /// Returns the names of the members whose data somebody else has changed.
+    /// Undoes the swap unless the new cluster has started. Then restores the saved container, manifest or
+    /// unit of each locked node whose member is safe to restart, and unlocks all of them. Returns the names
+    /// of the members whose data was changed outside this run.
     pub(crate) async fn undo(&mut self) -> Result<Vec<String>, Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
@@ -169,6 +175,7 @@ impl Recovery {
                         .warn(&not_restarted_warning(member.name(), reason)),
                     None => node.manager.restore(&saved).await?,
                 }
+                // Data is displaced if it was deleted or moved under the running etcd, before this run.
                 if has_run_since_stop || reason.is_some() || saved.had_displaced_data {
                     changed_members.push(member.name().to_owned());
                 }
@@ -180,7 +187,7 @@ impl Recovery {
         Ok(changed_members)
     }
 
-    /// Whether the modification time of the member's log shows that etcd ran after this run stopped it.
+    /// Whether the modification time of the member's WAL shows that etcd ran after this run stopped it.
     async fn has_run_since_stop(&self, position: usize) -> Result<bool, ShownError> {
         let is_time_recorded = self.members[position].record.log_modified.is_some();
         Ok(is_time_recorded && self.has_log_changed(position).await?)
@@ -199,7 +206,7 @@ impl Recovery {
         }
     }
 
-    /// Gives the first member its old data back, and removes the scratch directory.
+    /// Gives the first member its old data and settings back, and removes the restore's scratch directory.
     pub(crate) async fn undo_swap(&mut self) -> Result<(), Failure> {
         self.refresh_nodes().await?;
         let is_gone = self.first_member().node.is_none() && self.is_destroyed(self.first_member());

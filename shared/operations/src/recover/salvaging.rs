@@ -61,7 +61,7 @@ impl Recovery {
         let mut paths = Vec::new();
         for (_, (member, candidate)) in members {
             let files = &member.files;
-            // A CORRUPT alarm disqualifies a database whose pages look sound. Only its log is used then.
+            // A CORRUPT alarm disqualifies a database whose pages look sound. Only its WAL is used then.
             let looks_sound = files.database().and_then(state_if_sound).is_some();
             let is_disqualified = looks_sound && candidate.database.is_none();
             if !is_disqualified {
@@ -156,7 +156,7 @@ impl Recovery {
         let accepts_data_loss = self.record.choices.accept_data_loss;
         let draft = self.copy_directory.path.join("salvaged.db");
         let (mut salvage, mut summary) = self.write_draft(salvage, &draft).await?;
-        // If the result failed its verification, `retry` looks for a later point to replay from.
+        // If the replay contradicts records in the damaged files, `retry` looks for a later starting point.
         if summary.differing_records > 0 && accepts_data_loss && salvage.retry() {
             (salvage, summary) = self.write_draft(salvage, &draft).await?;
         }
@@ -174,7 +174,7 @@ impl Recovery {
         Ok((path, self.write_review_file(&salvage, summary)?))
     }
 
-    /// Replays the log with the first member's etcd, and writes the result to `draft`.
+    /// Writes the salvaged snapshot to `draft`. Any WAL replay runs on the node that starts the new cluster.
     async fn write_draft(
         &self,
         mut salvage: Salvage,
@@ -240,7 +240,7 @@ fn facts_of(salvage: &Salvage, summary: &Summary) -> SalvageFacts {
     }
 }
 
-/// Rewords a salvage error as a refusal, without the paths of the temporary copies.
+/// Rewords a salvage error as a refusal without temporary paths. One that has no remedy here stays an error.
 fn refusal_of(error: SalvageError) -> Result<Refusal, ShownError> {
     match error {
         SalvageError::DifferentClusters { .. } => Ok(Refusal::new(

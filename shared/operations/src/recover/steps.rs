@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps of a recovery, except for the restore and the joins.
-//! A recovery restores the best surviving data (the *source*) on one member (the *first member*),
-//! which starts a new cluster. A `position` is an index into `Recovery::members`.
+//! The steps of a recovery, except for the restore, the start of the new cluster and the joins. A recovery
+//! restores the best surviving data (the *source*) on one member (the *first member*), which starts a new
+//! cluster. A `position` is an index into `Recovery::members`.
 
 use std::path::{Path, PathBuf};
 
@@ -27,7 +27,8 @@ use crate::replace::api_server;
 use crate::steps::save_snapshot;
 
 impl Recovery {
-    /// Begins a resumed run. If the new cluster has not started, the recovery starts over.
+    /// Begins a resumed run. If the new cluster has not started, the recovery starts over. Otherwise this
+    /// stops the old members again, and removes the `--destroyed` ones from the new cluster.
     pub(super) async fn reobserve(&mut self) -> Result<(), Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
@@ -52,6 +53,7 @@ impl Recovery {
                 let mut definition = node.manager.definition(&self.start_settings(node)).await?;
                 let view = ClusterView::new(&self.observation);
                 let member = view.member_of(&self.members[position].record.target);
+                // A rollback uses these to avoid starting etcd on data that was deleted, moved or replaced.
                 definition.had_displaced_data =
                     member.is_some_and(|m| m.displaced_database().is_some());
                 definition.data_fingerprint = node.view.data.fingerprint;
@@ -158,7 +160,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// Sets the first member's old data aside, and moves the restored data into its place.
+    /// Sets the first member's old data aside, and moves the restored data into its place. Fails if any
+    /// member was started or unlocked since the source was chosen.
     pub(super) async fn swap(&mut self) -> Result<(), Failure> {
         self.refresh_nodes().await?;
         for (position, node) in self.reached_nodes() {
@@ -239,7 +242,7 @@ impl Recovery {
         data.ok_or_else(|| ShownError::failed("the journal does not name the recovered data"))
     }
 
-    /// Whether the log on the node has the id of the new cluster.
+    /// Whether the WAL on the node has the id of the new cluster.
     pub(crate) fn has_new_data(&self, node: &Node) -> bool {
         let identity = node.view.data.identity;
         identity.is_some_and(|identity| Some(identity.cluster) == self.record.new_cluster)
