@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Walks all buckets under one meta page, and collects the database's state and faults.
+//!
+//! A fault carries the panic text that etcd is predicted to print for it (`etcd_says`). A *lost* range holds
+//! the keys below a damaged page. A `UnitTally` totals one subtree, which here is a whole bucket.
 
 use std::collections::BTreeMap;
 use std::iter::zip;
@@ -18,7 +21,7 @@ use super::report::{BucketUse, DbState, Sizes};
 use super::source::Source;
 use super::window::ReadAheadBuffer;
 
-/// The metadata buckets whose records are decoded.
+/// The buckets whose records are kept in memory, each as a `SmallBucket`, and decoded.
 const METADATA_BUCKETS: [&str; 6] = [
     "meta",
     "members",
@@ -37,8 +40,8 @@ pub(crate) struct Walk<'a> {
     pub(crate) key_bucket: Option<BucketTree>,
 }
 
-/// Walks the tree of `meta`. If a page has two parents, the walk is repeated on one thread, because
-/// parallel threads could blame either parent.
+/// Walks the tree of `meta`. If two parents or overflow ranges may claim one page, the walk is repeated on
+/// one thread, because parallel threads could blame either claim.
 pub(crate) fn walk_state<'a>(
     source: &'a dyn Source,
     meta: &Meta,
@@ -130,7 +133,8 @@ fn walk_once<'a>(
     }
 }
 
-/// Walks every bucket except `key`, stores its totals in `tallies`, and decodes the metadata.
+/// Walks every bucket except `key`, adds to `tallies` and `nested`, and decodes [`METADATA_BUCKETS`]. Only
+/// those become a `SmallBucket`. The others, such as `lease`, are only checked and counted.
 fn walk_small_buckets<'b>(
     walker: &mut Walker<'_, '_>,
     buckets: &'b [BucketTree],
@@ -231,6 +235,7 @@ impl Walk<'_> {
             let FaultKind::WrongPageId { found } = fault.kind else {
                 continue;
             };
+            // A message's `age` is the range of bbolt versions that print it.
             let mut predicted = fault.etcd_says.iter();
             let has_old_bbolt_message = predicted.any(|text| text.age == BboltVersions::Before137);
             if has_old_bbolt_message || !self.context.visited.get(found) {

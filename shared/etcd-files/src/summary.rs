@@ -13,7 +13,7 @@ use crate::{
     Severity, Trailer, Verdict, WalHistory, WalIdentity, WalReplay, WalReport, WalScan, check_wal,
 };
 
-/// The check of a member's database, log and raft snapshots.
+/// The check of a member's database, WAL and raft snapshots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSummary {
     /// Whether no file is damaged and the files agree with each other.
@@ -24,7 +24,6 @@ pub struct MemberSummary {
     pub problems: Vec<String>,
 }
 
-/// The check of a database or a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseSummary {
     /// Whether no page is damaged and the checksum, if there is one, matches.
@@ -42,7 +41,6 @@ pub struct DatabaseSummary {
     pub fault_kinds: Vec<String>,
 }
 
-/// The check of a write-ahead log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogSummary {
     pub identity: Option<WalIdentity>,
@@ -53,15 +51,15 @@ pub struct LogSummary {
     pub replay: Option<WalReplay>,
 }
 
-/// How a log ends, from best to worst.
+/// How a WAL ends, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Ending {
     Clean,
     /// The last write is incomplete, which is normal after a crash.
     Torn,
-    /// The log has lost entries at its end.
+    /// The WAL has lost entries at its end.
     Cut,
-    /// A record is damaged, so etcd cannot read the log.
+    /// A record is damaged, so etcd cannot read the WAL.
     Damaged,
 }
 
@@ -69,7 +67,7 @@ impl MemberSummary {
     /// Checks the files in a member's `snap` and `wal` directories.
     ///
     /// # Errors
-    /// A directory or the database cannot be opened, or the log is rewritten during the check.
+    /// A directory or the database cannot be opened, or the WAL is rewritten during the check.
     pub fn read(snap_dir: &Path, wal_dir: &Path) -> Result<Self, DbError> {
         let report = inspect_member(snap_dir, wal_dir)?;
         let log = |wal| LogSummary::read(wal_dir, wal, &report);
@@ -137,16 +135,16 @@ impl Ending {
         endings.max().unwrap_or(Self::Clean)
     }
 
-    /// Whether the log has every entry that etcd finished writing.
+    /// Whether the WAL has every entry that etcd finished writing.
     pub fn has_all_entries(self) -> bool {
         matches!(self, Self::Clean | Self::Torn)
     }
 }
 
-/// The history of the log in `directory`, or `None` if its check finds more than harmless notes.
+/// The history of the WAL in `directory`, or `None` if its check finds more than harmless notes.
 ///
 /// # Errors
-/// The log cannot be read, or is rewritten during the check.
+/// The WAL cannot be read, or is rewritten during the check.
 pub fn sound_history(directory: &Path) -> Result<Option<WalHistory>, DbError> {
     let read = || {
         let start_index = None;

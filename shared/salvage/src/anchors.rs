@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Ties revisions to log entries, which carry no revision themselves. If only one entry puts a
+//! Ties revisions to WAL entries, which carry no revision themselves. If only one entry puts a
 //! value and only one database record holds it, that entry wrote the record's revision.
 //!
 //! Such a pair is an anchor. The anchors limit which entries can have written the other revisions.
@@ -17,7 +17,7 @@ use crate::request::{Action, Request, Write, is_below};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Anchor {
     pub revision: i64,
-    /// The position of the entry in its log.
+    /// The position of the entry in its WAL.
     pub entry: usize,
 }
 
@@ -32,7 +32,7 @@ enum Effect {
     Revoke(LeaseId),
 }
 
-/// The entries of a log, placed among the revisions.
+/// The entries of a WAL, with the anchors that limit which revisions each can have written.
 pub(crate) struct Timeline<'a> {
     pub entries: &'a [Entry],
     pub anchors: Vec<Anchor>,
@@ -162,13 +162,13 @@ impl<'a> Timeline<'a> {
             || is_logged(Effect::PutUnknownContent(record.key))
     }
 
-    /// Whether the log shows that this put was written with another key or value.
+    /// Whether the WAL shows that this put was written with another key or value.
     pub fn contradicts(&self, record: &Record) -> bool {
         let revision = record.revision;
         !revision.is_tombstone && self.covers(revision.main) && !self.may_put(record)
     }
 
-    /// Whether the log holds the entry that wrote `revision`.
+    /// Whether the WAL holds the entry that wrote `revision`.
     pub fn covers(&self, revision: i64) -> bool {
         let ends = self.anchors.first().zip(self.anchors.last());
         ends.is_some_and(|(first, last)| (first.revision..=last.revision).contains(&revision))

@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Finds the users, roles and authentication setting for the base, which is the state on which the
-//! log is replayed. Also checks that the result ends with the cluster's latest such data, so that a
+//! WAL is replayed. Also checks that the result ends with the cluster's latest such data, so that a
 //! salvage does not silently turn authentication off.
 //!
-//! A file holds one copy of that data for each bucket list, which is a version of bbolt's root bucket.
-//! A list's `trust` is the evidence that etcd wrote it: `Unlinked` (least), `HasVerifiedTree`,
-//! `PreviousMeta` or `CurrentMeta`. An *anchor* is a log entry whose write was found in a database.
-//! The *small buckets* are all except `key`.
+//! A file holds one copy of that data for each bucket list, which is a version of bbolt's root bucket. A
+//! list's `trust` is the evidence that etcd wrote it, in rising order: it only names a WAL's member
+//! (`Unlinked`), it points to a real tree of keys (`HasVerifiedTree`), or the older or newer meta page points
+//! to it (`PreviousMeta`, `CurrentMeta`). The *small buckets* are all except `key`.
+//!
+//! A *revision* here is etcd's counter of authentication changes, which a user's request also carries in its
+//! header. An *anchor* is a WAL entry whose write was found in a database. A database is *comparable* if no
+//! restore separates it from the WALs. Only those are *authoritative*, unless none of them has records.
 
 use std::cmp::Reverse;
 use std::ops::{Range, RangeInclusive};
@@ -22,7 +26,7 @@ use crate::log::{Entry, Log};
 use crate::omissions::highest_index;
 use crate::request::Request;
 
-/// Authentication needs a root user, and adding one raises the revision of its data above this.
+/// Authentication needs a root user, and adding that user raises the revision above this value.
 const REVISION_WITHOUT_USERS: u64 = 1;
 
 /// What is known about the authentication data of a base.
@@ -54,7 +58,6 @@ fn is_same_version(a: &AuthCopy<'_>, b: &AuthCopy<'_>) -> bool {
     auth_version(&a.buckets) == auth_version(&b.buckets)
 }
 
-/// The authentication data under one version of a database's list of buckets.
 struct AuthCopy<'a> {
     list: &'a BucketList,
     buckets: SmallBuckets,
@@ -84,12 +87,12 @@ fn auth_copies(database: &Database) -> impl Iterator<Item = AuthCopy<'_>> {
     all.filter(|copy| copy.buckets.has_auth_data())
 }
 
-/// Chooses among copies that should be equal, given with the most trusted first. Returns `None` if
-/// they disagree and none wins. Only a copy that a meta page points to can win by majority, because
-/// a client's value can imitate any number of bucket lists.
+/// Chooses among copies that should be equal, given with the most trusted first. The first wins if it has
+/// equally trusted copies that all agree, or if no rival differs. Otherwise a copy needs both a majority and
+/// a meta page that points to it, because a client's value can imitate any number of bucket lists.
 fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     let first = copies.first()?;
-    // The cap makes the copies of both meta pages equally trusted.
+    // `min` makes the copies of both meta pages equally trusted.
     let trust = first.list.trust.min(Trust::PreviousMeta);
     let trusted = copies.iter().filter(|copy| copy.list.trust >= trust);
     // Copies of one version differ only by damage, which can also hit the most trusted one.
@@ -107,7 +110,7 @@ fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     (has_majority && trust == Trust::PreviousMeta).then(|| winner.buckets.clone())
 }
 
-/// Returns the entries around position `applied` that leave the authentication data unchanged.
+/// Returns the positions of the entries around `applied` that leave the authentication data unchanged.
 pub(crate) fn unchanged_auth_range(entries: &[Entry], applied: usize) -> Range<usize> {
     let keeps_auth = |entry: &&Entry| !entry.request.changes_auth();
     let (before, after) = entries.split_at(applied);
@@ -118,14 +121,14 @@ pub(crate) fn unchanged_auth_range(entries: &[Entry], applied: usize) -> Range<u
 /// A copy that can supply the authentication data of a base.
 struct Candidate<'a> {
     copy: AuthCopy<'a>,
-    /// The number of log entries that the base contains with this copy.
+    /// The number of WAL entries that the base contains with this copy.
     applied: usize,
-    /// The positions in the log between which the cluster had this data, if they are certain.
+    /// The positions in the WAL between which the cluster had this data, if they are certain.
     dated_range: Option<Range<usize>>,
 }
 
-/// Accepts `copy` if it is credible, and the log does not change the data between it and the base. `applied`
-/// is the range of how many log entries the base may contain.
+/// Accepts `copy` if it is credible, and no WAL entry between the copy and the base changes the data.
+/// `applied` is the range of how many WAL entries the base may contain.
 fn check_against_log<'a>(
     copy: AuthCopy<'a>,
     log: &Log,
@@ -149,7 +152,7 @@ fn check_against_log<'a>(
         ..=REVISION_WITHOUT_USERS => !is_enabled,
         sent => sent == revision && (is_enabled || trust > Trust::Unlinked),
     });
-    // The weaker the trust in a copy, the more support it needs from the log.
+    // The weaker the trust in a copy, the more support it needs from the WAL.
     let is_credible = match trust {
         Trust::Unlinked => is_confirmed == Some(true),
         Trust::HasVerifiedTree => is_confirmed != Some(false) || !is_dated,
@@ -163,7 +166,7 @@ fn check_against_log<'a>(
     })
 }
 
-/// Finds the buckets other than `key` for a base. `applied` is the range of how many log entries the base may
+/// Finds the buckets other than `key` for a base. `applied` is the range of how many WAL entries the base may
 /// contain. Also returns the count in that range for which the authentication data is right.
 pub(crate) fn buckets_at(
     inputs: &Inputs,
@@ -176,6 +179,7 @@ pub(crate) fn buckets_at(
         all.partition(|copy| copy.list.consistent_index < log.index_before_first);
     let check = |copy| check_against_log(copy, log, anchors, &applied);
     let mut ranked: Vec<Candidate<'_>> = later_copies.into_iter().filter_map(check).collect();
+    // An index beyond the WAL ranks last, because its copy may be from before a restore.
     ranked.sort_by_cached_key(|Candidate { copy, .. }| {
         let index = copy.list.consistent_index;
         let version = (copy.buckets.auth_revision(), copy.buckets.is_auth_enabled());
@@ -187,7 +191,7 @@ pub(crate) fn buckets_at(
         Some(_) => other.dated_range == best.dated_range,
         None => is_same_version(&best.copy, &other.copy),
     });
-    // The last part of a damaged log can begin after every other copy, which must still agree.
+    // The last part of a damaged WAL can begin after every other copy, which must still agree.
     let earlier = copies_before_log
         .iter()
         .filter(|other| other.list.trust > Trust::Unlinked && is_same_version(&best.copy, other));
@@ -195,7 +199,8 @@ pub(crate) fn buckets_at(
     Some((best.applied, agreed_buckets(&copies)?))
 }
 
-/// The newest small buckets of `database` with their index, for a base that no log continues.
+/// Returns the consistent index and small buckets of the most trusted, then newest, copy in `database`.
+/// Returns `None` if all copies are `Unlinked`, or if [`agreed_buckets`] finds no winner.
 pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u64, SmallBuckets)> {
     let mut own_copies: Vec<_> = auth_copies(database)
         .filter(|c| c.list.trust > Trust::Unlinked)
@@ -231,17 +236,17 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
 pub(crate) struct AuthRequirements {
     /// The data of a database that is ahead of the result, which replaces that of the result.
     pub newer_buckets: Option<SmallBuckets>,
-    /// Whether the data is lost, or a log shows a change that the result lacks.
+    /// Whether the data is lost, or a WAL shows a change that the result lacks.
     is_lost: bool,
     /// Whether the data may have changed in entries that no file holds.
     is_uncertain: bool,
-    /// Whether the log shows that authentication was on at its end.
+    /// Whether the WAL shows that authentication was on at its end.
     is_enabled_in_log: bool,
     /// The highest revision at which a database has authentication on.
     enabled_revision: Option<u64>,
     /// The revision with which the last request of a user was sent.
     sent_revision: u64,
-    /// The highest version with which a database ends, and that database.
+    /// The highest of the databases' final versions, and the path of the database that has it.
     newest: Option<(AuthVersion, PathBuf)>,
     /// Whether the user passed `--auth-was-off`.
     user_says_off: bool,
@@ -261,7 +266,7 @@ impl AuthRequirements {
             AuthState::Outdated | AuthState::Lost => 0,
         };
         let readable_until = last_readable_index(&inputs.logs, known_index);
-        // The first log is the most advanced. Other logs' entries beyond its end were discarded.
+        // The first WAL is the most advanced. Other WALs' entries beyond its end were discarded.
         let end = inputs.logs.first().map_or(0, Log::last_index);
         let logs = inputs.logs.iter();
         let mut unapplied = logs.flat_map(|log| log.entries_after(known_index));
@@ -273,7 +278,7 @@ impl AuthRequirements {
         let mut sent_revisions = newest_first.clone().map(|entry| entry.auth_revision);
         let logged_setting = newest_first.find_map(|entry| match entry.request {
             Request::Login if known_index <= end => Some(true),
-            // A request to enable it can fail, so readable data overrules the request.
+            // `auth enable` can fail, so that request counts only if the data is lost.
             Request::Auth { enables, .. } => enables.filter(|enables| !enables || is_lost),
             _ => None,
         });
@@ -342,7 +347,7 @@ fn last_committed_buckets(inputs: &Inputs) -> Option<(u64, SmallBuckets)> {
     stored.max_by_key(|(index, _)| *index)
 }
 
-/// The index up to which the logs continue from `index` without a gap.
+/// The index up to which the WALs continue from `index` without a gap.
 fn last_readable_index(logs: &[Log], mut index: u64) -> u64 {
     let mut logs = Vec::from_iter(logs);
     logs.sort_by_key(|log| log.index_before_first);
@@ -354,7 +359,7 @@ fn last_readable_index(logs: &[Log], mut index: u64) -> u64 {
     index
 }
 
-/// Returns the highest version with which a database ends, and that database's path.
+/// Returns the highest version among each database's most trusted copies, and that database's path.
 fn newest_version(inputs: &Inputs) -> Option<(AuthVersion, PathBuf)> {
     // Skip a backup with older keys: a restore since then may have undone its authentication changes.
     let recent = inputs.databases.iter().filter(|db| {
@@ -369,7 +374,7 @@ fn newest_version(inputs: &Inputs) -> Option<(AuthVersion, PathBuf)> {
     versions.max()
 }
 
-/// The index of the last write that took effect without a user, or 0.
+/// The index of the last write that took effect without a user, and so with authentication off, or 0.
 pub(crate) fn last_anonymous_write(log: &Log, anchors: &[Anchor]) -> u64 {
     let is_anonymous = |a: &&Anchor| log.entries[a.entry].auth_revision <= REVISION_WITHOUT_USERS;
     let last = anchors.iter().rfind(is_anonymous);

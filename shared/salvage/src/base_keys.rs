@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Decides which keys exist in the base, the state on which the write-ahead log is replayed. Each
-//! key starts from its newest record in the database's pages. The log entries that were already
+//! key starts from its newest record in the database's pages. The WAL entries that were already
 //! applied give a `Guess` of the key's state, which can correct that record.
 //!
 //! Log entries carry no revision. An `Anchor` is an entry whose revision is known, and it limits those of its
@@ -55,7 +55,7 @@ pub(crate) struct BaseKeys {
 }
 
 impl BaseKeys {
-    /// Whether no key is in doubt, except for having an unlinked copy with another value.
+    /// Whether no key is in doubt, except for having an unlinked copy with another value (`OtherCopy`).
     pub fn is_confirmed(&self) -> bool {
         let mut doubts = self.doubts.values();
         doubts.all(|doubt| *doubt == ReviewReason::OtherCopy)
@@ -67,7 +67,7 @@ pub(crate) struct BaseKeyInputs<'a> {
     pub keys: &'a KeyInterner,
     pub buckets: &'a SmallBuckets,
     pub revision: i64,
-    /// The entries of the log, and how many of them the base contains.
+    /// The entries of the WAL, and how many of them the base contains.
     pub entries: &'a [Entry],
     pub applied: usize,
     /// Whether the database's B+tree lacks no record. Only a certain `Guess` then overrules it.
@@ -132,12 +132,12 @@ impl BaseRecord {
     }
 }
 
-/// Chooses between a key's newest record in the pages and what the log says about the key.
+/// Chooses between a key's newest record in the pages and what the WAL says about the key.
 struct RecordSelector<'a> {
     inputs: &'a BaseKeyInputs<'a>,
     on_pages: NewestRecords<'a>,
     expected_revisions: HashMap<KeyId, ExpectedRevision>,
-    /// The first revision and the first log entry after the base.
+    /// The first revision and the first WAL entry after the base.
     end: Anchor,
     lost_revisions: Vec<RangeInclusive<i64>>,
     has_auth: bool,
@@ -176,7 +176,7 @@ impl<'a> RecordSelector<'a> {
                 let record = BaseRecord::from_log(key, self.revision_of_put(key, guess, put), put);
                 return (Some(record), Some(ReviewReason::FromLog));
             }
-            // The record appears to have been compacted, but the log shows it as the key's last write.
+            // The record appears to have been compacted, but the WAL shows it as the key's last write.
             Outcome::MatchesNewestRecord if stored_put.is_some_and(|put| put.is_compacted()) => {
                 (stored_put, Some(ReviewReason::Unlinked))
             }
@@ -185,7 +185,7 @@ impl<'a> RecordSelector<'a> {
                 let kept = live_put.filter(|_| self.has_auth);
                 (kept, Some(ReviewReason::DeletedInLog))
             }
-            // The log changes nothing. A doubt from the search for the newest record takes precedence.
+            // The WAL changes nothing. A doubt from the search for the newest record takes precedence.
             _ => {
                 let doubt = live_put.and_then(|found| reason_to_review(found, self.inputs));
                 (live_put, self.on_pages.doubts.get(&key).copied().or(doubt))
@@ -196,12 +196,12 @@ impl<'a> RecordSelector<'a> {
 
     /// Whether a logged put overrules the pages. With authentication, etcd may have denied any put.
     fn trusts_put(&self, guess: Guess, put: LoggedPut) -> bool {
-        // An alarm, or a lease that expired before the log begins, rejects a put.
+        // An alarm, or a lease that expired before the WAL begins, rejects a put.
         let is_certain = guess.is_certain && !self.has_alarms && put.lease == LeaseId::NONE;
         !self.has_auth && (is_certain || (!self.inputs.is_complete && self.may_be_lost(put.entry)))
     }
 
-    /// The log has no revisions, so a put gets that of the key's damaged record, or else the lowest possible.
+    /// The WAL has no revisions, so a put gets that of the key's damaged record, or else the lowest possible.
     fn revision_of_put(&self, key: KeyId, guess: Guess, put: LoggedPut) -> i64 {
         let anchors = &self.inputs.history.timeline.anchors;
         let (before_entry, _) = revision_bounds(anchors, self.end, put.entry);
@@ -241,7 +241,7 @@ impl<'a> RecordSelector<'a> {
 /// The highest revision within the base that a replayed write expects a key to have.
 struct ExpectedRevision {
     main: i64,
-    /// The first such write, without its lease.
+    /// The first write that expects this revision, without its lease.
     put: LoggedPut,
 }
 

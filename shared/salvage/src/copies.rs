@@ -46,7 +46,7 @@ pub(crate) enum SkipEvidence {
     ByTree,
 }
 
-/// How another copy differs, if neither the log nor a majority decides between them.
+/// How another copy differs, if neither the WAL nor a majority decides between them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Dispute {
     None,
@@ -99,7 +99,7 @@ pub(crate) type SourcedRecord<'a> = (&'a Record, RecordEvidence);
 /// The equal copies of one revision.
 struct Variant<'a> {
     record: &'a Record,
-    /// The strongest evidence that the location of any copy gives, without the log.
+    /// The strongest evidence that the location of any copy gives, without the WAL.
     source: RecordEvidence,
     is_logged: bool,
     is_intact: bool,
@@ -163,7 +163,7 @@ impl<'a> Variant<'a> {
     fn dispute_with(&self, rival: &Self, has_majority: bool) -> Dispute {
         if rival.revision_and_key() != self.revision_and_key() {
             // Against a linked variant, an unlinked rival counts only if a changed byte can explain
-            // the difference and the log does not settle it.
+            // the difference and the WAL does not settle it.
             let is_credible = rival.is_linked()
                 || !self.is_linked()
                 || (rival.resembles(self) && !self.is_logged);
@@ -253,10 +253,10 @@ pub(crate) fn best_copies<'a>(
     Ok(found)
 }
 
-/// Chooses by the log, and then by a majority of members. Unlinked copies never outvote linked ones.
+/// Chooses by the WAL, and then by a majority of members. Unlinked copies never outvote linked ones.
 fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
     let best_sourced = variants.iter().max_by_key(|variant| variant.source)?;
-    // A variant with a weaker source needs a link, the log's support, or a leaf with the same key.
+    // A variant with a weaker source needs a link, the WAL's support, or a leaf with the same key.
     let eligible = variants.iter().filter(|v| {
         let log_can_decide =
             || best_sourced.source < RecordEvidence::Linked || v.resembles(best_sourced);
@@ -273,7 +273,7 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
         let agreement = (v.votes, v.has_several_offsets, v.copies);
         (evidence, agreement, earliest_location)
     })?;
-    // A rival is another intact variant that is no worse in its flaws or its support by the log.
+    // A rival is another intact variant that is no worse in its flaws or its support by the WAL.
     let rivals = variants.iter().filter(|v| {
         let is_credible = v.is_intact && v.record.flaw <= best.record.flaw;
         !std::ptr::eq(*v, best) && is_credible && v.is_logged >= best.is_logged

@@ -48,14 +48,14 @@ pub(crate) struct Database {
     /// The versions of the list of buckets: the most trusted first, and then the newest.
     pub bucket_lists: Vec<BucketList>,
     pub verified: VerifiedTrees,
-    /// Whether the file's raft indexes are those of the logs. A restore starts them again.
+    /// Whether the file's raft indexes are those of the WALs. A restore starts them again.
     pub has_comparable_indexes: bool,
 }
 
-/// What the logs contribute to the verification of a database.
+/// What the WALs contribute to the verification of a database.
 pub(crate) struct LogEvidence<'a> {
     logs: &'a [Log],
-    /// The members that wrote the logs.
+    /// The members that wrote the WALs.
     owners: &'a [u64],
     /// For each key and value that was put, the raft index of the first entry that put it.
     puts: HashMap<(KeyId, ContentDigest), u64>,
@@ -93,11 +93,11 @@ impl<'a> LogEvidence<'a> {
 }
 
 impl Database {
-    /// Finds the file's real trees, ranks its bucket lists, and compares its raft indexes with the logs.
+    /// Finds the file's real trees, ranks its bucket lists, and compares its raft indexes with the WALs.
     pub fn verify(&mut self, evidence: &LogEvidence<'_>, keys: &KeyInterner) {
         let records = self.pages.records.iter();
         let logged_at: Vec<_> = records.map(|r| evidence.first_put_index(r)).collect();
-        // A record that a log confirms is real, so any page inside its value is an imitation.
+        // A record that a WAL confirms is real, so any page inside its value is an imitation.
         let logged_records = (0..logged_at.len()).filter(|position| logged_at[*position] > 0);
         self.forget_pages(&self.pages_inside_values(logged_records));
         self.read_lists(evidence.owners);
@@ -121,7 +121,7 @@ impl Database {
                 list.trust = list.trust.max(Trust::HasVerifiedTree);
             }
         }
-        // A list without a meta page or a verified tree is kept only if it names a log's member.
+        // A list without a meta page or a verified tree is kept only if it names a WAL's member.
         self.bucket_lists.retain(|list| {
             list.trust > Trust::Unlinked
                 || list_has_any_member(list, &self.bolt, evidence.owners) == Some(true)
@@ -135,7 +135,7 @@ impl Database {
         self.has_comparable_indexes = has_comparable_indexes(self, &logged_at, evidence.logs);
     }
 
-    /// Returns the pages that begin inside these records, if their values seem to imitate a page.
+    /// Returns the pages that begin inside those records whose value seems to imitate one (`Flaw::Likely`).
     fn pages_inside_values(&self, records: impl Iterator<Item = usize>) -> BTreeSet<u64> {
         let records = records
             .map(|position| &self.pages.records[position])
@@ -151,7 +151,8 @@ impl Database {
         self.bucket_lists.retain(|list| !pages.contains(&list.page));
     }
 
-    /// Reads the bucket lists, most trusted first. `owners` are the members that wrote the logs.
+    /// Reads the bucket lists, most trusted first, and clears `is_sound` if the current one is missing.
+    /// `owners` are the members that wrote the WALs.
     fn read_lists(&mut self, owners: &[u64]) {
         let metas = read_metas(&self.bolt.source);
         let trust = |page: u64| match self.bolt.meta {
@@ -165,7 +166,7 @@ impl Database {
         let pages = self.pages.bucket_lists.iter();
         let lists = pages.filter_map(|page| BucketList::read(&self.bolt, *page, trust(*page)));
         self.bucket_lists = lists.take(MAX_LISTS).collect();
-        // If one list names a member that wrote a log, lists without one are older or imitated.
+        // If one list names a member that wrote a WAL, lists without one are older or imitated.
         if self.has_any_member(owners) == Some(true) {
             self.bucket_lists.retain(|list| {
                 list_has_any_member(list, &self.bolt, owners)

@@ -4,7 +4,7 @@
 //!
 //! Kubernetes states the revision that it expects a key to have. A client can only know a revision
 //! that the key has had, so the first write with the highest expected revision is the one that
-//! succeeded. Other clients need not work this way, so a result is certain only if the log proves it.
+//! succeeded. Other clients need not work this way, so a result is certain only if the WAL proves it.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,7 @@ use crate::keys::{KeyId, KeyInterner, LeaseId};
 use crate::log::Entry;
 use crate::request::{Action, Condition, Request, is_below};
 
-/// A put in the log. `entry` is its position in the log, and `write` that in the entry.
+/// A put in the WAL. `entry` is its entry's position, and `write` is its position within that entry.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LoggedPut {
     pub entry: usize,
@@ -22,7 +22,7 @@ pub(crate) struct LoggedPut {
     pub lease: LeaseId,
 }
 
-/// The last write to a key, according to the log.
+/// The last write to a key, according to the WAL.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Outcome {
     #[default]
@@ -40,7 +40,7 @@ pub(crate) struct Guess {
     pub outcome: Outcome,
     /// The lowest revision that the key can have now.
     pub min_revision: i64,
-    /// Whether the log proves that the key changed after its newest record.
+    /// Whether the WAL proves that the key changed after its newest record.
     pub is_certain: bool,
 }
 
@@ -51,7 +51,6 @@ struct Guesser<'a> {
     revoked: HashMap<LeaseId, i64>,
 }
 
-/// One write to one key.
 struct KeyWrite<'a> {
     entry: usize,
     write: usize,
@@ -153,7 +152,7 @@ impl Guesser<'_> {
         let record_revision = newest.map_or(0, |found| found.record.revision.main);
         let stored_put = newest.filter(|found| !found.record.revision.is_tombstone);
         let content = match key_write.action {
-            // This put keeps the key's value or lease, so the log does not show the result.
+            // This put keeps the key's value or lease, so the WAL does not show the result.
             Action::Put(None) => return Guess::default(),
             Action::Put(content) => *content,
             Action::Delete | Action::DeleteUntil(_) => None,

@@ -26,7 +26,7 @@ use crate::request::{Action, Request};
 /// Unconfirmed records count as a sign of later writes if they continue the history in steps of at
 /// most this many revisions. A record that is further away is taken for part of a value.
 const MAX_REVISION_GAP: i64 = 256;
-/// Each comparison with a further log takes a pass over all records.
+/// Each comparison with a further WAL takes a pass over all records.
 const MAX_OTHER_LOGS: usize = 8;
 
 pub(crate) struct History<'a> {
@@ -98,8 +98,8 @@ impl<'a> History<'a> {
         Ok(history)
     }
 
-    /// Marks the values that entries outside `log` contradict. Damage splits a log into parts, and another
-    /// member's log can begin earlier.
+    /// Marks the values that entries outside `log` contradict. Damage splits a WAL into parts, and another
+    /// member's WAL can begin earlier.
     fn compare_with_other_logs(&mut self, inputs: &Inputs, log: &Log) {
         let others = inputs.logs.iter().filter(|other| {
             other.index_before_first < log.index_before_first
@@ -160,7 +160,7 @@ impl<'a> History<'a> {
     }
 
     /// Drops the records that cannot be real: unlinked ones after the end of their transaction, and
-    /// unconfirmed ones at a revision that the log covers. Marks the values that the log
+    /// unconfirmed ones at a revision that the WAL covers. Marks the values that the WAL
     /// contradicts as torn, and marks the records that it shows to end their transaction.
     fn compare_with_log(&mut self) {
         let (timeline, mut ended_revision) = (&self.timeline, 0);
@@ -333,7 +333,7 @@ impl<'a> History<'a> {
     }
 }
 
-/// The records with this evidence that can be matched with log entries.
+/// The records with this evidence that can be matched with WAL entries.
 fn anchor_records(inputs: &Inputs, wanted: RecordEvidence) -> impl Iterator<Item = &Record> {
     inputs
         .comparable_databases()
@@ -358,7 +358,7 @@ fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = S
 }
 
 /// Returns the highest compaction that may have reached the files. The page that records it can be
-/// lost, so a request in a log counts as well.
+/// lost, so a request in a WAL counts as well.
 fn last_compaction(inputs: &Inputs, timeline: &Timeline<'_>) -> i64 {
     let last_anchored_revision = timeline.anchors.last().map_or(0, |anchor| anchor.revision);
     let highest = inputs.confirmed_revision().max(last_anchored_revision);

@@ -31,17 +31,17 @@ use crate::version::MinorVersion;
 /// The bytes of a raft snapshot that are searched for the cluster version, which precedes the v2 keys.
 const RAFT_SNAPSHOT_BYTES: u64 = 1 << 20;
 
-/// The databases, logs and raft snapshots at the paths that the user named.
+/// The databases, WALs and raft snapshots at the paths that the user named.
 #[derive(Default)]
 pub(crate) struct Inputs {
     pub databases: Vec<Database>,
-    /// The logs, ordered from the highest last term and index to the lowest.
+    /// The parts of the WALs that have no gaps, from the highest last term and index to the lowest.
     pub logs: Vec<Log>,
-    /// The logs without a readable entry.
+    /// The WALs without a readable entry.
     pub empty_logs: Vec<Log>,
     /// The newest raft snapshot of each member, with its index.
     pub raft_snapshots: Vec<(PathBuf, u64)>,
-    /// The members that wrote the logs.
+    /// The members that wrote the WALs.
     pub log_member_ids: Vec<u64>,
     pub keys: KeyInterner,
 }
@@ -56,7 +56,7 @@ impl Inputs {
         for (path, report) in paths.iter().zip(&reports) {
             let identity = report.wal.as_ref().and_then(|wal| wal.identity);
             owners.extend(identity.map(|identity| (path.as_path(), identity)));
-            // Each member has one vote when copies differ. Without a log, the path identifies the member.
+            // Each member has one vote when copies differ. Without a WAL, the path identifies the member.
             let position = paths.iter().take_while(|other| *other != path).count();
             let voter = identity.map_or(position as u64, |identity| identity.member_id);
             inputs.add(path, report, voter, &mut memory, watch)?;
@@ -71,8 +71,8 @@ impl Inputs {
         for database in &mut inputs.databases {
             database.verify(&evidence, &inputs.keys);
         }
-        // A restore resets raft indexes, and only a log shows whether one happened since a backup.
-        // Without a log, a backup's indexes therefore cannot be compared with a member's.
+        // A restore resets raft indexes, and only a WAL shows whether one happened since a backup.
+        // Without a WAL, a backup's indexes therefore cannot be compared with a member's.
         let has_member_files = !inputs.raft_snapshots.is_empty()
             || !inputs.empty_logs.is_empty()
             || inputs.databases.iter().any(|db| !db.is_backup());
@@ -83,7 +83,7 @@ impl Inputs {
         Ok(inputs)
     }
 
-    /// Adds the databases, newest raft snapshot and log at `path`. `voter` identifies their member.
+    /// Adds the databases, newest raft snapshot and WAL at `path`. `voter` identifies their member.
     fn add(
         &mut self,
         path: &Path,
@@ -165,8 +165,8 @@ impl Inputs {
         Ok(())
     }
 
-    /// Fails if the files are from different clusters. A database has no cluster id, so its member list
-    /// is compared with the logs' owners.
+    /// Fails if the WALs contradict each other or the files are from different clusters. A database has no
+    /// cluster id, so its member list is compared with `owners`, the members that wrote the WALs.
     fn check_cluster(&self, owners: &[(&Path, WalIdentity)]) -> Result<(), SalvageError> {
         for (position, a) in self.logs.iter().enumerate() {
             if let Some(b) = self.logs[..position].iter().find(|b| logs_contradict(a, b)) {
@@ -189,12 +189,12 @@ impl Inputs {
         Ok(())
     }
 
-    /// The databases whose raft indexes can be compared with the logs' indexes.
+    /// The databases whose raft indexes can be compared with the WALs' indexes.
     pub fn comparable_databases(&self) -> impl Iterator<Item = &Database> {
         self.databases.iter().filter(|db| db.has_comparable_indexes)
     }
 
-    /// The databases that can decide the result. One whose place in the logs' history is unknown
+    /// The databases that can decide the result. One whose place in the WALs' history is unknown
     /// only fills gaps, unless no other has any record.
     pub fn authoritative_databases(&self) -> impl Iterator<Item = &Database> + Clone {
         let has_comparable = self
@@ -212,7 +212,7 @@ impl Inputs {
             .fold(1, i64::max)
     }
 
-    /// The cluster version according to the log or a raft snapshot.
+    /// The cluster version according to the WAL or a raft snapshot.
     pub fn cluster_version(&self) -> Option<MinorVersion> {
         let mut entries = self.logs.iter().flat_map(|log| log.entries.iter().rev());
         let logged_version = entries.find_map(|entry| match entry.request {

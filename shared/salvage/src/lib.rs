@@ -3,7 +3,7 @@
 //! Rebuilds an etcd database from damaged files.
 //!
 //! A [`Salvage`] searches every page of every database for records, and chooses a base: the keys at
-//! one revision, and the log entry that wrote that revision. Real etcd replays the rest of the log
+//! one revision, and the WAL entry that wrote that revision. Real etcd replays the rest of the WAL
 //! on that base, and the result is compared with the records that were found. The input files are
 //! only read. `docs/reference/salvage.md` describes the evidence that each record needs.
 //!
@@ -14,8 +14,8 @@
 //! - A *verified tree* is a version of the bucket `key` with enough evidence that etcd wrote it.
 //!   That evidence is needed because a client's value can imitate a page.
 //! - A record is *linked* if a verified tree leads to it, and *confirmed* if such a tree (other
-//!   than an old backup's) or the log vouches for it.
-//! - An *anchor* pairs a revision with the log entry that wrote it.
+//!   than an old backup's) or the WAL vouches for it.
+//! - An *anchor* pairs a revision with the WAL entry that wrote it.
 
 mod anchors;
 mod auth;

@@ -1,27 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides whether the raft indexes of two files can be compared. A restore restarts the indexes.
-//! It can keep the cluster id and the member ids, so only the files' content reveals a restore.
+//! Decides whether two files record one history, so that their raft indexes can be compared. A restore
+//! restarts the indexes but can keep the cluster id and the member ids, so only the content reveals it.
 
 use crate::buckets::Trust;
 use crate::database::{Database, DatabaseKind};
 use crate::keys::LeaseId;
 use crate::log::Log;
 
-/// A file that is ahead of a log must hold one of this many puts at the log's end. Clients repeat
-/// some puts after a restore, so a match elsewhere in the log is not enough.
+/// A file that is ahead of a WAL must hold one of this many puts at the WAL's end. Clients repeat
+/// some puts after a restore, so a match elsewhere in the WAL is not enough.
 const LAST_PUTS: usize = 16;
 
 /// Whether `database` belongs to the history that `logs` record, with no restore between them.
 ///
-/// `logs` begins with the most advanced log. For each record of the database, `logged_at` has the
-/// raft index of the first entry that puts its value, or 0 if no log has such an entry.
+/// `logs` begins with the most advanced WAL. For each record of the database, `logged_at` has the
+/// raft index of the first entry that puts its value, or 0 if no WAL has such an entry.
 pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], logs: &[Log]) -> bool {
     // The consistent index comes from the most trusted version of bbolt's root bucket.
     let lists = &database.bucket_lists;
     let list = lists.first().filter(|list| list.trust > Trust::Unlinked);
     let Some((list, best_log)) = list.zip(logs.first()) else {
-        // Without a trusted index and a log, nothing can show a restore.
+        // Without a trusted index and a WAL, nothing can show a restore.
         return true;
     };
     let applied_index = list.consistent_index;
@@ -30,13 +30,13 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
     let last_held_put_index = logged_at.iter().copied().fold(0, u64::max);
     let holds_logged_put = last_held_put_index > 0;
     let is_past_last_entry = applied_index > best_log.last_index();
-    // A log that has lost its last entries can still record a higher commit index.
+    // A WAL that has lost its last entries can still record a higher commit index.
     let is_past_known_indexes = is_past_last_entry && applied_index > best_log.commit;
     match database.kind {
         // The leader sent this snapshot.
         DatabaseKind::Received => true,
         // Operators can copy an old database into a data directory. If it holds no logged put, two
-        // signs suggest that: its index is past the log, or its index covers a logged put. After a
+        // signs suggest that: its index is past the WAL, or its index covers a logged put. After a
         // restore, either sign rejects the file. Otherwise, both are needed.
         DatabaseKind::Member if holds_logged_put => true,
         DatabaseKind::Member if best_log.is_restored => {
@@ -44,7 +44,7 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
         }
         DatabaseKind::Member => !(is_past_known_indexes && should_hold_logged_put),
         // A file from outside a data directory (`Single` is a bare database) needs evidence that it
-        // belongs to this history. If it is ahead of the log, it must hold one of the last puts.
+        // belongs to this history. If it is ahead of the WAL, it must hold one of the last puts.
         DatabaseKind::Single | DatabaseKind::Backup { .. } if is_past_last_entry => {
             let first_recent_put = puts.get(puts.len().saturating_sub(LAST_PUTS));
             let holds_recent_put =
@@ -77,7 +77,8 @@ fn indexes_of_unleased_puts(log: &Log) -> Vec<u64> {
     entries.map(|(index, _)| index).collect()
 }
 
-/// Whether two logs differ where raft forbids it: within one term, or at a committed index.
+/// Whether two WALs differ where raft forbids it (within one term, or at a committed index), or both start at
+/// entry 1 and only one begins with a restore.
 pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
     let both_start_at_first_entry = a.index_before_first == 0 && b.index_before_first == 0;
     if both_start_at_first_entry && a.is_restored != b.is_restored {
@@ -92,7 +93,7 @@ pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
     })
 }
 
-/// Whether two logs are parts of one, or have a request in common. Each request has a unique id.
+/// Whether two WALs are parts of one, or have a request in common. Each request has a unique id.
 pub(crate) fn logs_are_related(a: &Log, b: &Log) -> bool {
     a.directory == b.directory
         || a.indexed_entries().any(|(index, our_entry)| {

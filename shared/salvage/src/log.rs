@@ -23,7 +23,7 @@ use crate::memory::{MemoryBudget, WRITE_BYTES};
 use crate::past_reads::reads_past_revision;
 use crate::request::Request;
 
-/// No log gets this far, so a higher index is garbage.
+/// No WAL gets this far, so a higher index is garbage.
 const MAX_INDEX: u64 = 1 << 60;
 
 pub(crate) struct Entry {
@@ -41,15 +41,15 @@ pub(crate) struct Entry {
     offset: u64,
 }
 
-/// Consecutive entries of one member. A damaged log yields several.
+/// Consecutive entries of one member. A damaged WAL yields several.
 #[derive(Default)]
 pub(crate) struct Log {
     pub index_before_first: u64,
     pub entries: Vec<Entry>,
     pub directory: PathBuf,
-    /// Whether `snapshot restore` created the log. Only its first segment (WAL file) shows that.
+    /// Whether `snapshot restore` created the WAL. Only its first segment (WAL file) shows that.
     pub is_restored: bool,
-    /// The highest index that the log's member knew to be committed.
+    /// The highest index that the WAL's member knew to be committed.
     pub commit: u64,
     /// Whether damaged records follow its last entry, and no readable entry follows them.
     pub has_unreadable_end: bool,
@@ -57,7 +57,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Reads the log in `directory`, and returns each part that has no gap.
+    /// Reads the WAL in `directory`, whose check found `faults`, and returns each part that has no gap.
     pub fn read_all(
         directory: &Path,
         faults: &[FileFault],
@@ -87,7 +87,7 @@ impl Log {
         }
         let mut parts = reader.parts;
         parts.retain(|part| !part.entries.is_empty());
-        // An empty part still carries the log's commit index and reports its damage.
+        // An empty part still carries the WAL's commit index and reports its damage.
         if parts.is_empty() && !segments.is_empty() {
             parts.push(Self::default());
         }
@@ -115,12 +115,12 @@ impl Log {
         self.entries.last().map_or(0, |entry| entry.term)
     }
 
-    /// Returns the last term and index. The log with the higher pair would win an election.
+    /// Returns the last term and index. The WAL with the higher pair would win an election.
     pub fn last_term_and_index(&self) -> (u64, u64) {
         (self.last_term(), self.last_index())
     }
 
-    /// Counts the entries at or before `index`. Returns `None` if `index` is outside the log.
+    /// Counts the entries at or before `index`. Returns `None` if `index` is outside the WAL.
     pub fn count_until(&self, index: u64) -> Option<usize> {
         let count = usize::try_from(index.checked_sub(self.index_before_first)?).ok()?;
         (count <= self.entries.len()).then_some(count)
@@ -290,7 +290,7 @@ impl Reader<'_> {
 
     /// Applies a snapshot record. One from a leader replaces the uncommitted entries.
     fn add_snapshot(&mut self, snapshot: &SnapshotRecord) {
-        // Only `snapshot restore` records one before the first election.
+        // Only `snapshot restore` records a snapshot before the first election.
         self.is_restored |= snapshot.term == BOOTSTRAP_TERM;
         let last_part = self.parts.last();
         let local_entry = last_part.and_then(|part| part.entry(snapshot.index));

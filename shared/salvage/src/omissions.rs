@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Compares the result of a salvage with every input file, and names the files that show writes which the
-//! result lacks. A log is a write-ahead log, and `inputs.logs[0]` is the most advanced.
+//! result lacks. A `Log` is a part of a WAL without gaps, and `inputs.logs[0]` is the most advanced.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
@@ -20,7 +20,7 @@ fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
     let logs = inputs.logs.iter().chain(&inputs.empty_logs);
     let snapshots = inputs.raft_snapshots.iter();
     let snapshots = snapshots.map(|(path, index)| (path.as_path(), *index));
-    // Without a log, nothing shows that two databases count their indexes alike.
+    // Without a WAL, nothing shows that two databases count their indexes alike.
     let databases = inputs
         .comparable_databases()
         .filter(|_| !inputs.logs.is_empty());
@@ -49,7 +49,7 @@ pub(crate) fn highest_index(inputs: &Inputs) -> u64 {
 /// The indexes of the writes in `log` after `applied` that the cluster may have committed.
 fn writes_after(log: &Log, applied: u64, best_log: &Log) -> impl Iterator<Item = u64> {
     log.indexed_entries().filter_map(move |(index, entry)| {
-        // A later leader has discarded the entries of an earlier term that its own log lacks.
+        // A later leader has discarded the entries of an earlier term that its own WAL lacks.
         let is_discarded =
             index > best_log.last_index().max(log.commit) && entry.term < best_log.last_term();
         (index > applied && entry.request.changes_keys() && !is_discarded).then_some(index)
@@ -62,8 +62,8 @@ impl Salvage {
     pub(crate) fn omissions(&self, revision: i64) -> (u64, Vec<Omission>) {
         let (inputs, last_index) = (&self.inputs, self.last_index());
         let mut reasons = BTreeMap::new();
-        // Most entries change no key, so a higher index counts as a loss only if no log holds its entry. The
-        // entries that a log holds are examined below.
+        // Most entries change no key, so a higher index counts as a loss only if no WAL holds its entry. The
+        // entries that a WAL holds are examined below.
         let continuing_logs = inputs
             .logs
             .iter()
@@ -85,17 +85,17 @@ impl Salvage {
             }
         }
 
-        // Name the logs that hold later writes.
+        // Name the WALs that hold later writes.
         let mut left_out: BTreeMap<&Path, BTreeSet<u64>> = BTreeMap::new();
         for log in &inputs.logs {
-            // The result contains no entry of a log from another history.
+            // The result contains no entry of a WAL from another history.
             let applied = if self.is_in_history(log) {
                 last_index
             } else {
                 0
             };
             let best_log = &inputs.logs[0];
-            // A restore starts the indexes again, so low indexes do not prove that this log is old.
+            // A restore starts the indexes again, so low indexes do not prove that this WAL is old.
             if applied == 0 && log.is_restored && log.last_index() < best_log.index_before_first {
                 let reason = "begins with a restore, which may be newer than the result";
                 reasons.insert(&log.directory, reason.to_owned());
@@ -135,9 +135,9 @@ impl Salvage {
         (writes.len() as u64, omissions.collect())
     }
 
-    /// Whether the indexes of `log` can be compared with those of the result. They can if `log`
-    /// shares a directory or a request with the log chosen for replay (`planned_log`). A lagging
-    /// member's log ends before that one begins, and counts if a newer database holds a put of it.
+    /// Whether the indexes of `log` can be compared with those of the result. They can if `log` shares a
+    /// directory or a request with the WAL chosen for replay (`planned_log`). They also can if `log` ends
+    /// before `planned_log` begins, as a lagging member's does, and a newer database holds a put from `log`.
     fn is_in_history(&self, log: &Log) -> bool {
         let planned_log = &self.inputs.logs[self.plan.log_position.unwrap_or(0)];
         let logs = self.inputs.logs.iter();

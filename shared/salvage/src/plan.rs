@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Chooses the base of a salvage (the keys at one revision), and the log entries to replay on it.
+//! Chooses the base of a salvage (the keys at one revision), and the WAL entries to replay on it.
 //!
-//! The planner prefers the last commit of a database with an undamaged tree. Otherwise it rebuilds
-//! a base from the records on all pages, or replays the log from its first entry. A base from the
-//! pages ends at an anchor, which is a revision whose log entry is known. A bucket list is one
-//! version of bbolt's root bucket. `Inputs::logs` begins with the most advanced log.
+//! The planner prefers the last commit of a database with an undamaged tree. Otherwise it rebuilds a base
+//! from the records on all pages, or replays the WAL from its first entry. A base from the pages ends at an
+//! *anchor*, which is a revision whose WAL entry is known. A *bucket list* is one version of bbolt's root
+//! bucket. A `Log` is a part of a WAL without gaps, and the *best* has the highest last term and index.
+//!
+//! A `History` merges the records of all files, and the tree of its `primary` database shows which must
+//! exist. A record is *confirmed* if a WAL entry or a tree that etcd evidently wrote vouches for it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -29,12 +32,12 @@ use crate::request::Request;
 use crate::review::ReviewReason;
 use crate::salvage::Replay;
 
-/// Records beyond the end of a log cannot be verified, and are dropped. A log that would cost more
-/// revisions than this is not used.
+/// Records beyond the end of a WAL cannot be verified, and are dropped. A WAL is not used if its replay would
+/// drop more revisions than this.
 const MAX_DROPPED_REVISIONS: i64 = 1000;
-/// The most bases that are tried in one log. Each has a different version of the authentication data.
+/// The most bases that are tried in one WAL. Each has a different version of the authentication data.
 const MAX_BASES: usize = 32;
-/// The position of the most advanced log in [`Inputs::logs`].
+/// The position of the most advanced WAL in [`Inputs::logs`].
 const BEST_LOG: usize = 0;
 
 #[derive(Default)]
@@ -45,13 +48,14 @@ pub(crate) struct Plan {
     pub compact_revision: i64,
     /// The last entry that the base is known to contain.
     pub applied_index: u64,
-    /// The position in [`Inputs::logs`] of the log that continues the base.
+    /// The position in [`Inputs::logs`] of the WAL that continues the base.
     pub log_position: Option<usize>,
     pub keys: BaseKeys,
+    /// The time to live of each lease, in seconds.
     pub leases: BTreeMap<LeaseId, i64>,
     pub buckets: SmallBuckets,
     pub auth: AuthState,
-    /// An index at which authentication was off, or 0.
+    /// A raft index at which authentication was off, or 0.
     pub auth_off_index: u64,
     /// Whether the evidence shows that no key of the base is missing or outdated.
     pub is_complete: bool,
@@ -59,7 +63,7 @@ pub(crate) struct Plan {
     pub assumed_backup: Option<usize>,
     /// The confirmed records after the base, which the replay must reproduce.
     pub later_records: Vec<(Revision, KeyId)>,
-    /// The newest record that the pages show.
+    /// The newest record that a WAL entry matches or that closely follows another, even if unconfirmed.
     pub last_plausible_record: Option<Record>,
 }
 
@@ -69,9 +73,9 @@ pub(crate) struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    /// Tries the last commits, the pages and a whole log, in that order. A plan is *exact* if its keys are
-    /// complete and its authentication data is dated. An inexact one is used only if no log can be replayed
-    /// whole.
+    /// Tries the last commits, the pages and a whole WAL, in that order. A plan is *exact* if its keys are
+    /// complete and the raft index of its authentication data is known. A plan from the pages that is
+    /// inexact, or does not use a best WAL, is chosen only if no WAL can be replayed whole.
     pub fn best_plan(&self) -> Result<Plan, SalvageError> {
         let is_exact = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::AtIndex(_));
         let databases = self.databases_newest_first();
@@ -93,7 +97,7 @@ impl Planner<'_> {
         self.plan_from_whole_log(pages_match_log)?.map_or(plan, Ok)
     }
 
-    /// Sorts the databases by revision, which a restore keeps, unlike the raft index.
+    /// Sorts the databases that can decide the result by revision, because a restore resets raft indexes.
     fn databases_newest_first(&self) -> impl Iterator<Item = &Database> {
         let mut databases: Vec<_> = self.inputs.authoritative_databases().collect();
         databases.sort_by_key(|db| {
@@ -103,21 +107,21 @@ impl Planner<'_> {
         databases.into_iter()
     }
 
-    /// The logs that end where the most advanced one does.
+    /// The WALs that end where the most advanced one does.
     fn best_logs(&self) -> impl Iterator<Item = (usize, &Log)> {
         let best = self.inputs.logs.first().map(Log::last_term_and_index);
         let logs = self.inputs.logs.iter().enumerate();
         logs.filter(move |(_, log)| Some(log.last_term_and_index()) == best)
     }
 
-    /// Whether replaying `entries` from `revision` can stay within [`MAX_DROPPED_REVISIONS`].
+    /// Whether `entries` can raise `revision` to within [`MAX_DROPPED_REVISIONS`] of the highest in a tree.
     fn reaches_highest_revision(&self, revision: i64, entries: &[Entry]) -> bool {
         revision + count_writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.confirmed_revision()
     }
 
     /// Plans from the last commit of `database`. Returns `None` if that commit cannot be a base.
     fn plan_from_last_commit(&self, database: &Database) -> Result<Option<Plan>, SalvageError> {
-        // A restore restarts the raft indexes, so those of an older file do not match the logs.
+        // A restore restarts the raft indexes, so those of an older file do not match the WALs.
         if !database.has_comparable_indexes || database.last_commit_lists().next().is_none() {
             return Ok(None);
         }
@@ -128,8 +132,9 @@ impl Planner<'_> {
         Ok(base.map(|base| self.add_keys_and_leases(&history, base)))
     }
 
-    /// Takes the commit of the bucket list `list` as the base. Returns `None` if it is too old, or
-    /// if the log contradicts its consistent index, which can be damaged or from another commit.
+    /// Takes the commit of the bucket list `list` as the base, or the last anchor up to it if the commit may
+    /// lack writes. Returns `None` if the commit is too old, or if the WAL contradicts its consistent index,
+    /// which can be damaged or from another commit.
     fn base_at_commit(&self, history: &History<'_>, list: &BucketList) -> Option<Plan> {
         let (database, index) = (history.primary, list.consistent_index);
         let revision = database.revision();
@@ -160,7 +165,7 @@ impl Planner<'_> {
                 return None;
             }
         }
-        // If the file has a later commit whose tree is lost, only a log can make the result complete.
+        // If the file has a later commit whose tree is lost, only a WAL can make the result complete.
         let has_later_commit = database.bucket_lists.iter().any(|other| {
             other.trust >= list.trust.min(Trust::PreviousMeta) && other.consistent_index > index
         });
@@ -201,8 +206,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Plans a replay from the log's first entry, or returns `None` if no log allows one. The base
-    /// is empty, unless the log begins with a restore. Then the newest backup is assumed to be the
+    /// Plans a replay from the WAL's first entry, or returns `None` if no WAL allows one. The base
+    /// is empty, unless the WAL begins with a restore. Then the newest backup is assumed to be the
     /// restored one. That guess is not made if the pages already give a base (`pages_match_log`).
     fn plan_from_whole_log(&self, pages_match_log: bool) -> Result<Option<Plan>, SalvageError> {
         let whole_log = self
@@ -220,7 +225,7 @@ impl Planner<'_> {
         };
         if !log.is_restored {
             if let Ok(history) = History::build(self.inputs, None, Some(log)) {
-                // A member whose log was deleted begins a new one beside its old database.
+                // A member whose WAL was deleted begins a new one beside its old database.
                 if log_lacks_most_puts(&history) {
                     return Ok(None);
                 }
@@ -229,6 +234,7 @@ impl Planner<'_> {
             let is_long_enough = self.reaches_highest_revision(1, &log.entries);
             return Ok(is_long_enough.then(|| self.flag_overwritten_writes(base)));
         }
+        // The restored backup predates the restore, so its raft indexes are not those of the WAL.
         let backups = self.inputs.databases.iter().enumerate();
         let backups =
             backups.filter(|(_, db)| db.is_sound && !db.has_comparable_indexes && !pages_match_log);
@@ -280,13 +286,13 @@ impl Planner<'_> {
                 return Ok(self.add_keys_and_leases(&history, base));
             }
         }
-        // No log has a usable anchor, so accept a last commit even if its tree is damaged.
+        // No WAL has a usable anchor, so accept a last commit even if its tree is damaged.
         let newest = self.databases_newest_first().next();
         self.plan_from_last_commit(newest.ok_or(SalvageError::NoRecords)?)?
             .map_or_else(|| self.plan_without_log(), Ok)
     }
 
-    /// Takes the state after the entry of `anchor` as the base. `position` selects the log.
+    /// Takes the state after the entry of `anchor` as the base. `position` selects the WAL.
     fn base_at_anchor(&self, history: &History<'_>, position: usize, anchor: Anchor) -> Plan {
         let (log, first) = (&self.inputs.logs[position], anchor.entry + 1);
         // The base may extend over entries that change no key, to reach readable authentication data.
@@ -313,7 +319,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Builds a base with no replay. This is the last resort, when no log continues the records.
+    /// Builds a base with no replay. This is the last resort, when no WAL continues the records.
     fn plan_without_log(&self) -> Result<Plan, SalvageError> {
         let log = self.inputs.logs.first();
         let history = History::build(self.inputs, None, log)?;
@@ -358,7 +364,7 @@ impl Planner<'_> {
         Ok(self.add_keys_and_leases(&history, base))
     }
 
-    /// Adds the keys and the leases to a plan that has its base.
+    /// Adds the keys, leases and evidence to a plan. A key in doubt or a CORRUPT alarm makes it incomplete.
     fn add_keys_and_leases(&self, history: &History<'_>, mut plan: Plan) -> Plan {
         let log = plan.log_position.map(|log| &self.inputs.logs[log]);
         let mut key_inputs = BaseKeyInputs {
@@ -375,7 +381,7 @@ impl Planner<'_> {
         };
         plan.keys = select_base_keys(&key_inputs);
         if key_inputs.is_complete && !plan.keys.is_confirmed() {
-            // The base is incomplete after all. Select again, now allowing guesses from the log.
+            // The base is incomplete after all. Select again, now allowing guesses from the WAL.
             key_inputs.is_complete = false;
             let mut doubts = std::mem::take(&mut plan.keys).doubts;
             plan.keys = select_base_keys(&key_inputs);
@@ -394,7 +400,8 @@ impl Planner<'_> {
         self.flag_overwritten_writes(plan)
     }
 
-    /// Flags the writes that `--force-new-cluster` overwrote. The log cannot show if they applied.
+    /// Marks the plan incomplete if `--force-new-cluster` overwrote writes after the base, and lists their
+    /// keys for review. The WAL cannot show whether etcd had applied those writes.
     fn flag_overwritten_writes(&self, mut plan: Plan) -> Plan {
         let log = plan.log_position.map(|log| &self.inputs.logs[log]);
         let entries = log.map_or(&[][..], |log| log.entries_after(plan.applied_index));
@@ -412,6 +419,7 @@ impl Planner<'_> {
     fn add_evidence(&self, history: &History<'_>, plan: &mut Plan) {
         let later =
             history.records[history.position(Revision::first_of(plan.revision + 1))..].iter();
+        // Only keys are compared, so skip a record if it is damaged or its copies name different keys.
         let later = later
             .filter(|found| found.is_confirmed() && !found.is_torn && found.dispute < Dispute::Key);
         plan.later_records = later
@@ -427,9 +435,9 @@ impl Planner<'_> {
     }
 }
 
-/// How the log's entries up to a commit's consistent index compare with the commit's records.
+/// How the WAL's entries up to a commit's consistent index compare with the commit's records.
 enum IndexFit<'a> {
-    /// The log gives no reason to doubt the index.
+    /// The WAL gives no reason to doubt the index.
     Plausible,
     /// The `entries` between `anchor` and the index have more writes than the commit has revisions for.
     ExtraWrites {
@@ -439,7 +447,7 @@ enum IndexFit<'a> {
 }
 
 /// Checks a commit's consistent `index` against the anchors on both sides of its revision. Returns `None` if
-/// the log contradicts the index or begins after it.
+/// the WAL contradicts the index or begins after it.
 fn fit_index<'a>(history: &History<'_>, log: &'a Log, index: u64) -> Option<IndexFit<'a>> {
     let (anchors, revision) = (&history.timeline.anchors, history.primary.revision());
     let applied = log.count_until(index.min(log.last_index()))?;
@@ -453,7 +461,7 @@ fn fit_index<'a>(history: &History<'_>, log: &'a Log, index: u64) -> Option<Inde
     let entries = log.entries.get(anchor.entry + 1..applied)?;
     let (logged_writes, stored_revisions) = (count_writes(entries), revision - anchor.revision);
     if logged_writes < stored_revisions || has_unlogged_put(history, &anchor, revision) {
-        // Only a database that is ahead of the log can have records that the log lacks.
+        // Only a database that is ahead of the WAL can have records that the WAL lacks.
         (index > log.last_index()).then_some(IndexFit::Plausible)
     } else if logged_writes > stored_revisions {
         Some(IndexFit::ExtraWrites { anchor, entries })
@@ -478,7 +486,7 @@ fn has_unlogged_put(history: &History<'_>, anchor: &Anchor, revision: i64) -> bo
     })
 }
 
-/// Whether the log lacks more than half of the puts that the trees hold up to its last anchor.
+/// Whether the WAL lacks more than half of the puts that the trees hold up to its last anchor.
 fn log_lacks_most_puts(history: &History<'_>) -> bool {
     let timeline = &history.timeline;
     let last_logged_revision = timeline.anchors.last().map_or(i64::MAX, |a| a.revision);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decodes the request in a log entry. The log does not record whether the request took effect.
+//! Decodes the request in a WAL entry. The WAL does not record whether the request took effect.
 
 use etcd_files::format::FullEntry;
 use etcd_files::format::messages::{
@@ -207,7 +207,7 @@ impl Request {
         matches!(self, Self::Writes(_) | Self::Revoke(_))
     }
 
-    /// Whether etcd gets this request when the log is replayed on the salvaged database.
+    /// Whether etcd gets this request when the WAL is replayed on the salvaged database.
     /// Compactions are left out, so that all records remain to be verified.
     pub fn needs_replay(&self) -> bool {
         !matches!(

@@ -4,7 +4,7 @@
 //!
 //! After lost writes, a meta page can lead to an old or reused page while an intact version lies
 //! elsewhere, so every branch is a candidate. A value can imitate a branch, so a candidate counts
-//! only if it links much of the file or much of what the log wrote. A "list" is one version of bbolt's
+//! only if it links much of the file or much of what the WAL wrote. A "list" is one version of bbolt's
 //! root bucket, which names a root of the bucket `key`.
 
 use std::cmp::Reverse;
@@ -42,7 +42,7 @@ pub(crate) struct VerifiedTrees {
 #[derive(Clone, Copy, Default)]
 struct SubtreeEvidence {
     leaves: usize,
-    /// The number of records whose put is in a log, and the highest index of such a put.
+    /// The number of records whose put is in a WAL, and the highest index of such a put.
     logged_puts: usize,
     last_put_index: u64,
     /// The highest revision of a put. Only a put repeats its revision in its value, so only that is
@@ -73,7 +73,7 @@ pub(crate) struct RootVerifier<'a> {
     pub lists: &'a [BucketList],
     /// For each record, the index of the first WAL entry that puts its value, or 0 if none does.
     pub put_indexes: &'a [u64],
-    /// The revisions at which the logs request a compaction.
+    /// The revisions at which the WALs request a compaction.
     pub compactions: &'a [i64],
     pub key_count: usize,
     /// Whether the file passed the check of `kubectl etcd-health db`.
@@ -82,7 +82,7 @@ pub(crate) struct RootVerifier<'a> {
 }
 
 impl RootVerifier<'_> {
-    /// Walks the tree of each candidate root, and chooses the one that has lost the least.
+    /// Walks each candidate root's tree, chooses the one that has lost the least, and marks linked records.
     pub fn verify(&self) -> VerifiedTrees {
         let mut evidence_by_page = HashMap::new();
         let roots = self.candidate_roots(&mut evidence_by_page);
@@ -175,7 +175,7 @@ impl RootVerifier<'_> {
         }
     }
 
-    /// Marks the records that `tree` vouches for, and raises the highest revision over those that follow it.
+    /// Marks the records that `tree` vouches for, and extends `highest_revision` over consecutive ones.
     fn mark_linked_records(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
         let (records, best) = (&self.pages.records, &verified.tree);
         let (is_best, intact) = (tree.root == best.root, best.intact_until());
@@ -314,14 +314,14 @@ impl RootVerifier<'_> {
         evidence
     }
 
-    /// Whether these records include a put, and a log has each of their puts.
+    /// Whether these records include a put, and a WAL has each of their puts.
     fn are_all_puts_logged(&self, mut positions: Range<usize>) -> bool {
         let is_logged = |record: usize| self.put_indexes[record] > 0;
         let is_deletion = |record: usize| self.pages.records[record].revision.is_tombstone;
         positions.clone().all(|r| is_logged(r) || is_deletion(r)) && positions.any(is_logged)
     }
 
-    /// Returns the highest stored compact revision that a meta page, its tree or the log supports.
+    /// Returns the highest stored compact revision that a meta page, its tree or the WAL supports.
     fn stored_compaction(&self, roots: &[(u64, SubtreeEvidence)]) -> i64 {
         let lists = self.lists.iter();
         let meta_lists = lists.filter(|list| list.trust >= Trust::PreviousMeta);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Reads the inputs of a salvage, plans it, and describes the expected result. A plan consists of a
-//! base, which is the keys at one revision, and the log entries that etcd replays on that base.
+//! base, which is the keys at one revision, and the WAL entries that etcd replays on that base.
 
 use std::path::PathBuf;
 
@@ -21,7 +21,7 @@ const OLDEST_ETCD: MinorVersion = MinorVersion(3, 4);
 /// The first release that logs a password as its hash.
 pub const FIRST_VERSION_WITH_PASSWORD_HASHES: MinorVersion = MinorVersion(3, 5);
 
-/// Whether an etcd is at hand that can replay the log.
+/// Whether an etcd is at hand that can replay the WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replay {
     Possible,
@@ -47,7 +47,7 @@ pub struct Salvage {
 }
 
 impl Salvage {
-    /// Reads data directories, log directories, databases and snapshots of one cluster.
+    /// Reads data directories, WAL directories, databases and snapshots of one cluster.
     ///
     /// # Errors
     /// A file cannot be read, the files do not belong together, or no safe base exists.
@@ -94,7 +94,7 @@ impl Salvage {
     }
 
     /// Plans again after a replay failed its verification, from the newest record that matches a
-    /// log entry. Returns `false` and keeps the old plan if there is no new one, or if that would
+    /// WAL entry. Returns `false` and keeps the old plan if there is no new one, or if that would
     /// change nothing, fail the authentication check or need a newer etcd.
     pub fn retry(&mut self) -> bool {
         let is_retry = true;
@@ -191,7 +191,7 @@ impl Salvage {
         (self.options.replay == Replay::Possible).then(|| &self.inputs.logs[position])
     }
 
-    /// Returns the log and its entries after the base. `None` if a replay is impossible or useless.
+    /// Returns the WAL and its entries after the base. `None` if a replay is impossible or useless.
     pub(crate) fn entries_to_replay(&self) -> Option<(&Log, &[Entry])> {
         let log = self.continuing_log()?;
         let entries = &log.entries[log.count_until(self.plan.applied_index)?..];
@@ -203,7 +203,7 @@ impl Salvage {
         self.entries_to_replay().is_some()
     }
 
-    /// The last log entry that the result contains.
+    /// The last WAL entry that the result contains.
     pub fn last_index(&self) -> u64 {
         self.continuing_log()
             .map_or(self.plan.applied_index, Log::last_index)

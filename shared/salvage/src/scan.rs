@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Reads every page of a database, without trusting any yet. It collects *nodes*, which are branches and
-//! leaves of the bucket `key`, and *bucket lists*, which are versions of bbolt's root bucket.
+//! leaves of the bucket `key`, their records, and *bucket lists*, which are versions of bbolt's root bucket.
+//! It also finds records that have lost their leaf, and repairs duplicate child pointers. A record's `flaw`
+//! is the strongest sign that it is damaged, up to `Flaw::Certain`.
 
 use std::ops::Range;
 
@@ -37,7 +39,7 @@ struct Scan<'a> {
     memory: &'a mut MemoryBudget,
     /// Reads the leaves that have another header among their overflow pages.
     overlap_reader: Option<ReadAheadBuffer<'a>>,
-    /// Limits those reads, because every page could claim the whole file.
+    /// Limits the reads of `overlap_reader`, because every page could claim the whole file.
     overlap_bytes_left: u64,
 }
 
@@ -77,6 +79,7 @@ pub(crate) fn scan_pages(
         let bytes = window.read(offset, length as usize).unwrap_or_default();
         let header = matching_header(bytes, page);
         let is_unused = run.len() >= claimed_bytes && is_all_zeros(bytes);
+        // A run ends at the next header, an unreadable page, an unused page or the size limit.
         if header.is_some() || bytes.is_empty() || is_unused || run.len() >= MAX_NODE_BYTES {
             scan.read_page_run(start, &run, claimed_bytes)?;
             run.clear();
@@ -132,7 +135,7 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Adds the node at `page`. Here and below, `None` only ends the reading of an invalid page.
+    /// Adds the node or bucket list at `page`. `None` only ends the reading of an invalid page early.
     fn read_node(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
         let header = PageHeader::parse(bytes)?;
         let first = LeafElement::parse(bytes, 0)?;
@@ -147,7 +150,8 @@ impl Scan<'_> {
         }
     }
 
-    /// Records a branch if its layout is valid and its keys are ascending revisions.
+    /// Adds a branch as a node if its layout is valid and its keys are ascending revisions, or as a possible
+    /// bucket list if its first key is `alarm`.
     fn read_branch(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
         let first = BranchElement::parse(bytes, 0)?;
         // `alarm` sorts first among etcd's buckets, so this branch can be the root of a bucket list.
@@ -224,6 +228,7 @@ impl Scan<'_> {
         }
         let records = first..self.pages.records.len();
         if !records.is_empty() {
+            // `is_cut` means that the leaf may have had more records after the last one that was read.
             let is_cut = has_gap || packed_end(bytes, count).is_err();
             self.pages
                 .nodes
@@ -232,7 +237,8 @@ impl Scan<'_> {
         Some(())
     }
 
-    /// Whether the bytes after a record fit this leaf. If not, its last page was overwritten.
+    /// Whether the next key, or zeros at the leaf's end, follow the record. If not, the record's last page
+    /// was overwritten.
     fn has_intact_end(
         &self,
         bytes: &[u8],
@@ -266,7 +272,8 @@ impl Scan<'_> {
             false => (kv.mod_revision == revision.main && !kv.key.is_empty()) || length == 0,
         };
         let whole = rest.get(..length).and_then(parse).filter(is_plausible);
-        // The start of a torn record still names its key, so parse it again without its last 16 bytes.
+        // The start of a damaged record still names its key. Without the last 16 bytes, the parser treats the
+        // record as partial, and stops within the value.
         let kv = whole.or_else(|| {
             let head = rest.len().min(length.saturating_sub(16));
             parse(&rest[..head]).filter(is_plausible)
@@ -300,7 +307,7 @@ fn verified_count(page: &[u8], first_key_offset: u64) -> Option<u16> {
         .filter(|count| *count > 0 && packed_end(page, *count).is_ok())
 }
 
-/// The size that etcd gives this record. A changed tag hides a field, which changes the result.
+/// The size of `kv` as etcd encodes it. It differs from the stored size if a damaged tag hides a field.
 fn encoded_bytes(kv: &KeyValue<'_>) -> usize {
     let numbers =
         [kv.create_revision, kv.mod_revision, kv.version, kv.lease].map(i64::cast_unsigned);

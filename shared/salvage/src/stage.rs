@@ -3,7 +3,7 @@
 //! Writes a data directory in which etcd replays WAL entries on the *base*: the salvaged keys at
 //! one revision.
 //!
-//! The log is a new one, of a cluster with a single member. The replay therefore needs no raft
+//! The WAL is a new one, of a cluster with a single member. The replay therefore needs no raft
 //! snapshot, and knows no address that it could connect to.
 
 use std::io::{self, BufWriter, Write as _};
@@ -35,7 +35,7 @@ pub const STAGED_LOG: &str = "member/wal/0000000000000000-0000000000000000.wal";
 
 /// etcd 3.4 only accepts a socket name of the form HOST:PORT, in its working directory.
 pub const REPLAY_SOCKET: &str = "client:0";
-/// The flags of an etcd that replays a log alone, apart from `--data-dir`.
+/// The flags of an etcd that replays a WAL alone, apart from `--data-dir`.
 pub const REPLAY_FLAGS: [&str; 10] = [
     "--listen-client-urls=unix://client:0",
     "--advertise-client-urls=unix://client:0",
@@ -51,7 +51,7 @@ pub const REPLAY_FLAGS: [&str; 10] = [
 
 const ALARM_ACTIVATE: i32 = 1;
 const ALARM_NO_SPACE: i32 = 1;
-/// The request id and the member id of the alarm that marks the end of a staged log.
+/// The request id and the member id of the alarm that marks the end of a staged WAL.
 const END_OF_REPLAY: u64 = 2;
 const MEMBER_ID: u64 = 1;
 const MEMBER_JSON: &str = r#"{"id":1,"peerURLs":["unix://peer:0"]}"#;
@@ -73,7 +73,7 @@ struct NewRecord {
     lease: i64,
 }
 
-/// `etcdserverpb.InternalRaftRequest`, with the one request that ends a staged log.
+/// `etcdserverpb.InternalRaftRequest`, with the one request that ends a staged WAL.
 #[derive(Message)]
 struct EndMarkerRequest {
     #[prost(uint64, tag = "1")]
@@ -93,7 +93,7 @@ struct AlarmRequest {
     alarm: i32,
 }
 
-/// Encodes the end marker of a staged log: an alarm for a member that does not exist. Every release
+/// Encodes the end marker of a staged WAL: an alarm for a member that does not exist. Every release
 /// stores it, whatever the authentication or earlier alarms, and it creates no revision.
 fn encode_end_marker() -> Vec<u8> {
     let alarm = AlarmRequest {
@@ -105,7 +105,7 @@ fn encode_end_marker() -> Vec<u8> {
     EndMarkerRequest { id, alarm }.encode_to_vec()
 }
 
-/// Whether the etcd that writes `database` has committed the whole staged log.
+/// Whether the etcd that writes `database` has committed the whole staged WAL.
 pub fn is_replay_finished(database: &Path) -> bool {
     let alarms = || {
         let bolt = BoltFile::open(database).ok()?;
@@ -117,7 +117,7 @@ pub fn is_replay_finished(database: &Path) -> bool {
 }
 
 impl Salvage {
-    /// Writes the base and the rest of the log below `directory`. Returns the last index of that log.
+    /// Writes the base and a WAL of the entries to replay below `directory`. Returns that WAL's last index.
     ///
     /// # Errors
     /// An input has changed, or the files cannot be written.
@@ -139,7 +139,7 @@ impl Salvage {
         let file = create_private_file(path)?;
         let mut writer = BoltWriter::new(&file)?;
         // Marking the base as compacted sets etcd's revision, but makes reads of earlier revisions fail. If
-        // the log has such reads, an empty record after all the others sets the revision instead.
+        // the WAL has such reads, an empty record after all the others sets the revision instead.
         let reads_past = self
             .entries_to_replay()
             .is_some_and(|(_, entries)| entries.iter().any(|entry| entry.reads_past_revision));
@@ -185,7 +185,7 @@ impl Salvage {
         leases.collect()
     }
 
-    /// Writes the base's records in revision order, reading each from its page or log entry.
+    /// Writes the base's records in revision order, reading each from its page or WAL entry.
     pub(crate) fn write_records(
         &self,
         bucket: &mut BucketWriter<'_, '_>,

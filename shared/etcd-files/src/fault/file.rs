@@ -26,7 +26,6 @@ pub struct FileFault {
     pub is_before_start: bool,
 }
 
-/// One kind of damage outside the database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum FileFaultKind {
@@ -55,15 +54,15 @@ pub enum FileFaultKind {
     BrokenLength {
         follows_at: u64,
     },
-    /// Zeros or a torn record end the log, but a complete record follows at `follows_at`.
+    /// Zeros or a torn record end the WAL, but a complete record follows at `follows_at`.
     RecordsBehindEnd {
         follows_at: u64,
     },
     /// The last segment lacks the space that etcd preallocates.
     NoReservedSpace,
-    /// The last segment is full. etcd starts a new one as soon as that happens.
+    /// The last segment is full. etcd starts a new one at that point, so a newer one is probably missing.
     LastSegmentFull,
-    /// Non-zero bytes follow the end of the log.
+    /// Non-zero bytes follow the end of the WAL.
     BytesBehindEnd,
     /// A segment is missing between two others.
     SequenceGap {
@@ -89,7 +88,7 @@ pub enum FileFaultKind {
         commit: u64,
         last_index: u64,
     },
-    /// The database holds entries that the log no longer has.
+    /// The database holds entries that the WAL no longer has.
     DatabaseAheadOfWal {
         /// The last entry applied to the database.
         consistent_index: u64,
@@ -109,7 +108,7 @@ pub enum FileFaultKind {
         index: u64,
         term: u64,
     },
-    /// The log has no record of the raft snapshot.
+    /// The WAL has no record of the raft snapshot.
     SnapshotNotInWal {
         index: u64,
         /// Whether etcd skips the snapshot, because it can start from an older one or from the first entry.
@@ -127,7 +126,7 @@ pub enum FileFaultKind {
         /// The first fault in it.
         why: String,
     },
-    /// There is a log but no database.
+    /// There is a WAL but no database.
     DatabaseMissing,
     /// A temporary or `.broken` file that etcd left behind.
     LeftOver,

@@ -20,12 +20,12 @@ use crate::report::{DbReport, DbState};
 use crate::source::Source;
 use crate::wal::{WalReport, Write, parse_segment_name, read_requests};
 
-/// How many entries up to the consistent index are compared. If the end of a database is lost, its
-/// last entries are among the lost ones.
+/// How many entries up to the consistent index are compared. If a database has lost its latest writes, the
+/// last applied entries are among those that made them.
 const COMPARED_ENTRIES: u64 = 1000;
 
-/// Adds a fault to `report`, the check of `database`, if the log shows that its latest writes are
-/// lost. `open` returns a segment of `wal` by its name. A log that cannot be read proves nothing.
+/// Adds a fault to `report`, the check of `database`, if the WAL shows that its latest writes are
+/// lost. `open` returns a segment of `wal` by its name. A WAL that cannot be read proves nothing.
 pub fn compare_with_log<S: Source>(
     database: &dyn Source,
     report: &mut DbReport,
@@ -103,7 +103,7 @@ fn read_tail<S: Source>(
     last_write: LastWrite,
     consistent_index: u64,
 ) -> Option<AppliedLogTail> {
-    // A snapshot from the leader replaces entries without overwriting them in the log.
+    // A snapshot from the leader replaces entries without overwriting them in the WAL.
     let snapshot = wal.last_snapshot.map_or(0, |snapshot| snapshot.index);
     let after = consistent_index
         .saturating_sub(COMPARED_ENTRIES)
@@ -121,7 +121,8 @@ fn read_tail<S: Source>(
     Some(tail)
 }
 
-/// Finds the tree's last write by reading only its last subtree.
+/// Finds the tree's last write by reading only its last subtree. Returns `Compacted` if the records end
+/// before the compact revision, because the compaction then removed the last one.
 fn last_write(
     context: &WalkContext<'_>,
     bucket: &BucketTree,
@@ -149,8 +150,8 @@ fn last_write(
     change.map(LastWrite::Record)
 }
 
-/// Returns the first applied entry whose condition holds for the keys in the tree. That entry must have
-/// written a record, which the tree lacks.
+/// Returns the first applied entry with a single-key write (`simple_write`) whose condition holds in the
+/// tree. Unless etcd rejected that entry, it wrote a record, which the tree lacks.
 fn first_effective_entry(
     context: &WalkContext<'_>,
     bucket: &BucketTree,

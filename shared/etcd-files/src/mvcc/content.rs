@@ -2,9 +2,10 @@
 
 //! Checks, counts and hashes the records of the bucket `key`, in as few passes as possible.
 //!
-//! Threads walk separate subtrees, called units. The first pass computes each unit's CRC. etcd's
-//! hash omits some compacted records, so that pass also saves checkpoints of the running CRC, from
-//! which the hash can usually be derived without a second read.
+//! Threads walk separate subtrees, called units, and pass the records to a `Sink`. The first pass computes
+//! each unit's CRC. A record is *compacted* if it is at or below the compact revision, although it is still
+//! stored. etcd's hash omits such a record if it is a deletion or its key has a later one. The first pass
+//! therefore saves the running CRC after each (a *checkpoint*), which usually avoids a second read.
 
 use std::ops::RangeInclusive;
 
@@ -45,14 +46,12 @@ pub struct KeyContent {
     pub deletions: u64,
     /// The newest revision a server starting on this file would have.
     pub current_revision: i64,
-    /// The compact revision: history at or below it is gone; 0 when never compacted.
+    /// The revision before which keys can no longer be read, or 0 if there was no compaction.
     pub compact_revision: i64,
     /// Whether a compaction was begun and not finished; the server resumes it.
     pub compaction_unfinished: bool,
-    /// The revision of the oldest record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_revision: Option<i64>,
-    /// The revision of the newest record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_revision: Option<i64>,
     /// The prefixes with the most bytes.
@@ -84,12 +83,13 @@ pub(crate) struct KeyScan {
     pub(crate) hash: HashOutcome,
     pub(crate) tally: UnitTally,
     pub(crate) faults: FaultLog,
+    /// The key ranges that damaged pages make unreachable.
     pub(crate) lost: Vec<LostRange>,
     /// The names of nested buckets, which etcd never creates.
     pub(crate) nested: Vec<Vec<u8>>,
 }
 
-/// Walks the bucket `key` and returns its faults, its statistics and, if it is sound, its hash.
+/// Walks the bucket `key` and returns its faults, its statistics and, if it is undamaged, its hash.
 pub(crate) fn scan_keys(
     context: &WalkContext<'_>,
     bucket: &BucketTree,
@@ -227,7 +227,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             walked.sinks.push(sink);
         }
 
-        // Merge the results of the threads.
+        // Merge the results of the threads. `upper_pages` counts the pages above the units.
         let mut scan = Self {
             context,
             bucket,
@@ -329,6 +329,7 @@ impl<'s, 'a> Scan<'s, 'a> {
                 *part = (crc, bytes);
             }
         }
+        // etcd hashes the bucket's name before its records.
         let name_crc = crc32c::crc32c(&self.bucket.raw_name);
         let hash = parts
             .iter()
@@ -354,6 +355,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         let Some(span) = self.spans.get(unit)?.as_ref() else {
             return Some(whole_unit);
         };
+        // The hash ends at `revision`, and the first pass did not note where that is in the unit.
         if span.to > revision {
             return None;
         }
@@ -373,8 +375,8 @@ impl<'s, 'a> Scan<'s, 'a> {
     }
 }
 
-/// Returns a unit's CRC and byte count without the records in the bitmap `left_out`. `checkpoints` has
-/// the running values after each leading record, and `end` has the final values.
+/// Returns a unit's CRC and byte count without the records in the bitmap `left_out`. `checkpoints` has the
+/// running values after each compacted record, and those records come first. `end` has the final values.
 fn crc_without(checkpoints: &[(u32, u32)], left_out: &[u64], end: CrcAndBytes) -> CrcAndBytes {
     let (mut kept_crc, mut kept_bytes) = (0, 0);
     let mut append_range = |(from_crc, from_bytes): CrcAndBytes,
@@ -411,11 +413,11 @@ struct UnitSpan {
     checkpoints: Vec<(u32, u32)>,
     /// Whether `checkpoints` lacks a compacted record.
     lacks_checkpoint: bool,
-    /// The unit's records after the file's compact revision.
+    /// Tracks the gaps in the unit's revisions after the file's compact revision.
     sequence: Option<Sequence>,
 }
 
-/// Finds which record of a key is its newest.
+/// Finds each key's newest record up to the revision `up_to`, and marks the older ones in `superseded`.
 struct LatestSink<'a> {
     latest: &'a LatestRecords,
     superseded: &'a SupersededRecords,
@@ -499,7 +501,8 @@ impl<'a> KeySink<'a> {
         }
     }
 
-    /// Adds a record to the statistics and to its unit's span. Returns the record's fault, if any.
+    /// Adds a record to the statistics and to its unit's span. Returns the record's fault, if any. `head` is
+    /// the value, or only the start of a very large one.
     fn check(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         let Some(revision) = Revision::parse(key) else {
             return Some(FaultKind::NotARevision {
@@ -571,7 +574,7 @@ impl Sink for KeySink<'_> {
         fault
     }
 
-    /// Saves a checkpoint after a compacted record, or marks the span incomplete if none fits.
+    /// Saves a checkpoint after a compacted record, or sets `lacks_checkpoint` if a limit is reached.
     fn end_record(&mut self, crc: u32, bytes: u64) {
         let Some(span) = self.spans.last_mut().filter(|_| self.is_compacted) else {
             return;

@@ -24,7 +24,7 @@ const COMPARED_METADATA_BYTES: usize = 4096;
 const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
 /// The record size limit of etcd 3.4. Later releases accept any record that fits the file.
 const ETCD_3_4_MAX_RECORD_BYTES: u64 = 10 * 1024 * 1024;
-/// How far after the end of the log to look for non-zero bytes.
+/// How far after the end of the WAL to look for non-zero bytes.
 const TRAILING_SEARCH_BYTES: u64 = 4096;
 /// How far after the end to look for complete records. etcd writes only a few requests at once.
 const RECORD_SEARCH_BYTES: u64 = 4 * 1024 * 1024;
@@ -119,7 +119,7 @@ impl WalChecker {
         }
     }
 
-    /// Runs the checks that need the whole log.
+    /// Reports a full last segment, gaps in the entries and a commit index past the end of the WAL.
     pub(crate) fn finish(&mut self) {
         if let Some(name) = self.full_last_segment.take() {
             self.faults
@@ -138,7 +138,7 @@ impl WalChecker {
                 self.add_fault(kind, &name, offset, &messages);
             }
         }
-        // The commit index must lie within the log. After damage, the log's end is unknown.
+        // The commit index must lie within the WAL. After damage, the WAL's end is unknown.
         let last = self
             .last_entry
             .map_or(snapshot_index, |last| last.index.max(snapshot_index));
@@ -207,7 +207,7 @@ impl WalChecker {
         is_decoded
     }
 
-    /// Decodes the data of an intact record, and updates what is known about the log.
+    /// Decodes the data of an intact record, and updates what is known about the WAL.
     fn add_content(
         &mut self,
         kind: RecordKind,

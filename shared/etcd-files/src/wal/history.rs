@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a log records about its cluster's past, in a form that can be compared with other logs.
-//! An entry is *held* if it is in `WalHistory::entries`, the log's last stretch without a gap.
+//! What a WAL records about its cluster's past, in a form that can be compared with other WALs.
+//! An entry is *held* if it is in `WalHistory::entries`, the WAL's last stretch without a gap.
 //!
 //! The history also shows the two risks of a member whose data was wiped: it may have voted while it had no
 //! data, and it may still lack entries that it confirmed before. `FirstDataArrival` tracks both.
@@ -16,7 +16,7 @@ use super::report::EntryPosition;
 /// election starts term 2.
 pub const BOOTSTRAP_TERM: u64 = 1;
 
-/// The entries of a log that raft would load, without their contents.
+/// The entries of a WAL that raft would load, without their contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalHistory {
     /// The raft index before the first of `entries`.
@@ -48,7 +48,7 @@ pub struct LogEntry {
     pub kind: EntryKind,
 }
 
-/// A log can have a million entries, so they are serialized without field names.
+/// A WAL can have a million entries, so they are serialized without field names.
 type PackedEntry = (u64, u32, EntryKind);
 
 impl From<LogEntry> for PackedEntry {
@@ -67,7 +67,6 @@ impl From<PackedEntry> for LogEntry {
     }
 }
 
-/// What an entry does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EntryKind {
     /// A new leader's empty entry, or one from the bootstrap. Two clusters that were created with
@@ -89,7 +88,6 @@ pub struct MemberChange {
     pub peer_urls: Vec<String>,
 }
 
-/// How an entry changes the member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeKind {
     /// Adds a voter, or promotes a learner.
@@ -104,7 +102,7 @@ pub enum ChangeKind {
 /// When the member first received data from a leader. The last three states follow each other in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 enum FirstDataArrival {
-    /// The start of the log was purged, so this state never changes.
+    /// The start of the WAL was purged, so this state never changes.
     #[default]
     Unknown,
     NotYet,
@@ -115,7 +113,7 @@ enum FirstDataArrival {
 }
 
 impl WalHistory {
-    /// A history that is read from the member's first segment, so that it shows how the log began.
+    /// Starts a history that is read from the member's first segment, and so shows how the WAL began.
     pub fn from_first_segment() -> Self {
         Self {
             arrival: FirstDataArrival::NotYet,
@@ -173,7 +171,7 @@ impl WalHistory {
     }
 
     /// Adds a record of a raft snapshot. A member's own snapshot changes nothing. One from a leader
-    /// replaces the log, whose uncommitted entries may be outdated.
+    /// replaces all held entries, because the uncommitted ones may be outdated.
     pub fn add_snapshot(&mut self, snapshot: EntryPosition) {
         let is_local_snapshot = snapshot.index <= self.offset
             || self.entry(snapshot.index).map(|entry| entry.term) == Some(snapshot.term);
@@ -231,12 +229,12 @@ impl WalHistory {
         &self.member_changes
     }
 
-    /// The term in which the log first shows `member_id` starting.
+    /// The term in which the WAL first shows `member_id` starting.
     pub fn first_start_term(&self, member_id: u64) -> Option<u64> {
         self.first_start_terms.get(&member_id).copied()
     }
 
-    /// Whether the log's last entry is from the term in which the member first received data, or
+    /// Whether the WAL's last entry is from the term in which the member first received data, or
     /// later. Until then, a wiped member may lack entries that it confirmed before the wipe.
     pub fn has_caught_up(&self) -> bool {
         let end_term = self.end().term;

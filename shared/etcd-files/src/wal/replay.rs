@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Prepares the replay of a whole log, including the entries that its member had stored but did not
+//! Prepares the replay of a whole WAL, including the entries that its member had stored but did not
 //! yet know to be committed.
 
 use prost::Message as _;
@@ -14,14 +14,14 @@ use super::scan::WalScan;
 use super::segment::parse_segment_name;
 use crate::raft_snapshot::RaftSnapshot;
 
-/// How a copy of a log can be replayed to its last entry.
+/// How a copy of a WAL can be replayed to its last entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalReplay {
     /// The last entry, or the raft snapshot that replaced it.
     pub end: EntryPosition,
-    /// The points from which the log runs to its end without a gap, oldest first.
+    /// The points from which the WAL runs to its end without a gap, oldest first.
     pub starts: Vec<ReplayStart>,
-    /// Whether the log holds every write ever made, so that a replay needs no database.
+    /// Whether the WAL holds every write ever made, so that a replay needs no database.
     pub has_full_history: bool,
     /// A record that marks every entry as committed. It belongs after the used bytes of the last
     /// segment, and only ever in a copy.
@@ -30,7 +30,7 @@ pub struct WalReplay {
     pub last_hashed_password: Option<u64>,
 }
 
-/// A point at which etcd can start reading a log.
+/// A point at which etcd can start reading a WAL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplayStart {
     /// The database must contain the entries up to this one.
@@ -42,7 +42,7 @@ pub struct ReplayStart {
 }
 
 impl WalReplay {
-    /// Plans the replay of a log whose check is `report`. Returns `None` if it is empty or damaged.
+    /// Plans the replay of the WAL that `report` describes. Returns `None` if the WAL is empty or damaged.
     pub fn plan(
         scan: &WalScan,
         report: &WalReport,
@@ -57,7 +57,7 @@ impl WalReplay {
             let is_recorded = report.snapshots.contains(&EntryPosition { index, term });
             is_recorded.then(|| (index, Some(file.name.clone())))
         });
-        // A replay can start at index 0, which needs no snapshot, or at any snapshot that the log records.
+        // A replay can start at index 0, which needs no snapshot, or at any snapshot that the WAL records.
         let starts: Vec<_> = std::iter::once((0, None))
             .chain(recorded_snapshots)
             .filter_map(|(index, raft_snapshot)| {
@@ -73,8 +73,8 @@ impl WalReplay {
                 })
             })
             .collect();
-        // A restored member's log also starts at entry 1, but on top of existing data. Only such a
-        // log records a snapshot from before the first election.
+        // A restored member's WAL also starts at entry 1, but on top of existing data. Only such a
+        // WAL records a snapshot from before the first election.
         let mut snapshots = report.snapshots.iter();
         let is_restored = snapshots.any(|snapshot| snapshot.term == BOOTSTRAP_TERM);
         let committed = State {

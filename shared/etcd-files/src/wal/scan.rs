@@ -18,7 +18,7 @@ use crate::window::ReadAheadBuffer;
 
 pub const ENTRY_CONF_CHANGE: i32 = 1;
 
-/// The sound records of a log.
+/// The history in a WAL's undamaged records, and what is needed to plan their replay.
 #[derive(Debug)]
 pub struct WalScan {
     pub history: WalHistory,
@@ -26,12 +26,12 @@ pub struct WalScan {
     pub(super) crc: u32,
     /// The position in [`WalReport::segments`] of the first segment that was read.
     pub(super) first_segment: usize,
-    /// See [`WalReplay::last_hashed_password`](super::WalReplay::last_hashed_password).
+    /// The index of the last entry with a hashed password, which etcd 3.4 cannot replay.
     pub(super) last_hashed_password: Option<u64>,
 }
 
 impl WalScan {
-    /// Reads the log in `directory` up to the first damage that its check, `report`, found.
+    /// Reads the WAL in `directory` up to the first damage that its check, `report`, found.
     ///
     /// # Errors
     /// A segment cannot be read, or has changed since the check.
@@ -189,7 +189,7 @@ fn classify(request: Option<Request>, data: &[u8]) -> (EntryKind, Option<u64>) {
 /// The fields of `etcdserverpb.InternalRaftRequest` that identify etcd's own requests, or set a password.
 #[derive(Message)]
 struct Request {
-    /// Every health check lists the alarms through the log.
+    /// Every health check lists the alarms through the WAL.
     #[prost(message, optional, tag = "10")]
     alarm: Option<()>,
     #[prost(message, optional, tag = "1300")]
