@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Observes a cluster repeatedly, and connects to its members.
+//! Observes a cluster repeatedly, connects to its members and their nodes, and reads the lock in etcd.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -43,6 +43,7 @@ struct Discovery {
     cluster: Option<ClusterId>,
     report: AccessReport,
     tls: TlsMaterial,
+    /// The tunnel, such as a port-forward, that replaces direct connections.
     streams: Option<Arc<dyn StreamFactory>>,
     etcdctl: Option<PodEtcdctl>,
     login: Option<cluster::access::Login>,
@@ -59,6 +60,7 @@ impl Cluster {
         Self {
             backend,
             settings: Settings {
+                // The member may be in any cluster on the nodes, and a repair waits even for slow logins.
                 include_other_clusters: true,
                 is_repair: true,
                 ..settings
@@ -80,7 +82,6 @@ impl Cluster {
         self.discovery.borrow().as_ref()?.etcdctl.clone()
     }
 
-    /// Returns a new handle with the same settings and no cached discovery.
     pub fn clone_without_discovery(&self) -> Self {
         Self::new(Rc::clone(&self.backend), self.settings.clone())
     }
@@ -93,7 +94,7 @@ impl Cluster {
         self.backend.node(request, &options.health_command()).await
     }
 
-    /// Reads who holds the etcd key that excludes concurrent operations. `None` if it is free.
+    /// Reads who holds the etcd key that excludes concurrent operations. Returns `None` if nobody does.
     pub async fn lock_holder(
         &self,
         observation: &Observation,
@@ -261,7 +262,7 @@ impl Cluster {
         Ok(client)
     }
 
-    /// A client that is not logged in, which needs no quorum.
+    /// Connects without logging in, and therefore needs no quorum. Fails before the first observation.
     pub async fn connect(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
         let endpoint = Endpoint::parse(endpoint, /* default_tls */ true)?;
         let dialer = self.discovery.borrow().as_ref().map(|d| d.dialer.clone());

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The state of one run that the engine manages: its journal, its locks and its terminal.
+//! Defines [`Environment`], which finds or creates a run, and [`Context`], which holds the run's state.
 
 mod election;
 mod lease;
@@ -92,6 +92,7 @@ pub struct Context {
     pub(crate) progress: Rc<Progress>,
     /// The members through which the run talks to the cluster.
     pub(crate) peers: Peers,
+    /// The lease of the lock in etcd.
     pub(crate) lease: Rc<Lease>,
     pub(crate) is_locked: bool,
     /// The lock file on this machine, for a run that may be unable to write the lock in etcd.
@@ -125,7 +126,8 @@ impl Run {
         }
     }
 
-    /// Describes another machine's run from its id alone. A removal then looks like a replacement.
+    /// Describes another machine's run from its id, `STAMP-NAME-PID`. Only a recovery's id shows the
+    /// operation, so any other run counts as a replacement (`Kind::Node`).
     pub fn from_id(id: &str) -> Self {
         let after_stamp = id.split_once('-').unwrap_or_default().1;
         Self {
@@ -200,7 +202,7 @@ impl Context {
         self.run.borrow().begun_at.is_some()
     }
 
-    /// Opens the journal, which only one process can do at a time.
+    /// Opens and locks the journal. Refuses if another process has it open, or has since added entries.
     pub fn open_journal(&mut self) -> Result<(), ShownError> {
         if self.journal.is_some() {
             return Ok(());
@@ -260,7 +262,7 @@ impl Context {
         self.journal.as_ref().ok_or_else(closed)
     }
 
-    /// Appends an event to the journal and syncs it.
+    /// Appends an event to the journal, syncs the file, and updates the state that `run` returns.
     pub fn write_event(&self, event: Event) -> Result<(), ShownError> {
         let entry = self.journal()?.write(event)?;
         self.run.borrow_mut().apply(&entry);

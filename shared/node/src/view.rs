@@ -76,9 +76,7 @@ pub struct NodeView {
 pub struct NodeWording {
     /// The noun for the process, such as "container" or "static pod".
     pub process: String,
-    /// How to change the image.
     pub change_image: String,
-    /// How to resume a paused process.
     pub unpause_command: String,
     /// How to join a member whose definition is lost.
     pub rejoin_advice: String,
@@ -115,7 +113,7 @@ pub struct DataView {
     pub paths_on_node: Vec<String>,
     /// Whether the directory with the member's data exists.
     pub member_present: bool,
-    /// `None` unless that directory exists and has a readable WAL.
+    /// `None` unless the member's data directory exists and has a readable WAL.
     #[serde(skip)]
     pub fingerprint: Option<DataFingerprint>,
     /// Whether the separate WAL is there and not empty.
@@ -166,7 +164,6 @@ pub struct OwnCertificate {
     pub chain: Vec<Vec<u8>>,
 }
 
-/// Identity recorded in the WAL's metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalIdentity {
     pub member: MemberId,
@@ -178,7 +175,7 @@ pub struct WalIdentity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataFingerprint {
     pub inode: u64,
-    /// A file system can give the inode of a deleted directory to the next one.
+    /// The directory's modification time. It is needed because a deleted directory's inode can be reused.
     pub modified_seconds: i64,
     pub has_database: bool,
 }
@@ -289,15 +286,15 @@ pub struct MemberDefinition {
     pub rescue_after: String,
     /// The name of the restart policy, if the runtime has one.
     pub restart_policy: String,
-    /// The policy's maximum retry count.
+    /// The restart policy's maximum retry count.
     pub restart_maximum: i64,
     /// Whether the process was running or restarting.
     pub was_running: bool,
-    /// Whether the process ran on data that had been deleted or moved. A rollback must not start it
-    /// again, because it would use whatever is in the data directory.
+    /// Whether the process ran on data that had been deleted or moved. A rollback must not start the process
+    /// again, because etcd would use whatever is in the data directory.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub had_displaced_data: bool,
-    /// The data that the member had. A rollback must not start it on any other.
+    /// The data that the member had. A rollback must not start the member on any other data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_fingerprint: Option<DataFingerprint>,
 }
@@ -316,7 +313,6 @@ pub struct RunRecord {
     pub old_id: Option<MemberId>,
     /// The stamp in the names of everything that the run sets aside.
     pub stamp: String,
-    /// The value of `--aside-dir`.
     #[serde(default)]
     pub aside_dir: Option<String>,
     /// The member's definition before the run changed it.

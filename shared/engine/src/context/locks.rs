@@ -20,7 +20,7 @@ use crate::{Context, Failure, refuse};
 /// How long a failed request for the lock is repeated, apart from the wait for an election.
 const RETRY_SECONDS: u32 = 15;
 
-/// The lease of a process that has exited expires within this time, even if a new leader restarts it.
+/// The lease of a process that has exited expires within this time, even if a new leader renews the lease.
 const MAX_EXPIRY_WAIT: Duration = lock::TIME_TO_LIVE.saturating_mul(2);
 
 impl Context {
@@ -78,7 +78,7 @@ impl Context {
     /// journal shows that the process has exited, or else when its lease expires. If an alarm
     /// forbids writes, takes a lock on this machine instead and leaves the run without a lease.
     async fn acquire_etcd_lock(&mut self) -> Result<(), Failure> {
-        // Only one process can have the journal open, so the earlier ones in it have exited.
+        // Only one process can have the journal open, so the earlier processes that it lists have exited.
         let (began, exited_tokens) = (Instant::now(), self.run().tokens);
         let mut retry = Retry::for_seconds(RETRY_SECONDS);
         let mut progress = None;
@@ -120,7 +120,7 @@ impl Context {
     /// Writes the lock file if the run has a node, and marks the run as locked.
     async fn write_lock_file(&mut self) -> Result<(), Failure> {
         // Without a lease, nothing shows whether the file's writer still runs. Only the processes
-        // in this machine's journal are known to have exited, so fail for any other of this run.
+        // in this machine's journal are known to have exited, so fail for any other process of this run.
         if self.lease.id.get().is_none()
             && let Some(file_holder) = self.read_lock_file().await?
             && file_holder.run == self.lock_holder.run
@@ -145,7 +145,7 @@ impl Context {
         Ok(())
     }
 
-    /// Turns a failed write beside the data into a warning, if the disk is full and the run holds the key.
+    /// Turns a full data disk in `written` into a warning, if the run holds the lock in etcd.
     pub fn allow_full_disk(&self, written: Result<(), NodeError>) -> Result<(), Failure> {
         match written {
             Err(error @ NodeError::Full { .. }) if self.lease.id.get().is_some() => {
@@ -178,7 +178,8 @@ impl Context {
         }
     }
 
-    /// Fails after Ctrl-C, or if this process no longer holds the lock. Call this before every change.
+    /// Fails after Ctrl-C, or if this process no longer holds the lock. Call this before every change. It
+    /// also records that the step may have changed something, which a later refusal reports.
     pub async fn check_before_change(&self) -> Result<(), Failure> {
         self.check_stop()?;
         self.has_changed.set(true);
@@ -240,7 +241,7 @@ impl Context {
         }
     }
 
-    /// Releases the locks that this process holds.
+    /// Releases the key in etcd and, on the node, the lock file, the run record and the database lock.
     pub(crate) async fn unlock(&mut self) -> Result<(), Failure> {
         let has_lease = self.lease.id.get().is_some();
         if !self.is_locked && !has_lease {

@@ -31,7 +31,7 @@ pub struct Run {
     pub cluster: String,
     /// The member that the run acts on, if any. In a replacement or removal, this is the one to remove.
     pub old_id: Option<MemberId>,
-    /// Where the member's process runs.
+    /// Where the member's process runs, such as `container "etcd" on ssh://root@10.0.0.2`.
     pub place: String,
     /// The timestamp in the names that old data gets when it is set aside.
     pub stamp: String,
@@ -45,11 +45,12 @@ pub struct Run {
     /// The same as `step` in a recovery. Scripts for earlier releases read this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery_step: Option<StepId>,
-    /// The furthest step that ever began.
+    /// The furthest step, in the order of [`StepId`], that began here or may have begun on another machine.
     pub furthest: Option<StepId>,
     /// `None` while the run is unfinished.
     pub outcome: Option<Outcome>,
     pub snapshot: Option<PathBuf>,
+    /// The value of `--aside-dir`: a directory on another disk of the node, to which old data is moved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aside_dir: Option<String>,
     /// The original and the current path of everything that was set aside.
@@ -58,7 +59,9 @@ pub struct Run {
     pub added: Option<MemberId>,
     /// The restart policy that the member had before the run.
     pub restart_policy: Option<String>,
+    /// The flags that say how to reach the cluster, such as `--ssh`.
     pub access_flags: Vec<String>,
+    /// The other flags that `resume` reuses, such as `--wait` and the overrides of safety checks.
     #[serde(skip)]
     pub choices: Choices,
     /// The lock tokens of the processes that have had the journal open.
@@ -83,7 +86,7 @@ impl Run {
     /// The `member` of a run that concerns the whole cluster.
     pub const ALL_MEMBERS: &str = "(all)";
 
-    /// Reads a run. Returns `None` if the directory has no journal, or the journal has no beginning.
+    /// Reads a run. Returns `None` if the journal cannot be read, or has no `Begun` event.
     pub(crate) fn load(directory: &Path) -> Option<Self> {
         let text = fs::read(directory.join(JOURNAL_FILE)).ok()?;
         let mut run = Self {
@@ -96,7 +99,6 @@ impl Run {
         run.begun_at.is_some().then_some(run)
     }
 
-    /// Updates the state with the next entry of the journal.
     pub(crate) fn apply(&mut self, entry: &Entry) {
         self.last_at = Some(entry.at);
         match entry.event.clone() {
@@ -149,11 +151,13 @@ impl Run {
                 self.outcome = None;
                 self.furthest = self.furthest.max(furthest);
                 self.aside_dir = aside_dir.or(self.aside_dir.take());
+                // The resuming process has already merged the earlier choices into its own.
                 self.choices = *choices.unwrap_or_default();
                 self.tokens.push(token);
             }
             Event::BegunAgain { old_id, stamp } => {
-                // Forget the progress on the previous member. Its set-aside data stays listed.
+                // The member that this run added is broken too, so the run now replaces that one. Forget the
+                // progress on the previous member, whose set-aside data stays listed.
                 (self.old_id, self.stamp) = (Some(old_id), stamp);
                 (self.step, self.furthest, self.added) = (None, None, None);
                 (self.snapshot, self.restart_policy) = (None, None);

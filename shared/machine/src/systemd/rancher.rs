@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Reads the settings of an RKE2 or k3s server from its unit and its configuration files. One type serves
-//! both Rancher distributions, because they share the code that manages etcd.
+//! both Rancher distributions, because they share the code that manages etcd. It also finds etcd's settings.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -50,7 +50,7 @@ impl fmt::Display for SettingSource {
     }
 }
 
-/// The settings of an RKE2 or k3s server's next start. It has no `Debug`, because it holds the token.
+/// The settings of an RKE2 or k3s server's next start. The type has no `Debug`, as it holds the join token.
 #[derive(Clone)]
 pub struct RancherServer {
     pub distribution: Distribution,
@@ -97,7 +97,7 @@ impl RancherServer {
         Ok(server)
     }
 
-    /// Adds the settings in the unit's variables and flags.
+    /// Adds the settings in the unit's variables and flags. Fails unless the unit runs the `server` command.
     fn read_command(&mut self, command: UnitCommand) -> Result<(), UnitError> {
         let UnitCommand { words, environment } = command;
         let program = self.program();
@@ -162,7 +162,6 @@ impl RancherServer {
     }
 
     fn set(&mut self, key: &str, value: &str, source: SettingSource) {
-        // Expand the short flags.
         let key = match key {
             "s" => "server",
             "t" => "token",
@@ -231,6 +230,7 @@ impl RancherServer {
     pub async fn etcd_config(&self, machine: &dyn Machine) -> Option<EtcdConfig> {
         let directory = self.data_path("server/db");
         let mut names = machine.list(&directory).await.ok()?;
+        // This tool renames the data to `etcd.before-STAMP`, and the server itself to `etcd-backup-TIME`.
         names.retain(|name| name.starts_with("etcd.before-") || name.starts_with("etcd-backup-"));
         // The names are sorted and are tried from the end, so the current directory comes first.
         names.push("etcd".to_owned());
@@ -256,8 +256,8 @@ impl RancherServer {
         None
     }
 
-    /// Derives the member's name and URLs, for when [`Self::etcd_config`] finds nothing. It uses
-    /// the node's name and its address, which by default is that of the default route.
+    /// Derives the member's name and URLs, for when [`Self::etcd_config`] finds nothing. Uses `node-name` or
+    /// else the host name, and `node-ip` or else the address of the default route's interface.
     pub async fn etcd_config_without_data(&self, machine: &dyn Machine) -> EtcdConfig {
         let host = machine.read_text("/proc/sys/kernel/hostname").await;
         let host = host.as_deref().unwrap_or_default().trim();

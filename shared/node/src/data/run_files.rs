@@ -38,7 +38,7 @@ pub async fn write_lock(
     let bytes = node_helper::read_content(&lines, &path).unwrap_or_default();
     let existing = parse_lock(&bytes);
     if existing.run == holder.run {
-        // An earlier process of this run left the lock. The caller has checked that it has exited.
+        // An earlier process of this run left the lock. The caller has checked that the process has exited.
         let written = write(runner, paths, names::LOCK_FILE, holder, IfExists::Replace).await;
         return written.map(drop);
     }
@@ -51,8 +51,8 @@ pub async fn write_lock(
     Err(Refusal::new(RefusalId::AnotherReplace, sentence, remedy).into())
 }
 
-/// Creates a missing data directory, so that it can hold the lock file. It may have been moved
-/// away, or etcd has never run. It gets the owner of its parent, where etcd would have created it.
+/// Creates the data directory for the lock file, if the directory was moved away or etcd has never run. The
+/// helper's `like --private` gives it the owner of its parent, where etcd would have created it.
 pub async fn create_data_dir(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
@@ -85,7 +85,6 @@ pub async fn write_record(
     Ok(())
 }
 
-/// Removes the lock file and the run record.
 pub async fn remove_run_files(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
@@ -97,7 +96,8 @@ pub async fn remove_run_files(
     runner.execute(&args).await
 }
 
-/// Writes a private JSON file beside the data. Returns false if an existing file was kept.
+/// Writes `content` as JSON in the data directory, with mode 0600. Returns false if an existing file was
+/// kept. A full disk gives [`NodeError::Full`], which a run that holds the lock in etcd can tolerate.
 async fn write(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
@@ -123,6 +123,7 @@ async fn write(
             path,
         });
     }
+    // The helper renames a temporary file into place. With `--new`, that fails if the file exists.
     let exists = lines.iter().any(
         |line| matches!(line, Outcome::Failed { errno: EEXIST, tried, .. } if tried == "rename"),
     );

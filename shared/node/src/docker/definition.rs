@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Builds the request that re-creates a member's container, as `docker-inspect-run` does, with new etcd
-//! settings.
+//! Builds the request that re-creates a member's container from its `docker inspect` output, as
+//! `docker-inspect-run` does: unchanged, with the settings for joining the cluster, or with a new quota.
 
 use containers::inspect::{
     CreateRequest, InspectSource, ProcessConfig, process_config, set_process_config,
@@ -16,12 +16,11 @@ use crate::command_line::{CommandLine, ShellCommandError};
 pub enum NotEditable {
     #[error(transparent)]
     ShellCommand(#[from] ShellCommandError),
-    /// The inspect data lacks a field that a create request needs.
+    /// The `docker inspect` output lacks a field that a create request needs.
     #[error("the container's inspect has no \"{key}\"")]
     Incomplete { key: &'static str },
 }
 
-/// The request that re-creates the container with the new settings.
 pub fn request_to_join(
     source: &InspectSource,
     join: &JoinSettings,
@@ -48,7 +47,7 @@ pub(crate) fn request_unchanged(source: &InspectSource) -> Result<CreateRequest,
     Ok(request)
 }
 
-/// Checks from the inspect data alone that the container can be re-created with new settings.
+/// Checks that the container can be re-created with new settings, by editing a copy of `inspect`.
 pub(crate) fn check_editable(inspect: &Value) -> Result<(), NotEditable> {
     check_complete(inspect)?;
     let mut source = InspectSource {

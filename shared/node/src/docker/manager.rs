@@ -108,7 +108,7 @@ impl MemberManager for DockerNode {
         }))
     }
 
-    /// Unlocks the database, and removes leftover helpers, the run's lock file and its record.
+    /// Unlocks the database, and removes leftover helper containers, the lock file and the run record.
     async fn release(&self) -> Result<(), NodeError> {
         let containers = self.containers().await?;
         self.unlock_database(&containers).await?;
@@ -147,7 +147,8 @@ impl MemberManager for DockerNode {
     }
 
     /// Edits etcd's config file, or else sets the container aside and creates one with `join`.
-    /// `stamp` is the timestamp in the backup's name. A container that is already right is kept.
+    /// `stamp` is the timestamp in the backup's name. A container that already has `join` is kept, unless its
+    /// own layer holds the old data. The database is unlocked first.
     async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError> {
         let template = self.template().await?;
         let containers = &template.containers;
@@ -170,7 +171,7 @@ impl MemberManager for DockerNode {
             return Ok(());
         }
         if containers.current.is_some() && inspect["State"]["Running"].as_bool() == Some(true) {
-            // After a rename it would keep running, on the same ports as the new one.
+            // After a rename the old container would keep running, on the same ports as the new one.
             return Err(self.unexpected("someone has started the stopped container again"));
         }
         // Build the request first, so that nothing has changed if that fails.
@@ -309,7 +310,7 @@ impl MemberManager for DockerNode {
 
     async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
         if leftover.kind == LeftoverKind::Definition {
-            // Its anonymous volumes stay, because the new container uses them by name.
+            // The old container's anonymous volumes stay, because the new container uses them by name.
             let (name, volumes, force) = (&leftover.name, false, false);
             self.engine.remove_container(name, volumes, force).await?;
         } else if let Some(files) = self.member_data(DataAccess::OwnFiles).await? {
@@ -339,7 +340,7 @@ impl MemberManager for DockerNode {
 }
 
 impl DockerNode {
-    /// A container's inspect data, with what is available about its image and the engine.
+    /// Inspects the container again by its ID, and adds what is available about its image and the engine.
     pub(super) async fn fetch_source(&self, inspect: &Value) -> Result<InspectSource, NodeError> {
         let id = inspect["Id"].as_str().unwrap_or_default();
         Ok(InspectSource::fetch(&self.engine, id).await?)
@@ -354,7 +355,7 @@ impl DockerNode {
         let has_restart_policy = is_auto_restart(restart_policy(current).0);
         if has_restart_policy {
             // An engine rejects the update between two restarts (moby: "cannot update a stopped
-            // container"), so it is repeated after the stop.
+            // container"), so the update is repeated after the stop.
             let updated = self.engine.set_restart_policy(id, "no", 0).await;
             // podman 4 lacks the update call, and responds with one of these errors.
             if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = updated {

@@ -38,14 +38,14 @@ impl MemberManager for ServiceManager {
         self.view().await
     }
 
-    /// Every observation is fresh.
+    /// Does nothing, because `observe` always reads the unit and the data again.
     fn clear_cache(&self) {}
 
     /// Returns the unit's text and two rescue scripts. One starts etcd with its old data, and the
     /// other makes it join without data. Each first tests whether the write-ahead log exists.
     async fn definition(&self, settings: &JoinSettings) -> Result<MemberDefinition, NodeError> {
         let (service, name) = (self.load().await?, &self.control.name);
-        // The unit of an RKE2 or k3s server can contain the token.
+        // `rancher` is set for RKE2 and k3s, whose unit can contain the secret join token.
         let text = match self.rancher {
             Some(_) => None,
             None => Some(self.control.run(&["systemctl", "cat", name]).await?),
@@ -71,7 +71,8 @@ impl MemberManager for ServiceManager {
         })
     }
 
-    /// Stops the unit first if `access` will move or copy the data. Never returns `None`.
+    /// Prepares for `access`: stops the unit before data is moved or copied, gives RKE2 or k3s a peer before
+    /// data is set aside, and creates a missing data directory for the lock file. Never returns `None`.
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
         let paths = match access {
             DataAccess::Lock | DataAccess::OwnFiles => self.data_paths().await?,
@@ -99,8 +100,8 @@ impl MemberManager for ServiceManager {
         Ok(Some(MemberData { runner, paths }))
     }
 
-    /// Removes the operation's files, but not the guard drop-in. A guard remains only if a rollback left this
-    /// node outside the cluster's member list. Starting its unit could then create a new cluster.
+    /// Unlocks the database and removes the operation's files, except the guard drop-in. A guard remains only
+    /// if a rollback left this node outside the member list, where a start could create a new cluster.
     async fn release(&self) -> Result<(), NodeError> {
         let (service, ()) =
             futures_util::try_join!(self.load(), self.control.runner.stop_lock_holder())?;
@@ -186,7 +187,7 @@ impl MemberManager for ServiceManager {
             return self.control.journal(lines, /* since */ None).await;
         }
         let (machine, mut messages) = (self.control.machine(), Vec::new());
-        // Each start of etcd has its own log. Read the last two, because the newest may be nearly empty.
+        // RKE2's etcd pod has one log for each start. Read the last two, as the newest may be nearly empty.
         for log in pod_logs(machine).await.iter().rev().take(2).rev() {
             let tail = file_tail(machine, &log.path).await.unwrap_or_default();
             // Each line begins with a time, a stream and a tag.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The extra steps for replacing a member of RKE2 or k3s.
+//! Gives an RKE2 or k3s server a peer and a token to join with, and stops RKE2's etcd pod.
 //!
 //! A server without etcd data joins the cluster that its `server` setting names. Without that
 //! setting it creates a new, empty cluster, and one that reaches itself through a load balancer
@@ -80,7 +80,7 @@ impl ServiceManager {
                         .to_owned(),
                 ));
             }
-            // The new file may overwrite the one that set `token-file`, so it repeats the setting.
+            // The new file may overwrite the file that set `token-file`, so the setting is repeated.
             if server.get("token-file").is_none() || !added_yaml.is_empty() {
                 added_yaml += &format!("token-file: {}\n", json!(file));
             }
@@ -95,7 +95,7 @@ impl ServiceManager {
         Ok((!added_yaml.is_empty()).then_some(file))
     }
 
-    /// The hosts of the servers through which this one would join.
+    /// Returns the hosts through which `server` would join. The list is empty if no healthy peer answers.
     pub(super) async fn join_peers(&self, server: &RancherServer) -> Vec<String> {
         let configured_url = server.get("server").unwrap_or_default();
         match self.resolve_healthy_peers(configured_url).await {
@@ -104,7 +104,7 @@ impl ServiceManager {
         }
     }
 
-    /// The URL of a healthy peer, and the hosts that it leads to.
+    /// Returns the join URL and the hosts of the first healthy peer that the node can connect to.
     async fn find_peer(&self, server: &RancherServer) -> Option<(String, Vec<String>)> {
         for host in &self.healthy_peers {
             let url = Endpoint {
@@ -155,6 +155,7 @@ impl ServiceManager {
                 let why = format!("etcd (pid {}) does not exit", process.pid);
                 return Err(self.control.error(why));
             }
+            // A suspended process cannot handle SIGTERM.
             let needs_force = process.is_suspended || began.elapsed() > GRACE_PERIOD;
             let signal = if needs_force { "KILL" } else { "TERM" };
             // `kill` fails if etcd has just exited, which the next iteration detects.
@@ -181,7 +182,7 @@ fn permanent_path(server: &RancherServer) -> String {
     format!("{}/{PERMANENT_CONFIG}", server.drop_in_directory)
 }
 
-/// Whether `server` is unset, or is empty in a source that [`PERMANENT_CONFIG`] overrides.
+/// Whether the setting `server` is missing, or is empty in a source that [`PERMANENT_CONFIG`] overrides.
 ///
 /// Nodes that Rancher provisions never get that file. Rancher omits `server` on the node on which it
 /// restores a snapshot, and that restore fails if another file sets it.

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Stops etcd's static pod and revives the API server next to it, on a node reached over ssh or locally.
+//! Stops etcd's static pod, and restarts and checks the API server on the same node, over ssh or locally.
 //!
 //! Since 1.33, kubeadm points the kubelet at its own node's API server, whose requests hang while the member
 //! is down. Before the kubelet acts on a changed manifest, it deletes and creates the mirror pod (the pod's
 //! copy in the API), and waits for each request to time out. A restarted kubelet that has never reached an
-//! API server skips them. This module therefore restarts such a kubelet, which also makes it forget the old
-//! pod and the API server's crash-loop back-off.
+//! API server skips those requests. This module therefore restarts a kubelet that depends on the member. The
+//! restart also discards the kubelet's record of the old pod and the API server's crash-loop back-off.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,8 +37,9 @@ pub struct ControlPlane<'a> {
 }
 
 impl ControlPlane<'_> {
-    /// Stops etcd once its manifest has left the kubelet's directory. Ignores failures, because the
-    /// caller then waits for the kubelet to stop the pod, and verifies that it did.
+    /// Stops etcd once its manifest has left the kubelet's directory. If the kubelet depends on the member,
+    /// also stops the API server and restarts the kubelet. Ignores failures, because the caller then waits
+    /// for the kubelet to stop the pod, and verifies that the pod is gone.
     pub async fn stop_etcd(&self) {
         let restarts_kubelet = self.servers.kubelet_depends_on_member(self.node).await;
         // etcd waits for its clients to disconnect, which the API server never does.
@@ -123,7 +124,7 @@ impl ControlPlane<'_> {
         node_readiness(&serde_json::from_str(&node).map_err(|error| error.to_string())?)
     }
 
-    /// The kubelet's certificates, which stay in memory.
+    /// Reads the CA, certificate and key in the kubelet's kubeconfig. They are kept only in memory.
     async fn credentials(&self) -> Option<TlsMaterial> {
         let text = self.machine.read_text(names::KUBELET_CONFIG).await.ok()?;
         let config: Value = base::yaml::parse(&text).ok()?;

@@ -4,7 +4,8 @@
 //!
 //! The *active* manifest is in the kubelet's directory. Moving it out stops the member and makes it
 //! the *stopped* manifest. The new manifest is *staged* next to that one, and moving it in starts the
-//! member.
+//! member. The *template* is the manifest on which the new one is based. The *runner* runs the node helper,
+//! and the *observer* watches and stops the pod.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -99,7 +100,7 @@ impl MemberManager for StaticPodNode {
     }
 
     /// Moves the active manifest out, waits for etcd to exit, and starts the lock holder: a helper
-    /// process that keeps etcd's database locked.
+    /// process that keeps etcd's database locked. Refuses if the manifest has changed since the plan.
     async fn stop(&self) -> Result<(), NodeError> {
         let (manifests, host_paths) = self.manifests_and_paths().await?;
         self.invalidate_data_cache();
@@ -120,7 +121,7 @@ impl MemberManager for StaticPodNode {
         data::lock_database(self.runner.as_ref(), &host_paths.data).await
     }
 
-    /// Stages the new manifest, and keeps the old one as a backup named after the time `stamp`.
+    /// Unlocks the database, stages the new manifest, and renames the old one with the timestamp `stamp`.
     async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError> {
         let manifests = self.manifests().await?;
         let mut active = manifests.active.iter().map(|(_, manifest)| manifest);
@@ -161,7 +162,7 @@ impl MemberManager for StaticPodNode {
         self.back_up_old_manifest(&manifests, stamp).await
     }
 
-    /// Moves the staged manifest into the kubelet's directory, or else the stopped one.
+    /// Unlocks the database, and makes the staged manifest active, or the stopped one if none is staged.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.runner.stop_lock_holder().await?;
         self.invalidate_data_cache();
@@ -209,7 +210,7 @@ impl MemberManager for StaticPodNode {
         self.runner.execute(&["rename", &old, &stopped]).await
     }
 
-    /// Moves the stopped manifest back, if the member had an active manifest before the run.
+    /// Unlocks the database, and moves the stopped manifest back if it was active before the run.
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.runner.stop_lock_holder().await?;
         self.invalidate_data_cache();
@@ -276,7 +277,8 @@ impl MemberManager for StaticPodNode {
         commands
     }
 
-    /// Waits until the node is Ready and its API server answers. `None` if it has no API server.
+    /// Waits until the node is Ready and its API server answers, and may restart the kubelet to end that
+    /// server's crash-loop back-off. Returns `None` if the node has no API server.
     async fn wait_ready(&self, stop: &StopFlag) -> Option<Result<String, String>> {
         let node = &self.node;
         let servers = match self.manifests().await {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The interface for observing etcd's static pod, and its implementation through the Kubernetes API.
+//! Defines [`PodObserver`], which watches etcd's static pod, and can also stop it, restart the kubelet and
+//! remove helper pods. [`MirrorPodObserver`] implements it through the Kubernetes API.
 
 use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
@@ -19,9 +20,12 @@ use super::own_api_server::{self, ApiServers};
 use crate::NodeError;
 use crate::view::Obstacle;
 
+/// The time limit for reading the pod's log.
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// Observes the etcd pod, through the Kubernetes API or on the node.
+/// The calls that depend on how the node is reached. [`MirrorPodObserver`] overrides `set_run_id` and
+/// `remove_helper_pods`. `MachinePodObserver`, for ssh and local access, overrides the other defaults.
+/// [`ApiServers`] describes the API server on the node and the one that the node's kubelet uses.
 #[async_trait(?Send)]
 pub trait PodObserver {
     async fn pod(&self) -> Result<Option<EtcdPod>, NodeError>;
@@ -35,7 +39,8 @@ pub trait PodObserver {
     /// Stops the pod after its manifest was moved out, if that is faster than waiting for the kubelet.
     async fn stop(&self, _: &ApiServers) {}
 
-    /// Whether [`stop`](Self::stop) restarts the kubelet and the API server.
+    /// Whether [`stop`](Self::stop) restarts the kubelet and the API server. It does so if the kubelet's API
+    /// server needs this member, because the kubelet would then hang before it acts on a changed manifest.
     async fn restarts_kubelet(&self, _: &ApiServers) -> bool {
         false
     }
@@ -109,7 +114,7 @@ impl PodObserver for MirrorPodObserver {
         self.obstacle.get_or_init(|| found).clone()
     }
 
-    /// The node's own API server may be unreachable from here, so this relies on its readiness probe.
+    /// Reads the Ready conditions of the API server's pod and of the node, as the server may be unreachable.
     async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
         let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
         let name = format!("kube-apiserver-{}", self.node.name);

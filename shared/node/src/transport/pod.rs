@@ -27,12 +27,11 @@ const NAMESPACE: &str = "kube-system";
 /// How often a read is tried with `READ_DEADLINE`, before a last attempt with `DEADLINE`.
 const READ_ATTEMPTS: u32 = 2;
 const READ_DEADLINE: Duration = Duration::from_secs(15);
-/// The commands that are safe to repeat.
+/// The node helper commands that make no lasting change, and are therefore safe to repeat.
 const REPEATABLE: [&str; 7] = ["stat", "tree", "read", "head", "space", "probe", "holders"];
 /// The kubelet ends an abandoned helper pod after this time. A run that still needs one creates another.
 const POD_LIFETIME_SECONDS: u64 = 3600;
 
-/// Runs the helper in pods that are pinned to the node.
 pub struct PodRunner {
     /// The connection to the Kubernetes API.
     pub target: Arc<KubeTarget>,
@@ -41,10 +40,9 @@ pub struct PodRunner {
     pub run_id: String,
     /// The image of the helper pods. Only `etcd --version` is run from it.
     pub image: String,
-    /// Whether the user named the image, in which case it may be pulled.
+    /// Whether the image may be pulled, which is so only if the user named it with `--helper-image`.
     pub may_pull: bool,
     pub helper_binary: Vec<u8>,
-    /// The directories of the node that are mounted.
     pub mount_dirs: RefCell<BTreeSet<String>>,
     /// Directories that are created on the node if they are missing.
     pub dirs_to_create: Vec<String>,
@@ -70,6 +68,7 @@ impl PodRunner {
             host_directories: self.mount_dirs.borrow().iter().cloned().collect(),
             created_directories: self.dirs_to_create.clone(),
             host_files: self.files.clone(),
+            // The helper must find and kill a lock holder in another pod or on the node itself.
             host_pid: true,
             deadline_seconds,
         }
@@ -93,6 +92,7 @@ impl PodRunner {
         let machine = match self.connections.take(|()| true) {
             Some(((), machine)) => machine,
             None => {
+                // The helper's `wait` only keeps the pod running. A second process in it serves requests.
                 let spec = self.spec(self.pod_name(), &["wait"], Some(POD_LIFETIME_SECONDS));
                 let pod = HelperPod::start(&self.target, &spec, &self.helper_binary).await?;
                 pod.connect_agent(&REQUEST_AGENT_ARGS, deadline).await?
@@ -183,7 +183,7 @@ impl HelperRunner for PodRunner {
         let spec = self.spec(self.lock_holder_name(), args, /* deadline */ None);
         match HelperPod::start(&self.target, &spec, &self.helper_binary).await {
             Ok(pod) => {
-                // The pod outlives this process, and a later one finds it by name.
+                // The pod outlives this process, and a later process finds the pod by name.
                 pod.keep_after_exit();
                 Ok(pod.first_outcomes().await?)
             }

@@ -19,7 +19,7 @@ use crate::transport::{Connections, HelperRunner, MachineRunner};
 
 /// The path of the helper binary in its container.
 const HELPER_PATH: &str = "/.kubectl-etcd-helper";
-/// How many times the log of the container that locks the database is polled, and the pause between polls.
+/// How often, and at what interval, the lock holder's container log is read until its result appears.
 const HOLDER_POLLS: u32 = 500;
 const HOLDER_PAUSE: Duration = Duration::from_millis(20);
 
@@ -31,13 +31,13 @@ pub struct HelperContainer {
     mounts: Vec<Value>,
 }
 
-/// Runs the helper in containers of etcd's own image. One serves requests. Another holds the database
-/// lock and outlives this process.
+/// Runs the helper in containers of etcd's own image. One serves requests. Another, the *lock holder*, keeps
+/// etcd's database locked and outlives this process.
 pub struct DockerRunner<'a> {
     pub engine: &'a Engine,
     pub connections: &'a Connections<HelperContainer>,
     pub description: String,
-    /// Name of the member's container.
+    /// The name of the member's container, after which the helper containers are named.
     pub container: &'a str,
     /// Image id (`sha256:…`).
     pub image: String,
@@ -110,7 +110,7 @@ enum Lifetime {
 }
 
 impl DockerRunner<'_> {
-    /// Starts a helper container for the caller alone. Dropping the machine stops everything in it.
+    /// Starts a helper container for the caller alone. Dropping the result stops that container.
     pub async fn start_dedicated_helper(&self) -> Result<Arc<dyn Machine>, NodeError> {
         let (_container, machine) = self.start_agent(&["agent"]).await?;
         Ok(machine)
@@ -123,7 +123,6 @@ impl DockerRunner<'_> {
         Ok(())
     }
 
-    /// Waits for the result that the lock holder prints.
     async fn holder_result(&self, holder: &str) -> Result<Vec<Outcome>, NodeError> {
         for _ in 0..HOLDER_POLLS {
             let lines = self.engine.logs_tail(holder, /* lines */ 10, None).await?;
@@ -137,7 +136,7 @@ impl DockerRunner<'_> {
         Err(self.unexpected("the holder of the database's lock did not start"))
     }
 
-    /// Sends a request to a suitable helper container, which is started if there is none.
+    /// Sends a request to an idle helper container that `is_suitable`, or else to a new one.
     async fn request<T>(
         &self,
         is_suitable: impl Fn(&HelperContainer) -> bool,
@@ -206,7 +205,7 @@ impl DockerRunner<'_> {
             "WorkingDir": "/",
             "NetworkDisabled": true,
             "Healthcheck": { "Test": ["NONE"] },
-            // The first process of a container ignores all other signals unless it handles them.
+            // The first process of a container ignores the default SIGTERM unless it has a handler.
             "StopSignal": "SIGKILL",
             "OpenStdin": is_attached,
             "StdinOnce": is_attached,
