@@ -167,7 +167,14 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
         // Only this member needs a backup, because a replacement takes a snapshot of the majority.
         [member] => {
             finding.subject = member.subject();
-            let remedy = "Save a snapshot of this member, then replace it. That loses any writes that only it has, so first make sure that the other members were not wiped or restored. If they were, use `recover --source` with this member instead.";
+            let recover = view.recover_command_with(&format!(
+                " --source {}",
+                base::shell::quote(&member.target().name)
+            ));
+            let remedy = format!(
+                "Save a snapshot of this member, then replace it. That loses any writes that only it \
+                 has. If the other members were wiped or restored, run `{recover}` instead."
+            );
             let backup = commands.backup_commands(member.observed);
             view.advise_replacement(finding.with_remedy(remedy).with_commands(backup), member)
         }
