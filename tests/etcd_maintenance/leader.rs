@@ -2,7 +2,7 @@
 
 //! `move-leader` on real members.
 
-use engine::journal::{JOURNAL_FILE, load_runs};
+use engine::journal::{JOURNAL_FILE, Run, load_runs};
 use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
 use lab::{PATIENCE, ServiceLab, Style, until};
@@ -32,6 +32,9 @@ fn the_leadership_moves_only_to_a_healthy_voter() {
     user.expect(&move_to(&ids[0]), 0, &[]);
     user.expect(&user.replace("status"), 0, &["no run"]);
     assert_eq!(user.count("overtaken"), 1);
+    // Without this file, the run was killed before its request.
+    std::fs::remove_file(reopen_last_run(&user).folder.join("transfer.json")).unwrap();
+    user.expect(&move_to(""), 0, &["nothing was moved"]);
     cluster.kill(1);
     let refusal = user.expect(&move_to(&ids[1]), 3, &["(no-successor)"]);
     assert_eq!(id(&cluster, 0, "/leader"), ids[0]);
@@ -41,6 +44,17 @@ fn the_leadership_moves_only_to_a_healthy_voter() {
         &["moved the leadership"],
     );
     assert_eq!(id(&cluster, 0, "/leader"), ids[2]);
+
+    reopen_last_run(&user);
+    for id in [&ids[1], &ids[0]] {
+        until("the removal", PATIENCE, || {
+            let remove = cluster.etcdctl(2).args(["member", "remove", id]);
+            remove.ok().map_err(|error| error.to_string())
+        })
+        .unwrap();
+    }
+    user.expect(&move_to(&ids[2]), 3, &["voters have left the cluster"]);
+    user.expect(&user.replace("status"), 0, &["no run"]);
 }
 
 /// The link fails after the transfer here, because the checks can notice an earlier failure.
@@ -58,7 +72,7 @@ fn an_interrupted_transfer_that_isolated_a_voter_is_moved_back() {
             })
             .unwrap();
         }
-        let run = reopen_last_run(&user);
+        let run = reopen_last_run(&user).run;
         for (node, peer) in [(1, 2), (2, 1)] {
             let rule = format!("iptables -A INPUT -s {} -j DROP", lab.node(peer).address);
             lab.shell(node, &rule).unwrap();
@@ -84,13 +98,13 @@ fn an_interrupted_transfer_that_isolated_a_voter_is_moved_back() {
     }
 }
 
-/// Shortens the newest journal to what a kill after the transfer leaves, and returns the run's id.
-fn reopen_last_run(user: &User) -> String {
+/// Shortens the newest journal to what a kill after the transfer leaves, and returns its run.
+fn reopen_last_run(user: &User) -> Run {
     let runs = load_runs(&user.file(".local/state/kubectl-etcd/replace")).unwrap();
     let path = runs[0].folder.join(JOURNAL_FILE);
     let journal = std::fs::read_to_string(&path).unwrap();
     let lines = journal.split_inclusive('\n');
     let before = lines.take_while(|line| !line.contains(r#""done","step":"move-leader""#));
     std::fs::write(path, String::from_iter(before)).unwrap();
-    runs[0].run.clone()
+    runs[0].clone()
 }

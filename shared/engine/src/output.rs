@@ -12,6 +12,7 @@ use cli::output::{Printer, Style};
 use diagnosis::model::Refusal;
 use serde::Serialize;
 
+use crate::journal::Outcome;
 use crate::{Plan, Report, Table};
 
 /// The values of `-o`.
@@ -110,9 +111,13 @@ pub fn print_report(
             facts.push(("snapshot", snapshot.display().to_string()));
         }
         facts.push(("journal", report.journal.display().to_string()));
+        let verb = match report.outcome {
+            Outcome::Overtaken => "closed".to_owned(),
+            outcome => outcome.to_string(),
+        };
         let mut lines = vec![format!(
             "{} {} in {:.1} s: {}",
-            Style::Good.paint(report.outcome),
+            Style::Good.paint(verb),
             report.subject,
             elapsed.as_secs_f64(),
             report.result

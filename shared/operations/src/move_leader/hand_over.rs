@@ -53,7 +53,9 @@ impl Step<LeaderMove> for HandOver {
     }
 
     fn is_done(&self, operation: &LeaderMove) -> bool {
-        self.successor_leads(operation) && self.isolated_voter(operation).is_none()
+        self.successor_leads(operation)
+            && self.isolated_voter(operation).is_none()
+            && check_voters_remain(operation).is_ok()
     }
 
     fn describe(&self, operation: &LeaderMove) -> StepText {
@@ -72,6 +74,7 @@ impl Step<LeaderMove> for HandOver {
         if !self.successor_leads(operation) {
             operation.recheck().await?;
         }
+        check_voters_remain(operation)?;
         let request_error = match self.successor_leads(operation) {
             true => None,
             false => {
@@ -91,6 +94,7 @@ impl Step<LeaderMove> for HandOver {
         let began = Instant::now();
         let confirmed = engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
             operation.observe(/* with_hashes */ false).await?;
+            check_voters_remain(operation)?;
             let is_overdue = self.successor_leads(operation) && began.elapsed() > FOLLOW_TIMEOUT;
             let keeps_waiting = !self.is_done(operation) && !is_overdue;
             Ok(keeps_waiting.then(|| problem.clone()))
@@ -154,6 +158,25 @@ impl HandOver {
             Some(error) => format!("{problem}, and moving the leadership back failed: {error}"),
         }))
     }
+}
+
+/// Refuses if voters have left since the run began. A member that was wiped or started with
+/// `--force-new-cluster` can lead a cluster of its own, which would look like a finished transfer.
+fn check_voters_remain(operation: &LeaderMove) -> Result<(), Failure> {
+    let view = operation.view();
+    let mut recorded = operation.record.iter().flat_map(|it| &it.healthy_voters);
+    let is_voter = |id: &MemberId| view.voters().any(|voter| voter.id() == *id);
+    // A run never begins with a single voter.
+    if view.quorum.voters > 1 && recorded.all(is_voter) {
+        return Ok(());
+    }
+    let voters = Vec::from_iter(view.voters().map(MemberView::label)).join(", ");
+    let sentence =
+        format!("voters have left the cluster since this run began, and it now lists {voters}");
+    let remedy = "Unless you removed them, a member was started with other data or with \
+                  `--force-new-cluster`. Check the cluster.";
+    let health = operation.context.options.health_command();
+    engine::refuse(Refusal::new(RefusalId::NoSuccessor, sentence, remedy).with_commands([health]))
 }
 
 fn record_cluster(operation: &mut LeaderMove) -> Result<(), Failure> {

@@ -306,13 +306,26 @@ impl Operation for LeaderMove {
         let next =
             "A later election can move it again, so also correct the cause if a member is slow.";
         let schema = "kubectl-etcd/move-leader-report/v1";
+        // The record is written just before the request, so a run without one has moved nothing.
+        let (outcome, subject, result) = match self.record {
+            Some(_) => (
+                Outcome::Moved,
+                format!("the leadership{from} to \"{name}\""),
+                "every healthy voter follows it".to_owned(),
+            ),
+            None => (
+                Outcome::Overtaken,
+                "the run".to_owned(),
+                format!("\"{name}\" already leads, so nothing was moved"),
+            ),
+        };
         Ok(Report {
             warnings: self.unhealthy_voter_warnings(),
-            subject: format!("the leadership{from} to \"{name}\""),
-            result: "every healthy voter follows it".to_owned(),
+            subject,
+            result,
             details: json!({ "leader": name, "previous_leader": previous_leader }),
             next: vec![next.to_owned()],
-            ..Report::new(&self.context, schema, Outcome::Moved)
+            ..Report::new(&self.context, schema, outcome)
         })
     }
 }
