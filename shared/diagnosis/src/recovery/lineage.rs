@@ -124,20 +124,26 @@ impl MemberFacts<'_> {
     }
 }
 
-/// Counts the writes in `ours`, the WAL of member `id`, that `cluster` lacks. Returns 0 unless
-/// `--force-new-cluster` removed that member, because otherwise they were never committed.
-pub fn writes_lost_by_force(
+/// Counts the writes in `ours`, the WAL of member `id`, that `cluster` lacks although clients may have been
+/// told that they succeeded.
+pub fn count_unreplicated_writes(
     ours: &WalHistory,
     cluster: &WalHistory,
     id: crate::model::MemberId,
 ) -> usize {
+    // `--force-new-cluster` can discard writes that a quorum had stored.
     let mut changes = cluster.member_changes().iter();
-    if !changes.any(|change| {
+    if changes.any(|change| {
         change.kind == etcd_files::ChangeKind::ForcedRemove && change.member_id == id.0
     }) {
-        return 0;
+        return count_writes_outside(ours, cluster);
     }
-    count_writes_outside(ours, cluster)
+    // Otherwise, both can only have committed different entries at one index if they ran separately.
+    let committed = ours.commit().index.min(cluster.commit().index);
+    ours.entries()
+        .filter(|(index, entry)| *index <= committed && entry.kind == EntryKind::Write)
+        .filter(|(index, entry)| cluster.entry(*index).is_some_and(|other| other != *entry))
+        .count()
 }
 
 /// Counts the writes in `ours` that `cluster` lacks, apart from those before its first entry.
@@ -226,7 +232,21 @@ mod tests {
     }
 
     #[test]
-    fn only_a_forced_removal_can_leave_acknowledged_writes_behind() {
+    fn a_write_that_was_committed_alone_counts_after_the_member_rejoined() {
+        let lost = |ours: &[u32], commit| {
+            let (mut ours, mut cluster) = (log(ours), log(&[1, 2, 3]));
+            ours.add_state(2, false, commit);
+            cluster.add_state(2, false, 3);
+            count_unreplicated_writes(&ours, &cluster, MemberId(7))
+        };
+        assert_eq!(lost(&[1, 9, 3], 3), 1);
+        assert_eq!(lost(&[1, 9], 1), 0);
+        // The other member may only be behind.
+        assert_eq!(lost(&[1, 2, 3, 4], 4), 0);
+    }
+
+    #[test]
+    fn uncommitted_writes_count_only_after_a_forced_removal() {
         let lost = |ours: &[u32], kind, member_id| {
             let mut cluster = log(&[1, 2, 9]);
             cluster.add_member_change(MemberChange {
@@ -235,7 +255,7 @@ mod tests {
                 kind,
                 peer_urls: Vec::new(),
             });
-            writes_lost_by_force(&log(ours), &cluster, MemberId(7))
+            count_unreplicated_writes(&log(ours), &cluster, MemberId(7))
         };
         assert_eq!(lost(&[1, 2, 3, 4], ChangeKind::ForcedRemove, 7), 2);
         assert_eq!(lost(&[1, 2], ChangeKind::ForcedRemove, 7), 0);

@@ -22,7 +22,7 @@ mod tests;
 pub use candidate::{AppliedState, Candidate, Lineage, Log, LogPosition, Presence, Role};
 pub use choices::choices;
 pub use decision::{BaseData, Evidence, Source};
-pub use lineage::writes_lost_by_force;
+pub use lineage::count_unreplicated_writes;
 pub use logged::logged_members;
 pub use loss::{Loss, Uncertainty};
 pub use survey::{DatabaseFacts, LogFacts, MemberFacts, SalvageFacts, Survey};

@@ -17,56 +17,61 @@ use crate::member_files::divergence::{
 
 impl ReplacementState {
     /// Looks for writes that only this member has, before its data is set aside. The refusals read the
-    /// result from `file_summary` if its data may have diverged, or from `unreplicated_writes` if it was
-    /// removed.
+    /// results from `file_summary` and `unreplicated_writes`.
     pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {
-        // Only its files show whether a stopped member was restored from a later backup.
-        let is_stopped_member =
-            self.node.runtime == RuntimeState::Stopped && self.data_matches_entry();
-        // A member whose settings name no peers serves clients alone after its data is wiped. It panics once
-        // the leader reaches it.
-        let may_have_run_alone = self.node.runtime == RuntimeState::CrashLooping
-            && self.data_matches_entry()
-            && self.view().initial_peers(&self.node.settings) == InitialPeers::None;
-        let may_differ = is_stopped_member
-            || may_have_run_alone
-            || self.view().responder(&self.target) == Responder::OtherCluster;
         // Skip files whose owner is unknown. A resumed run compared the files before it began.
         let (Some(identity), None) = (self.node.data.identity, &self.unfinished_run) else {
             return;
         };
-        let is_of_other_cluster = Some(identity.cluster) != self.observation.cluster_id;
         let resolved = ResolvedTarget {
             target: self.target.clone(),
             process: None,
         };
-        if may_differ || is_of_other_cluster {
-            let summary =
-                read_file_summary(context, &self.observation, &resolved, Rc::clone(node)).await;
-            if summary.is_none() {
-                let note = "Its files could not be compared with the cluster's. If it was restored \
-                            or ran alone, its old data may hold writes that the cluster lacks.";
-                self.node.notes.push(note.to_owned());
-            }
+        let (observation, view) = (&self.observation, self.view());
+        let is_of_other_cluster = Some(identity.cluster) != observation.cluster_id;
+        let is_separate =
+            is_of_other_cluster || view.responder(&self.target) == Responder::OtherCluster;
+        let is_removed = view.member(identity.member).is_none();
+        // A member that ran alone can rejoin with its own writes still in its log.
+        let may_have_rejoined = view.has_wrong_data(identity.member);
+        let mut is_compared = true;
+        let mut has_logged_writes = false;
+        if is_separate || self.may_hide_other_data() {
+            let summary = read_file_summary(context, observation, &resolved, Rc::clone(node)).await;
+            is_compared = summary.is_some();
+            has_logged_writes = summary.as_ref().is_some_and(|it| it.writes > Some(0));
             self.file_summary = Some(DivergedFileSummary {
                 // An empty database is at revision 1.
                 has_answered_empty: self.live_revision() == Some(1),
                 ..summary.unwrap_or_default()
             });
-            return;
         }
-        if self.view().member(identity.member).is_some() {
-            return;
+        if !is_separate && (is_removed || may_have_rejoined || has_logged_writes) {
+            let node = Rc::clone(node);
+            match unreplicated_writes(context, observation, &resolved, identity.member, node).await
+            {
+                Some(count) => self.unreplicated_writes = count,
+                None => is_compared = false,
+            }
         }
-        // The files belong to a member that was removed from this cluster.
-        let (observation, node) = (&self.observation, Rc::clone(node));
-        match unreplicated_writes(context, observation, &resolved, identity.member, node).await {
-            Some(count) => self.unreplicated_writes = count,
-            None => self.node.notes.push(
-                "Its log could not be compared with the cluster's. If `--force-new-cluster` removed this \
-                 member, its old data may hold writes that the cluster lacks."
-                    .to_owned(),
-            ),
+        if !is_compared {
+            let note = "Its files could not be compared with the cluster's. If it ran alone, or a member \
+                        was restored or forced, its old data may hold writes that the cluster lacks.";
+            self.node.notes.push(note.to_owned());
         }
+    }
+
+    /// Whether the member has its listed id, and only its files can show that its data differs.
+    fn may_hide_other_data(&self) -> bool {
+        let view = self.view();
+        let member = view.member_of(&self.target);
+        let is_healthy = member.is_some_and(|member| member.health.is_healthy());
+        // A stopped member may have been restored from a later backup.
+        let is_stopped = self.node.runtime == RuntimeState::Stopped;
+        // A member whose settings name no peers serves clients alone after its data is wiped. It panics once
+        // the leader reaches it.
+        let may_have_run_alone =
+            !is_healthy && view.initial_peers(&self.node.settings) == InitialPeers::None;
+        self.data_matches_entry() && (is_stopped || may_have_run_alone)
     }
 }

@@ -34,7 +34,7 @@ pub struct ReplacementState {
     pub node: NodeView,
     /// The other run that holds the lock in etcd.
     pub foreign_lock: Option<LockHolder>,
-    /// How many writes only this member has, after `--force-new-cluster` removed it.
+    /// How many writes only this member has, according to the WALs.
     pub unreplicated_writes: usize,
     /// A summary of the target's files before the run, if they may differ from the cluster's data.
     pub(crate) file_summary: Option<crate::member_files::divergence::DivergedFileSummary>,

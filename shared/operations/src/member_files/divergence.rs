@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use diagnosis::model::{ListedMember, MemberId, Observation};
-use diagnosis::recovery::{logged_members, writes_lost_by_force};
+use diagnosis::recovery::{count_unreplicated_writes, logged_members};
 use diagnosis::view::ClusterView;
 use engine::Context;
 use engine::target::ResolvedTarget;
@@ -78,8 +78,8 @@ pub async fn read_file_summary(
     })
 }
 
-/// Counts the writes that only the member `id` has, because another member dropped them when it
-/// started with `--force-new-cluster`. Returns `None` if the WALs could not be read.
+/// Counts the writes that only the member `id` has, because it ran alone or another member started with
+/// `--force-new-cluster`. Returns `None` if the WALs could not be read.
 pub async fn unreplicated_writes(
     context: &Context,
     observation: &Observation,
@@ -102,7 +102,7 @@ pub async fn unreplicated_writes(
         if let Ok(Some(node)) = nodes::try_open(context, &request, may_use_pod).await
             && let Some(log) = read_log(context, node, &copies).await
         {
-            lost_writes = lost_writes.max(Some(writes_lost_by_force(&target_log, &log, id)));
+            lost_writes = lost_writes.max(Some(count_unreplicated_writes(&target_log, &log, id)));
         }
     }
     lost_writes
