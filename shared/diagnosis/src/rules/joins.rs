@@ -105,6 +105,12 @@ impl ClusterView<'_> {
                 "etcd is installed there without data, and it is not in the member list",
             );
         }
+        // A recovery changes the cluster id. `node` then decides from the member list in its files.
+        if self.is_recovered() && peers == InitialPeers::Listed {
+            return Some(
+                "its settings name members of this cluster, but it is not in the member list",
+            );
+        }
         // It may have data, so its cluster id must match: as logged, or as derived from its flags.
         let logged_cluster = member
             .log()

@@ -187,6 +187,11 @@ impl<'a> ClusterView<'a> {
         })
     }
 
+    /// Whether the running cluster's revision is as high as a recovery makes it.
+    pub(crate) fn is_recovered(&self) -> bool {
+        self.revision() >= Some(REVISION_BUMP)
+    }
+
     /// Whether the log on the member's node shows that it is not running as a member of this cluster.
     pub(crate) fn logs_another_cluster(&self, member: &MemberView<'_>) -> bool {
         let ids = member.logged_cluster().zip(self.observation.cluster_id);

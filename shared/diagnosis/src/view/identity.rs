@@ -127,7 +127,7 @@ impl<'a> ClusterView<'a> {
     /// looks the same whether it was scaled down or this member lost its data and started over.
     pub(crate) fn sole_bootstrap_member(&self) -> Option<&MemberView<'a>> {
         // A revision this high shows a recovery, which also starts with one member but keeps the data.
-        if self.revision() >= Some(super::REVISION_BUMP) {
+        if self.is_recovered() {
             return None;
         }
         let voter = self.voters().next().filter(|_| self.quorum.voters == 1)?;

@@ -177,10 +177,9 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     let unmatched = view.members.iter().filter(|m| is_unmatched(view, m));
     // Many unlisted machines may be the real cluster, if the one that answers started with empty data.
-    // That is ruled out after a recovery, which raises the revision by `REVISION_BUMP` and leaves
-    // destroyed machines out on purpose.
-    let is_recovered = view.revision() >= Some(crate::recovery::REVISION_BUMP);
-    let may_be_real_cluster = !is_recovered && unmatched.clone().count() >= view.quorum.voters;
+    // That is ruled out after a recovery, which leaves destroyed machines out on purpose.
+    let may_be_real_cluster =
+        !view.is_recovered() && unmatched.clone().count() >= view.quorum.voters;
     for member in unmatched {
         // A restarted member accepts connections without responding for as long as it has no quorum.
         let timeouts = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];

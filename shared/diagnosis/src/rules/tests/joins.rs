@@ -161,3 +161,20 @@ fn an_unlisted_node_with_unknown_data_is_not_joined() {
         assert_eq!(advice(observation), expected);
     }
 }
+
+#[test]
+fn a_node_that_a_recovery_left_out_can_join_again() {
+    let mut observation = with_stopped_member(false);
+    member_mut(&mut observation, 3).listed = None;
+    for member in &mut observation.members {
+        if let Probe::Answered { value, .. } = &mut member.status {
+            value.header.revision += crate::view::REVISION_BUMP;
+        }
+    }
+    let command = format!("{REPLACE_COMMAND} --ssh root@10.0.0.3");
+    assert_eq!(advice(observation.clone()), [command]);
+
+    let other_cluster = "etcd-n3=https://10.0.0.3:2380,other=https://10.0.9.1:2380";
+    set_flag(&mut observation, 3, "initial-cluster", other_cluster);
+    assert_eq!(advice(observation), [""; 0]);
+}
