@@ -3,7 +3,7 @@
 //! Checks a database or snapshot on disk, including the SHA-256 trailer that ends a snapshot.
 
 use std::path::Path;
-use std::thread::{Builder, ScopedJoinHandle};
+use std::thread::Builder;
 
 use super::database::{CheckOptions, check_source};
 use super::error::DbError;
@@ -50,14 +50,15 @@ fn check_file_and_trailer(
     };
     let (mut report, trailer) = std::thread::scope(|scope| {
         let hash = || compute_trailer(&file);
-        let thread = (is_snapshot && known_trailer.is_none())
-            .then(|| Builder::new().spawn_scoped(scope, hash));
+        let needs_hash = is_snapshot && known_trailer.is_none();
+        let spawned = needs_hash.then(|| Builder::new().spawn_scoped(scope, hash));
         let report = check_source(&database, options, progress);
-        // The results nest as spawn, join and read. If no thread could be spawned, hash on this one.
-        let trailer = match thread.map(|spawned| spawned.map(ScopedJoinHandle::join)) {
+        let trailer = match spawned {
             None => known_trailer,
-            Some(Ok(Ok(computed))) => computed.ok(),
-            Some(Ok(Err(panic))) => std::panic::resume_unwind(panic),
+            Some(Ok(thread)) => match thread.join() {
+                Ok(computed) => computed.ok(),
+                Err(panic) => std::panic::resume_unwind(panic),
+            },
             Some(Err(_spawn_error)) => hash().ok(),
         };
         (report, trailer)

@@ -175,21 +175,21 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
 /// The serialized v2 store inside a raft snapshot, unless it is missing or larger than `limit`.
 pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> {
     let mut window = ReadAheadBuffer::new(source);
-    let (mut from, mut length) = (0, source.len());
+    let mut find_bytes_field = |wanted: u64, from: u64, to: u64| {
+        let fields = fields(&mut window, from, to).ok()??;
+        fields.into_iter().find_map(|(number, field)| match field {
+            Field::Bytes { offset, bytes } if number == wanted => Some((offset, bytes)),
+            _ => None,
+        })
+    };
     // The store is field 1 of `raftpb.Snapshot`, which is field 2 of `snappb.Snapshot`.
-    for field_number in [2, 1] {
-        (from, length) = fields(&mut window, from, from + length)
-            .ok()??
-            .into_iter()
-            .find_map(|field| match field {
-                (number, Field::Bytes { offset, bytes }) if number == field_number => {
-                    Some((offset, bytes))
-                }
-                _ => None,
-            })?;
+    let (inner_start, inner_bytes) = find_bytes_field(2, 0, source.len())?;
+    let (store_start, store_bytes) = find_bytes_field(1, inner_start, inner_start + inner_bytes)?;
+    if store_bytes > limit {
+        return None;
     }
-    let mut store = vec![0; usize::try_from(length).ok().filter(|_| length <= limit)?];
-    source.read_exact_at(from, &mut store).ok()?;
+    let mut store = vec![0; usize::try_from(store_bytes).ok()?];
+    source.read_exact_at(store_start, &mut store).ok()?;
     Some(store)
 }
 

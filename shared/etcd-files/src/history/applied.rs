@@ -41,7 +41,9 @@ pub fn compare_with_log<S: Source>(
     let metas = read_metas(database);
     let fault = find_lost_write(database, state, wal, open, progress);
     // A member that runs on the file can have changed it in the meantime.
-    if let Some(fault) = fault.filter(|_| read_metas(database) == metas) {
+    if let Some(fault) = fault
+        && read_metas(database) == metas
+    {
         report.add_fault(fault);
     }
 }
@@ -73,10 +75,12 @@ fn find_lost_write<S: Source>(
     let effective_entry = first_effective_entry(&context, bucket, &tail);
     // An alarm or authentication may have rejected that entry. Only an unlinked record then proves a loss.
     let is_unrestricted = identity.alarms.is_empty() && !identity.auth_is_enabled;
-    let (entry, page) = match effective_entry.filter(|_| is_unrestricted) {
-        Some(entry) => (entry, None),
-        None => entry_with_unlinked_record(&context, content, &tail)
-            .map(|(entry_index, page)| (entry_index, Some(page)))?,
+    let (entry, page) = match effective_entry {
+        Some(entry) if is_unrestricted => (entry, None),
+        _ => {
+            let (entry, page) = entry_with_unlinked_record(&context, content, &tail)?;
+            (entry, Some(page))
+        }
     };
     // The tree does not end at the consistent index. If a later entry wrote its last record, the
     // disk has lost the page with the index instead of the records.
@@ -157,14 +161,13 @@ fn first_effective_entry(
     bucket: &BucketTree,
     tail: &AppliedLogTail,
 ) -> Option<u64> {
-    let entries = tail.applied().iter();
-    let mut simple_writes =
-        entries.filter_map(|(entry, request)| Some((*entry, request.simple_write.as_ref()?)));
-    let keys = simple_writes
-        .clone()
-        .map(|(_, write)| (write.key.as_slice(), 0));
-    // The latest revision of each key, or 0 if the key does not exist.
-    let mut revisions: BTreeMap<&[u8], i64> = keys.collect();
+    // The latest revision of each key that such a write names, or 0 if the key does not exist.
+    let mut revisions: BTreeMap<&[u8], i64> = BTreeMap::new();
+    for (_, request) in tail.applied() {
+        if let Some(write) = &request.simple_write {
+            revisions.insert(write.key.as_slice(), 0);
+        }
+    }
     let mut sink = CallbackSink(|revision: Revision, kv: KeyValue<'_>| {
         if let Some(latest) = revisions.get_mut(kv.key) {
             *latest = if revision.is_tombstone {
@@ -175,13 +178,12 @@ fn first_effective_entry(
         }
     });
     bucket.walk(&mut Walker::new(context, Mode::Verify), &mut sink);
-    let found = simple_writes.find(|(_, write)| {
-        let latest = revisions.get(write.key.as_slice());
-        write
-            .if_revision
-            .is_none_or(|expected| latest == Some(&expected))
-    });
-    found.map(|(entry, _)| entry)
+    tail.applied().iter().find_map(|(entry, request)| {
+        let write = request.simple_write.as_ref()?;
+        let latest = *revisions.get(write.key.as_slice())?;
+        let condition_holds = write.if_revision.is_none_or(|expected| expected == latest);
+        condition_holds.then_some(*entry)
+    })
 }
 
 /// Finds an applied entry whose record is newer than the tree and lies in an unlinked page. Returns
@@ -197,12 +199,10 @@ fn entry_with_unlinked_record(
     let mut range_deletions = Vec::new();
     for (entry, request) in tail.applied() {
         for write in &request.writes {
-            match Change::from_write(write) {
-                Some(change) => drop(changes.insert(change, *entry)),
-                None if matches!(write, Write::Delete { .. }) => {
-                    range_deletions.push((write, *entry))
-                }
-                None => {}
+            if let Some(change) = Change::from_write(write) {
+                changes.insert(change, *entry);
+            } else if matches!(write, Write::Delete { .. }) {
+                range_deletions.push((write, *entry));
             }
         }
     }
@@ -211,18 +211,18 @@ fn entry_with_unlinked_record(
     let mut found = None;
     let next_revision = content.current_revision.checked_add(1)?;
     visit_unlinked_records(context, next_revision, |page, revision, kv| {
-        let change = Change::from_record(revision, &kv).filter(|change| !tail.may_replay(change));
-        let Some(change) = change.filter(|_| found.is_none()) else {
+        let Some(change) = Change::from_record(revision, &kv) else {
             return;
         };
-        let in_range = || {
-            let mut range_deletions = range_deletions.iter().filter(|_| revision.is_tombstone);
-            range_deletions.find_map(|(write, entry)| write.deletes(kv.key).then_some(entry))
-        };
-        found = changes
-            .get(&change)
-            .or_else(in_range)
-            .map(|entry| (*entry, page));
+        if found.is_some() || tail.may_replay(&change) {
+            return;
+        }
+        if let Some(entry) = changes.get(&change) {
+            found = Some((*entry, page));
+        } else if revision.is_tombstone {
+            let deletion = range_deletions.iter().find(|(it, _)| it.deletes(kv.key));
+            found = deletion.map(|(_, entry)| (*entry, page));
+        }
     });
     found
 }

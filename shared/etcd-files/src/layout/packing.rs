@@ -13,15 +13,18 @@ use super::page::{PAGE_HEADER_BYTES, PageHeader, PageKind};
 /// Returns the first element that does not begin where the table or the previous element ends.
 pub fn packed_end(page: &[u8], count: u16) -> Result<u64, u16> {
     let is_branch = PageHeader::parse(page).is_some_and(|header| header.kind() == PageKind::Branch);
-    let table_end = (PAGE_HEADER_BYTES + usize::from(count) * LeafElement::BYTES) as u64;
-    (0..count).try_fold(table_end, |end, index| {
+    let mut end = (PAGE_HEADER_BYTES + usize::from(count) * LeafElement::BYTES) as u64;
+    for index in 0..count {
         let extent = match is_branch {
             true => BranchElement::parse(page, index).map(|e| (e.key_offset, e.key_bytes.into())),
             false => LeafElement::parse(page, index).map(|e| (e.key_offset, e.record_bytes())),
         };
-        let extent = extent.filter(|(start, _)| *start == end);
-        extent.map(|(start, bytes)| start + bytes).ok_or(index)
-    })
+        match extent {
+            Some((start, bytes)) if start == end => end += bytes,
+            _ => return Err(index),
+        }
+    }
+    Ok(end)
 }
 
 /// Returns the first element that breaks the layout, or `count` if data follows the last element.

@@ -110,14 +110,15 @@ pub(crate) fn scan_keys(
     let mut scan = Scan::run(context, bucket, limits, threads);
     let mut sequence = Sequence::after_compaction(compact);
     let spans = scan.spans.iter().flatten();
-    spans
-        .flat_map(|span| &span.sequence)
-        .for_each(|next| sequence.append(next));
+    for unit_sequence in spans.clone().flat_map(|span| &span.sequence) {
+        sequence.append(unit_sequence);
+    }
+    let first_revision = spans.clone().map(|span| span.from).min();
+    let last_revision = spans.map(|span| span.to).max();
     // An empty store is at revision 1.
-    let revision = scan.last.map_or(1, |last| last.main).max(compact).max(1);
-    let is_sound = !scan.faults.is_damaged();
+    let revision = last_revision.unwrap_or(1).max(compact).max(1);
     let hash_revision = hash_options.at.unwrap_or(revision);
-    let hash = if !is_sound {
+    let hash = if scan.faults.is_damaged() {
         HashOutcome::NotComputed
     } else if hash_revision < hash_compacted || hash_revision > revision {
         HashOutcome::NotComparable {
@@ -134,8 +135,7 @@ pub(crate) fn scan_keys(
     let mut by_revisions = by_bytes.clone();
     by_revisions.sort_by(|a, b| b.revisions.cmp(&a.revisions).then(a.prefix.cmp(&b.prefix)));
     let content = KeyContent {
-        keys_revision: count_revision
-            .map_or(revision, |count_revision| count_revision.min(revision)),
+        keys_revision: limits.up_to.min(revision),
         live_keys: scan.count.live.saturating_sub(bump_keys),
         distinct_keys: scan.count.distinct.saturating_sub(bump_keys),
         revisions: scan.tally.records,
@@ -143,8 +143,8 @@ pub(crate) fn scan_keys(
         current_revision: revision,
         compact_revision: compact,
         compaction_unfinished: compaction.scheduled > compaction.finished,
-        first_revision: scan.first.map(|first| first.main),
-        last_revision: scan.last.map(|last| last.main),
+        first_revision,
+        last_revision,
         largest_by_bytes: by_bytes.into_iter().take(TOP_PREFIXES).collect(),
         largest_by_revisions: by_revisions.into_iter().take(TOP_PREFIXES).collect(),
         missing_revisions: sequence.missing,
@@ -184,8 +184,6 @@ struct Scan<'s, 'a> {
     prefixes: PrefixTally,
     deletions: u64,
     is_bumped: bool,
-    first: Option<Revision>,
-    last: Option<Revision>,
     tally: UnitTally,
     faults: FaultLog,
     lost: Vec<LostRange>,
@@ -208,7 +206,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             bucket.split(&mut splitter, threads)
         };
         let superseded = SupersededRecords::new(units.len().max(1));
-        let mut latest = LatestRecords::new();
+        let latest = LatestRecords::new();
         let max_checkpoints = MAX_CHECKPOINTS / threads.max(1);
         let make_sink = || KeySink::new(&latest, &superseded, limits, max_checkpoints);
         let mut walked = walk_units(
@@ -238,8 +236,6 @@ impl<'s, 'a> Scan<'s, 'a> {
             prefixes: PrefixTally::default(),
             deletions: 0,
             is_bumped: false,
-            first: None,
-            last: None,
             tally: upper_pages,
             faults: splitter.faults,
             lost: splitter.lost_ranges,
@@ -253,8 +249,6 @@ impl<'s, 'a> Scan<'s, 'a> {
             scan.prefixes.merge(sink.prefixes);
             scan.deletions += sink.deletions;
             scan.is_bumped |= sink.is_bumped;
-            scan.first = scan.first.into_iter().chain(sink.first).min();
-            scan.last = scan.last.max(sink.last);
             for span in sink.spans {
                 if let Some(slot) = scan.spans.get_mut(span.unit) {
                     *slot = Some(span);
@@ -264,38 +258,43 @@ impl<'s, 'a> Scan<'s, 'a> {
         for tally in &scan.tallies {
             scan.tally.append(tally);
         }
+        // The sinks borrowed `superseded`, so it could not be moved until now.
+        scan.superseded = superseded;
+        scan.count_keys(latest, limits.up_to);
+        scan
+    }
 
-        // Count the keys, and walk again for those that did not fit in memory.
-        scan.count = latest.count();
+    /// Counts the keys that the first pass put in `latest`, and walks again for those that did not fit.
+    fn count_keys(&mut self, mut latest: LatestRecords, up_to: i64) {
+        self.count = latest.count();
         while let Some(next) = latest.next_pass() {
             latest = next;
-            context.begin_phase(CheckPhase::Keys, scan.tally.pages() * context.page_bytes);
+            let bytes = self.tally.pages() * self.context.page_bytes;
+            self.context.begin_phase(CheckPhase::Keys, bytes);
             walk_units(
-                context,
+                self.context,
                 Mode::Reread,
-                (&bucket.name, bucket.order),
-                &scan.units,
-                threads,
+                (&self.bucket.name, self.bucket.order),
+                &self.units,
+                self.threads,
                 |_unit| true,
-                || LatestSink::new(&latest, &superseded, limits.up_to),
+                || LatestSink::new(&latest, &self.superseded, up_to),
             );
             let count = latest.count();
-            scan.count.distinct += count.distinct;
-            scan.count.live += count.live;
+            self.count.distinct += count.distinct;
+            self.count.live += count.live;
         }
-        scan.superseded = superseded;
-        scan
     }
 
     /// Computes the hash. Rereads only the units whose CRC cannot be derived from the first pass.
     fn hash(&mut self, compact_revision: i64, revision: i64) -> HashKv {
         let has_live_keys = self.count.live > 0;
-        let known_crcs: Vec<Option<CrcAndBytes>> = (0..self.tallies.len())
+        let mut known_crcs: Vec<Option<CrcAndBytes>> = (0..self.tallies.len())
             .map(|unit| self.known_crc(unit, compact_revision, revision, has_live_keys))
             .collect();
         let make_sink =
             || HashSink::new(&self.superseded, compact_revision, revision, has_live_keys);
-        let mut sinks = if self.bucket.root == 0 {
+        let sinks = if self.bucket.root == 0 {
             let mut sink = make_sink();
             sink.begin_unit(0);
             let mut walker = Walker::new(self.context, Mode::Reread);
@@ -320,20 +319,16 @@ impl<'s, 'a> Scan<'s, 'a> {
             )
             .sinks
         };
-        let mut parts: Vec<CrcAndBytes> = known_crcs
-            .iter()
-            .map(|part| part.unwrap_or((0, 0)))
-            .collect();
-        for (unit, crc, bytes) in sinks.iter_mut().flat_map(|sink| sink.hashes.drain(..)) {
-            if let Some(part) = parts.get_mut(unit) {
-                *part = (crc, bytes);
+        for (unit, crc, bytes) in sinks.into_iter().flat_map(|sink| sink.hashes) {
+            if let Some(known) = known_crcs.get_mut(unit) {
+                *known = Some((crc, bytes));
             }
         }
         // etcd hashes the bucket's name before its records.
-        let name_crc = crc32c::crc32c(&self.bucket.raw_name);
-        let hash = parts
-            .iter()
-            .fold(name_crc, |hash, &(crc, bytes)| append_crc(hash, crc, bytes));
+        let mut hash = crc32c::crc32c(&self.bucket.raw_name);
+        for (crc, bytes) in known_crcs.into_iter().flatten() {
+            hash = append_crc(hash, crc, bytes);
+        }
         HashKv {
             hash,
             revision,
@@ -377,6 +372,7 @@ impl<'s, 'a> Scan<'s, 'a> {
 
 /// Returns a unit's CRC and byte count without the records in the bitmap `left_out`. `checkpoints` has the
 /// running values after each compacted record, and those records come first. `end` has the final values.
+/// To leave B out of the records A B C, it joins the ranges `start..after A` and `after B..end`.
 fn crc_without(checkpoints: &[(u32, u32)], left_out: &[u64], end: CrcAndBytes) -> CrcAndBytes {
     let (mut kept_crc, mut kept_bytes) = (0, 0);
     let mut append_range = |(from_crc, from_bytes): CrcAndBytes,
@@ -469,14 +465,11 @@ struct KeySink<'a> {
     deletions: u64,
     /// Whether the file was restored with `--bump-revision`.
     is_bumped: bool,
-    first: Option<Revision>,
-    last: Option<Revision>,
     spans: Vec<UnitSpan>,
     limits: RevisionLimits,
     /// Whether the hash treats the current record as compacted.
     is_compacted: bool,
-    checkpoints: usize,
-    max_checkpoints: usize,
+    checkpoints_left: usize,
 }
 
 impl<'a> KeySink<'a> {
@@ -489,14 +482,11 @@ impl<'a> KeySink<'a> {
         Self {
             limits,
             is_compacted: false,
-            checkpoints: 0,
-            max_checkpoints,
+            checkpoints_left: max_checkpoints,
             latest: LatestSink::new(latest, superseded, limits.up_to),
             prefixes: PrefixTally::default(),
             deletions: 0,
             is_bumped: false,
-            first: None,
-            last: None,
             spans: Vec::new(),
         }
     }
@@ -509,8 +499,6 @@ impl<'a> KeySink<'a> {
                 bytes: key.len() as u64,
             });
         };
-        self.first = Some(self.first.map_or(revision, |first| first.min(revision)));
-        self.last = self.last.max(Some(revision));
         self.deletions += u64::from(revision.is_tombstone);
         let unit = self.latest.unit;
         let (from, to) = (revision.main, revision.main);
@@ -576,16 +564,17 @@ impl Sink for KeySink<'_> {
 
     /// Saves a checkpoint after a compacted record, or sets `lacks_checkpoint` if a limit is reached.
     fn end_record(&mut self, crc: u32, bytes: u64) {
-        let Some(span) = self.spans.last_mut().filter(|_| self.is_compacted) else {
-            return;
-        };
-        self.is_compacted = false;
-        match u32::try_from(bytes) {
-            Ok(bytes) if self.checkpoints < self.max_checkpoints && !span.lacks_checkpoint => {
-                self.checkpoints += 1;
-                span.checkpoints.push((crc, bytes));
+        if self.is_compacted
+            && let Some(span) = self.spans.last_mut()
+        {
+            self.is_compacted = false;
+            match u32::try_from(bytes) {
+                Ok(bytes) if self.checkpoints_left > 0 && !span.lacks_checkpoint => {
+                    self.checkpoints_left -= 1;
+                    span.checkpoints.push((crc, bytes));
+                }
+                _ => span.lacks_checkpoint = true,
             }
-            _ => span.lacks_checkpoint = true,
         }
     }
 }

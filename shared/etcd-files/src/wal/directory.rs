@@ -43,32 +43,13 @@ fn check_segments<S: Source>(
 ) -> WalReport {
     let mut checker = WalChecker::default();
     let mut reports: Vec<SegmentReport> = Vec::new();
-    if segments.is_empty() {
-        checker
-            .faults
-            .push(FileFault::new(FileFaultKind::WalMissing));
-    } else if let Some(start) = start
-        && segments.iter().all(|segment| segment.first_index > start)
-    {
-        let first_index = segments.first().map_or(0, |segment| segment.first_index);
-        let kind = FileFaultKind::StartMissing {
-            snapshot_index: start,
-            first_index,
-        };
-        checker
-            .faults
-            .push(FileFault::new(kind).with_messages(&["wal: file not found"]));
-    }
-    let begins_at_or_before_start =
-        |segment: &Segment| start.is_some_and(|start| segment.first_index <= start);
-    let start_segment = segments
-        .iter()
-        .rposition(begins_at_or_before_start)
-        .unwrap_or(0);
+    let start_segment = find_start_segment(segments, start, &mut checker.faults);
     let mut expected = segments.first().map(|segment| segment.sequence);
     let last = segments.len().saturating_sub(1);
     for (position, segment) in segments.iter().enumerate() {
-        if let Some(expected) = expected.filter(|&expected| expected != segment.sequence) {
+        if let Some(expected) = expected
+            && expected != segment.sequence
+        {
             let kind = FileFaultKind::SequenceGap {
                 expected,
                 found: segment.sequence,
@@ -101,11 +82,28 @@ fn check_segments<S: Source>(
     }
     checker.finish();
     let mut report = checker.into_report(reports);
-    report.starts_in = segments
-        .get(start_segment)
-        .filter(|_| start_segment > 0)
-        .map(|segment| segment.name.clone());
+    if start_segment > 0 {
+        report.starts_in = Some(segments[start_segment].name.clone());
+    }
     report
+}
+
+/// Returns the position of the segment that holds the index `start`, or else 0. A missing one is a fault.
+fn find_start_segment(all: &[Segment], start: Option<u64>, faults: &mut Vec<FileFault>) -> usize {
+    let Some(oldest) = all.first() else {
+        faults.push(FileFault::new(FileFaultKind::WalMissing));
+        return 0;
+    };
+    let Some(start) = start else { return 0 };
+    if let Some(position) = all.iter().rposition(|segment| segment.first_index <= start) {
+        return position;
+    }
+    let kind = FileFaultKind::StartMissing {
+        snapshot_index: start,
+        first_index: oldest.first_index,
+    };
+    faults.push(FileFault::new(kind).with_messages(&["wal: file not found"]));
+    0
 }
 
 impl WalChecker {

@@ -38,9 +38,11 @@ impl WalScan {
     pub fn read(directory: &Path, report: &WalReport) -> io::Result<Self> {
         // etcd reads from the segment `starts_in`. Read older ones too, unless they have a fault.
         let has_old_damage = report.faults.iter().any(|fault| fault.is_before_start);
-        let mut names = report.segments.iter().map(|segment| &segment.name);
-        let start_segment = names.position(|name| Some(name) == report.starts_in.as_ref());
-        let first_segment = start_segment.filter(|_| has_old_damage).unwrap_or(0);
+        let mut first_segment = 0;
+        if has_old_damage && let Some(starts_in) = &report.starts_in {
+            let position = report.segments.iter().position(|it| it.name == *starts_in);
+            first_segment = position.unwrap_or(0);
+        }
         let first = report.segments.get(first_segment);
         let mut scan = Self {
             history: match first.and_then(|segment| parse_segment_name(&segment.name)) {
@@ -87,29 +89,18 @@ impl WalScan {
         Ok(())
     }
 
-    /// Classifies an entry and records it, with any member change, member start or hashed password.
     fn add_entry(&mut self, entry: &FullEntry) -> io::Result<()> {
         let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
-        let mut change = None;
-        let (mut kind, started_member) = if entry.kind == ENTRY_CONF_CHANGE {
-            change =
-                Some(ConfChange::decode(data)?.to_member_change(EntryPosition { index, term }));
-            (EntryKind::Internal, None)
-        } else {
-            let request = Request::decode(data).ok();
-            let auth = request.as_ref().and_then(|request| request.auth.as_ref());
-            if auth.is_some_and(AuthChange::has_hashed_password) {
-                self.last_hashed_password = Some(index);
-            }
-            classify(request, data)
-        };
+        let is_member_change = entry.kind == ENTRY_CONF_CHANGE;
+        let is_internal = is_member_change || self.read_request(entry);
         // Unrelated clusters can write identical empty entries and bootstrap entries.
-        if data.is_empty() || term == BOOTSTRAP_TERM {
-            kind = EntryKind::Generic;
-        }
-        if let Some(member) = started_member {
-            self.history.add_member_start(member, term);
-        }
+        let kind = if data.is_empty() || term == BOOTSTRAP_TERM {
+            EntryKind::Generic
+        } else if is_internal {
+            EntryKind::Internal
+        } else {
+            EntryKind::Write
+        };
         let checksum = crc32c::crc32c(data);
         let entry = LogEntry {
             term,
@@ -117,10 +108,38 @@ impl WalScan {
             kind,
         };
         self.history.add_entry(index, entry);
-        if let Some(change) = change {
+        if is_member_change {
+            let change = ConfChange::decode(data)?.to_member_change(EntryPosition { index, term });
             self.history.add_member_change(change);
         }
         Ok(())
+    }
+
+    /// Records any member start or hashed password in the entry's request. Returns whether etcd made the
+    /// request itself. An unrecognised request counts as a client's.
+    fn read_request(&mut self, entry: &FullEntry) -> bool {
+        // Field 10 has a different type in v3 and v2 requests, so neither decodes as the other.
+        if let Ok(request) = Request::decode(entry.data.as_slice()) {
+            if request.auth.is_some_and(|auth| auth.has_hashed_password()) {
+                self.last_hashed_password = Some(entry.index);
+            }
+            if let Some(member) = request.member_attributes {
+                self.history.add_member_start(member.member_id, entry.term);
+                return true;
+            }
+            request.alarm.is_some() || request.cluster_version.is_some()
+        } else if let Ok(request) = V2Request::decode(entry.data.as_slice()) {
+            if let Some(member) = request.path.strip_prefix("/0/members/")
+                && let Some(hex_id) = member.strip_suffix("/attributes")
+                && let Ok(member_id) = u64::from_str_radix(hex_id, 16)
+            {
+                self.history.add_member_start(member_id, entry.term);
+            }
+            // etcd sends `SYNC` to expire v2 keys, and `QGET` is a quorum read.
+            matches!(request.method.as_str(), "SYNC" | "QGET") || request.path.starts_with("/0/")
+        } else {
+            false
+        }
     }
 }
 
@@ -158,31 +177,6 @@ impl ConfChange {
                 .filter_map(|url| Some(url.as_str()?.to_owned()))
                 .collect(),
         }
-    }
-}
-
-/// Returns an entry's kind and, if it announces a member's start, that member's id. `request` is
-/// `data` decoded as a v3 request. An unrecognised request counts as a write.
-fn classify(request: Option<Request>, data: &[u8]) -> (EntryKind, Option<u64>) {
-    // Field 10 has a different type in v3 and v2 requests, so neither decodes as the other.
-    let (is_internal, started_member) = if let Some(request) = request {
-        let started_member = request.member_attributes.map(|member| member.member_id);
-        let is_internal = request.alarm.is_some() || request.cluster_version.is_some();
-        (is_internal || started_member.is_some(), started_member)
-    } else if let Ok(request) = V2Request::decode(data) {
-        let member = request.path.strip_prefix("/0/members/");
-        let hex_id = member.and_then(|member| member.strip_suffix("/attributes"));
-        let started_member = hex_id.and_then(|id| u64::from_str_radix(id, 16).ok());
-        // etcd sends `SYNC` to expire v2 keys, and `QGET` is a quorum read.
-        let is_internal =
-            matches!(request.method.as_str(), "SYNC" | "QGET") || request.path.starts_with("/0/");
-        (is_internal, started_member)
-    } else {
-        (false, None)
-    };
-    match is_internal {
-        true => (EntryKind::Internal, started_member),
-        false => (EntryKind::Write, None),
     }
 }
 

@@ -95,7 +95,7 @@ fn hide_secret_values(text: &str) -> String {
     let lower = text.to_ascii_lowercase();
     let mut out = String::with_capacity(text.len());
     let mut processed_bytes = 0;
-    while let Some((name_end, value_start)) = next_secret(&lower, processed_bytes) {
+    while let Some(value_start) = next_secret_value(&lower, processed_bytes) {
         let before_value = text.get(processed_bytes..value_start);
         let Some((before_value, value)) = before_value.zip(text.get(value_start..)) else {
             break;
@@ -107,36 +107,32 @@ fn hide_secret_values(text: &str) -> String {
         if length > 0 {
             out.push_str("[removed]");
         }
-        processed_bytes = (value_start + length).max(name_end);
+        processed_bytes = value_start + length;
     }
     out.push_str(text.get(processed_bytes..).unwrap_or_default());
     out
 }
 
-/// The end of the next secret's name at or after `from`, and where its value begins.
-fn next_secret(lower: &str, from: usize) -> Option<(usize, usize)> {
+/// Returns the offset at which the value of the next secret begins. The search starts at `from`.
+fn next_secret_value(lower: &str, from: usize) -> Option<usize> {
     let rest = lower.get(from..)?;
-    SECRET_NAMES
-        .iter()
-        .flat_map(|name| {
-            rest.match_indices(name)
-                .map(|(start, name)| start + name.len())
-        })
-        .filter_map(|end| {
-            let after = rest.get(end..)?;
-            let trimmed = after.trim_start_matches(['\\', '"', '\'']);
-            let trimmed = trimmed
-                .strip_prefix(['=', ':'])
-                .or_else(|| separate_flag_value(rest.get(..end)?, after))?;
-            let value = trimmed.trim_start_matches([' ', '\\', '"', '\'']);
-            // In an Authorization header, the secret follows the name of the scheme.
-            let value = value
-                .trim_start_matches("bearer ")
-                .trim_start_matches("basic ");
-            let (name_end, separator_length) = (from + end, after.len() - value.len());
-            Some((name_end, name_end + separator_length))
-        })
-        .min()
+    let occurrences = SECRET_NAMES.iter().flat_map(|it| rest.match_indices(it));
+    let values = occurrences.filter_map(|(start, name)| value_after_name(rest, start + name.len()));
+    values.map(|value| lower.len() - value.len()).min()
+}
+
+/// Returns the rest of `text` from the value that follows a secret's name, as in `"password": "VALUE"`.
+fn value_after_name(text: &str, name_end: usize) -> Option<&str> {
+    let (before, after) = text.split_at_checked(name_end)?;
+    let after_quote = after.trim_start_matches(['\\', '"', '\'']);
+    let after_separator = match after_quote.strip_prefix(['=', ':']) {
+        Some(rest) => rest,
+        None => separate_flag_value(before, after)?,
+    };
+    let value = after_separator.trim_start_matches([' ', '\\', '"', '\'']);
+    // In an Authorization header, the secret follows the name of the scheme.
+    let value = value.trim_start_matches("bearer ");
+    Some(value.trim_start_matches("basic "))
 }
 
 /// Returns the text that starts at VALUE in `--password VALUE` or `"--password","VALUE"`. `before`

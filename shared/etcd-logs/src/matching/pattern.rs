@@ -268,26 +268,7 @@ impl<'p> Search<'_, 'p> {
                 (name, literal.as_str())
             }
             Piece::Gap { name, gap } => {
-                let window = truncate(text, MAX_GAP_BYTES);
-                let longest = if *gap == Gap::Any {
-                    window.len()
-                } else {
-                    gap.match_length(window)?
-                };
-                let length = match (gap, remaining_pieces.first()) {
-                    // End the gap at the first occurrence of the next literal from which the rest matches.
-                    (Gap::Any | Gap::Word, Some(Piece::Literal(next))) => {
-                        memmem::find_iter(truncate(text, longest + next.len()).as_bytes(), next)
-                            .take(self.attempts_left)
-                            .find(|length| {
-                                self.match_pieces(remaining_pieces, &text[*length..])
-                                    .is_some()
-                            })?
-                    }
-                    _ => self
-                        .match_pieces(remaining_pieces, &text[longest..])
-                        .map(|()| longest)?,
-                };
+                let length = self.match_gap_and_rest(*gap, remaining_pieces, text)?;
                 match gap {
                     Gap::Quoted => (name, text[..length].trim_matches('"')),
                     _ => (name, &text[..length]),
@@ -296,6 +277,24 @@ impl<'p> Search<'_, 'p> {
         };
         (self.capture)(name, gap_text);
         Some(())
+    }
+
+    /// Matches `gap` and then the pieces in `rest` at the start of `text`. Returns the gap's length.
+    #[inline(always)]
+    fn match_gap_and_rest(&mut self, gap: Gap, rest: &'p [Piece], text: &str) -> Option<usize> {
+        let window = truncate(text, MAX_GAP_BYTES);
+        let longest = match gap {
+            Gap::Any => window.len(),
+            _ => gap.match_length(window)?,
+        };
+        if let (Gap::Any | Gap::Word, Some(Piece::Literal(next))) = (gap, rest.first()) {
+            // End the gap at the first occurrence of the next literal from which the rest matches.
+            return memmem::find_iter(truncate(text, longest + next.len()).as_bytes(), next)
+                .take(self.attempts_left)
+                .find(|length| self.match_pieces(rest, &text[*length..]).is_some());
+        }
+        self.match_pieces(rest, &text[longest..])?;
+        Some(longest)
     }
 }
 

@@ -64,18 +64,18 @@ impl Scanner<'_> {
             }
         }
         let current_name = self.identity.name.as_ref()?;
-        line.candidates.iter().find_map(|candidate| {
-            let Candidate::Event(event, text_index) = *candidate else {
-                return None;
-            };
-            let event = self
-                .catalogue
-                .event(event)
-                .filter(|event| matches!(event.event, EventKind::Start | EventKind::Identity))?;
-            let name = captured_values(event.texts.get(text_index..=text_index)?, record)
-                .remove("name")?;
-            (sanitize(&name) != *current_name).then_some(OtherMember::Name)
-        })
+        for candidate in line.candidates {
+            if let Candidate::Event(event_index, text_index) = *candidate
+                && let Some(event) = self.catalogue.event(event_index)
+                && matches!(event.event, EventKind::Start | EventKind::Identity)
+                && let Some(text) = event.texts.get(text_index)
+                && let Some(name) = captured_values(std::slice::from_ref(text), record).get("name")
+                && sanitize(name) != *current_name
+            {
+                return Some(OtherMember::Name);
+            }
+        }
+        None
     }
 
     /// Applies an event to the current run if `record` contains its text. Returns whether that
@@ -178,13 +178,17 @@ impl Scanner<'_> {
                 self.record_failure(line_number, record, &[], ExitReporter::Supervisor)
             }
             EventKind::PeerActive | EventKind::PeerRemoved => {
-                let peer = values.get("peer").map(String::as_str);
-                if let Some(peer) = peer {
-                    self.run.mark_peer_connected(peer, time);
-                }
-                // If the ID was cut off, `None` resolves the problems of all peers. etcd will
-                // report any that remain. The empty ID resolves only problems that name no peer.
-                let peer = peer.or((!record.truncated).then_some(""));
+                let peer = match values.get("peer") {
+                    Some(peer) => {
+                        self.run.mark_peer_connected(peer, time);
+                        Some(peer.as_str())
+                    }
+                    // The ID was cut off, so resolve the problems of all peers.
+                    // etcd will report any that remain.
+                    None if record.truncated => None,
+                    // The empty ID resolves only problems that name no peer.
+                    None => Some(""),
+                };
                 self.run
                     .resolve(catalogue, ResolvingEvent::Peer, peer, time);
             }
@@ -208,11 +212,8 @@ impl Scanner<'_> {
             return;
         }
         let earlier_runs = self.previous_run.iter().chain(&self.lines_before_start);
-        let earlier_ids = earlier_runs.flat_map(|run| &run.member_id);
-        if earlier_ids
-            .chain(&self.identity.member_id)
-            .any(|earlier| earlier == id)
-        {
+        let mut earlier_ids = earlier_runs.flat_map(|run| &run.member_id);
+        if earlier_ids.any(|it| it == id) || self.identity.member_id.as_deref() == Some(id) {
             self.identity.wiped_member_id = Some(sanitize(id));
         }
         self.identity.empty_start_id = Some(sanitize(id));
@@ -262,8 +263,11 @@ impl Scanner<'_> {
         let leadership = &mut self.run.leadership;
         leadership.mark_leaderless(self.time);
         // A request for votes already has the term of the leader that it may elect.
-        let term = parse_term(&record.message).filter(|_| !record.message.contains("MsgVote"));
-        leadership.leaderless_term = leadership.leaderless_term.max(term);
+        if let Some(term) = parse_term(&record.message)
+            && !record.message.contains("MsgVote")
+        {
+            leadership.leaderless_term = leadership.leaderless_term.max(Some(term));
+        }
         // Count the line as a match of text 0 of the signature for a lost quorum, with no peer.
         let tally = self.run.active.0.entry(self.catalogue.no_quorum_index);
         tally

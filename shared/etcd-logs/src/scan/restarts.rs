@@ -15,19 +15,25 @@ const MAX_RESTART_GAP: SignedDuration = SignedDuration::from_mins(10);
 /// The number of recent starts that are kept.
 const MAX_STARTS: usize = 32;
 
-/// The last starts of the process, oldest first, and whether each became ready.
+/// The last starts of the process, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Restarts(VecDeque<(Evidence, bool)>);
+pub(super) struct Restarts(VecDeque<Start>);
+
+#[derive(Debug)]
+struct Start {
+    line: Evidence,
+    became_ready: bool,
+}
 
 impl Restarts {
     /// Records the start of `run`, which is the part of the log from one start of etcd to the next.
     pub(super) fn add(&mut self, run: &Run) {
-        let ready = run.summary.ready_line.is_some();
-        match (&run.start, self.0.back_mut()) {
-            (Some(start), _) => self.push((start.clone(), ready)),
+        let became_ready = run.summary.ready_line.is_some();
+        if let Some(line) = run.start.clone() {
+            self.push(Start { line, became_ready });
+        } else if let Some(last) = self.0.back_mut() {
             // k3s starts etcd twice in one process, and the second start decides.
-            (None, Some((_, was_ready))) => *was_ready = ready,
-            (None, None) => {}
+            last.became_ready = became_ready;
         }
     }
 
@@ -39,18 +45,18 @@ impl Restarts {
     }
 
     pub(super) fn append(&mut self, later: Self) {
-        for (start, became_ready) in later.0 {
+        for start in later.0 {
             // Two copies of one log have the same starts.
-            let is_copy = |(known, _): &(Evidence, bool)| {
-                known.file != start.file && known.time.is_some() && known.time == start.time
+            let is_copy = |Start { line, .. }: &Start| {
+                line.file != start.line.file && line.time.is_some() && line.time == start.line.time
             };
             if !self.0.iter().any(is_copy) {
-                self.push((start, became_ready));
+                self.push(start);
             }
         }
     }
 
-    fn push(&mut self, start: (Evidence, bool)) {
+    fn push(&mut self, start: Start) {
         if self.0.len() == MAX_STARTS {
             self.0.pop_front();
         }
@@ -60,19 +66,19 @@ impl Restarts {
     /// Returns the restart loop that the last start belongs to, if any. The log ends at `end`.
     pub(super) fn current_loop(&self, end: Option<Timestamp>, is_serving: bool) -> Option<Hit> {
         // Walk back from the last start. `first` is the earliest start that belongs to the same series.
-        let (last, is_ready) = self.0.back()?;
+        let last = self.0.back()?;
         let (mut first, mut count) = (last, 1);
-        let (mut any_ready, mut longest_gap) = (*is_ready, SignedDuration::ZERO);
-        for (start, was_ready) in self.0.iter().rev().skip(1) {
-            let gap = first.time.zip(start.time).map(|(b, a)| b.duration_since(a));
-            let has_recovered = *is_ready && !was_ready;
+        let (mut any_ready, mut longest_gap) = (last.became_ready, SignedDuration::ZERO);
+        for start in self.0.iter().rev().skip(1) {
+            let gap = elapsed(start.line.time, first.line.time);
+            let has_recovered = last.became_ready && !start.became_ready;
             // Without times, an earlier start that became ready is assumed to be long ago.
-            let is_long_ago = gap.map_or(*was_ready, |gap| gap > MAX_RESTART_GAP);
+            let is_long_ago = gap.map_or(start.became_ready, |gap| gap > MAX_RESTART_GAP);
             if has_recovered || is_long_ago {
                 break;
             }
             (first, count) = (start, count + 1);
-            any_ready |= was_ready;
+            any_ready |= start.became_ready;
             longest_gap = longest_gap.max(gap.unwrap_or_default());
         }
         // A serving member has left the loop once it has run for longer than between any two starts.
@@ -81,10 +87,13 @@ impl Restarts {
         } else {
             MAX_RESTART_GAP
         };
-        let times = end.zip(last.time);
-        let has_stayed_up = times.is_some_and(|(end, start)| end.duration_since(start) > limit);
-        // Three starts are a loop, or four if any of them became ready.
-        (count >= 3 + u64::from(any_ready) && !has_stayed_up)
-            .then(|| Hit::derived(RESTART_LOOP, count, first, last))
+        let has_stayed_up = elapsed(last.line.time, end).is_some_and(|uptime| uptime > limit);
+        let min_starts = if any_ready { 4 } else { 3 };
+        let is_loop = count >= min_starts && !has_stayed_up;
+        is_loop.then(|| Hit::derived(RESTART_LOOP, count, &first.line, &last.line))
     }
+}
+
+fn elapsed(from: Option<Timestamp>, to: Option<Timestamp>) -> Option<SignedDuration> {
+    Some(to?.duration_since(from?))
 }

@@ -79,18 +79,17 @@ fn parse_clock(word: &str) -> Option<u32> {
 /// The program in a tag such as `etcd[123]:`. A tag without the pid or the colon could start a
 /// message, so it needs a known name. Classic syslog (`is_syslog`) may omit the pid for any name.
 fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
-    let tag = word.strip_suffix(':');
-    let with_pid = tag
-        .unwrap_or(word)
-        .strip_suffix(']')
-        .and_then(|tag| tag.split_once('['))
-        .filter(|(_, pid)| pid.parse::<u32>().is_ok())
-        .map(|(name, _)| name);
-    let name = with_pid.or(tag)?;
+    let tag = word.strip_suffix(':').unwrap_or(word);
+    let has_colon = tag.len() < word.len();
+    let (name, has_pid) = match tag.strip_suffix(']').and_then(|tag| tag.split_once('[')) {
+        Some((name, pid)) if pid.parse::<u32>().is_ok() => (name, true),
+        _ if has_colon => (tag, false),
+        _ => return None,
+    };
     let is_known = matches!(name, "etcd" | "kernel" | "systemd" | "k3s" | "rke2");
     let is_message = matches!(name, "" | "error" | "Error" | "panic" | "raft.node");
-    let has_tag_form = tag.is_some() && (with_pid.is_some() || is_syslog);
-    (is_known || has_tag_form && !is_message).then_some(name)
+    let has_tag_form = has_colon && (has_pid || is_syslog);
+    (is_known || (has_tag_form && !is_message)).then_some(name)
 }
 
 /// Classifies a journal entry by the program that wrote it, and by whether it concerns etcd.
