@@ -88,23 +88,18 @@ pub fn resolve(
             second: "--context",
         });
     }
-    // A stored context has its own address. Otherwise `--host` takes precedence over DOCKER_HOST.
-    let host = match options.context.as_deref() {
-        Some(name) if name != "default" => None,
-        _ => options.host.as_ref().or(environment.docker_host.as_ref()),
-    };
-    let context = match (&options.context, host) {
-        (Some(name), _) => Some(name.clone()),
-        // An explicit address overrides DOCKER_CONTEXT and the current context.
-        (None, Some(_)) => None,
-        (None, None) => match (&environment.docker_context, &config_dir) {
+    let host = options.host.as_ref().or(environment.docker_host.as_ref());
+    let mut context = options.context.clone();
+    // An explicit address overrides DOCKER_CONTEXT and the current context.
+    if context.is_none() && host.is_none() {
+        context = match (&environment.docker_context, &config_dir) {
             (Some(name), _) => Some(name.clone()),
             (None, Some(directory)) => current_context(directory)?,
             (None, None) => None,
-        },
-    };
+        };
+    }
     let context = context.unwrap_or_else(|| "default".to_owned());
-    // The default context is not stored. It is built from the flags and the environment.
+    // The default context is built from the flags and the environment. Others store their own address.
     let endpoint = if context == "default" {
         let host = match host {
             Some(host) if !host.is_empty() => DockerHost::parse(host)?,

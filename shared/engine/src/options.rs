@@ -90,10 +90,10 @@ impl Options {
     /// Adds `--ssh` for the member's node to the access flags, if the node was found only through etcd's
     /// member list. A resumed run could not find it there once the member has been removed.
     pub fn remember_node(&mut self, request: &NodeRequest<'_>) {
-        let node = request
-            .discovered_node()
-            .filter(|node| node.is_from_member_list);
-        if let Some(Ok(machine)) = node.map(|node| node.machine) {
+        if let Some(node) = request.discovered_node()
+            && node.is_from_member_list
+            && let Ok(machine) = node.machine
+        {
             let destination = machine.name().trim_start_matches("ssh://");
             self.access_flags
                 .push(format!("--ssh {}", quote(destination)));
@@ -103,10 +103,8 @@ impl Options {
     /// Adds a destination to the `--ssh` flags of printed commands. A first such flag is never added,
     /// because it would replace the destinations in the settings file.
     pub fn add_ssh_destination(&mut self, destination: &str) {
-        let (flags, flag) = (
-            &mut self.access_flags,
-            format!("--ssh {}", quote(destination)),
-        );
+        let flag = format!("--ssh {}", quote(destination));
+        let flags = &mut self.access_flags;
         if flags.iter().any(|it| it.starts_with("--ssh ")) && !flags.contains(&flag) {
             flags.push(flag);
         }
@@ -139,21 +137,19 @@ impl Options {
     /// Like [`Self::command`], but also repeats the user's other choices, such as `--wait`.
     pub fn command_with_flags(&self, arguments: &str) -> String {
         let choices = &self.choices;
-        let wait = choices
-            .wait
-            .map(|wait| format!("--wait {}s", wait.as_secs()));
-        let flags = [
+        let mut flags = vec![
             self.aside_flag(),
             path_flag("--snapshot-dir", choices.snapshot_dir.as_deref()),
             choices.no_learner.then(|| "--no-learner".to_owned()),
             self.helper_flag(),
-            wait,
+            choices.wait.map(|it| format!("--wait {}s", it.as_secs())),
         ];
-        let removed = choices.also_remove.iter();
-        let removed = removed.map(|name| Some(format!("--also-remove {}", quote(name))));
-        let overrides = choices.overridden.iter();
-        let overrides = overrides.map(|id| id.override_flag().map(str::to_owned));
-        let flags = flags.into_iter().chain(removed).chain(overrides);
+        for name in &choices.also_remove {
+            flags.push(Some(format!("--also-remove {}", quote(name))));
+        }
+        for refusal in &choices.overridden {
+            flags.push(refusal.override_flag().map(str::to_owned));
+        }
         self.append_flags(format!("kubectl etcd-replace {arguments}"), flags)
     }
 

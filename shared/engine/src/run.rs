@@ -125,25 +125,24 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
 }
 
 /// Undoes a refused run if possible, and returns the failure to report.
-async fn after_failure<O: Operation>(operation: &mut O, failure: Failure) -> Failure {
-    let undo = async {
-        if matches!(failure, Failure::Refused(_))
-            && let Some(outcome) = operation.undo_refused().await?
-        {
-            finish(operation, outcome).await?;
-        }
-        Ok(())
-    };
-    let undo_result = undo.await;
-    // A failure to undo is returned instead of the refusal, so the refusal must be printed here.
-    if let (Err(_), Failure::Refused(refusals)) = (&undo_result, &failure) {
-        let context = operation.context();
-        output::print_refusals(context.printer, refusals);
-        changes::print_before_refusal(context);
+async fn after_failure<O: Operation>(operation: &mut O, mut failure: Failure) -> Failure {
+    if let Failure::Refused(refusals) = &failure
+        && let Err(undo_failure) = undo_and_finish(operation).await
+    {
+        // The failure to undo is returned instead of the refusal, so the refusal must be printed here.
+        output::print_refusals(operation.context().printer, refusals);
+        changes::print_before_refusal(operation.context());
+        failure = undo_failure;
     }
-    let failure = undo_result.err().unwrap_or(failure);
     let context = operation.context_mut();
     context.attribute_to_quorum_loss(failure).await
+}
+
+async fn undo_and_finish<O: Operation>(operation: &mut O) -> Result<(), Failure> {
+    match operation.undo_refused().await? {
+        Some(outcome) => finish(operation, outcome).await,
+        None => Ok(()),
+    }
 }
 
 async fn finish<O: Operation>(operation: &mut O, outcome: Outcome) -> Result<(), Failure> {

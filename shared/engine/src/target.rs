@@ -43,14 +43,15 @@ pub async fn locate(
     unfinished: Option<&Run>,
     hint: impl Fn(&Observation) -> Option<String>,
 ) -> Result<(Observation, String, ResolvedTarget), ShownError> {
-    // Without an unfinished run, the user's name is the only one, so it is simply tried twice.
-    let names = unfinished.map_or([name; 2], |run| [&run.member, &run.named]);
     let find_by_names = |observation: &Observation| {
-        let [by_member_name, by_typed_name] = names.map(|name| {
+        let find_by = |name: &str| {
             let located = find(observation, name, is_known_node(cluster, name));
             located.map(|located| (name.to_owned(), located))
-        });
-        let result = by_member_name.or_else(|error| by_typed_name.map_err(|_| error));
+        };
+        let result = match unfinished {
+            Some(run) => find_by(&run.member).or_else(|first| find_by(&run.named).or(Err(first))),
+            None => find_by(name),
+        };
         result.map_err(|error| match hint(observation) {
             Some(hint) => error.with_hint(hint),
             None => error,
@@ -63,8 +64,10 @@ pub async fn locate(
         (None, Ok((_, member))) => ClusterView::new(&observation).other_cluster_of(&member.target),
         (None, Err(_)) => None,
     };
-    let other_cluster = target_cluster.filter(|cluster| Some(*cluster) != observation.cluster_id);
-    let seeds = other_cluster.map_or_else(Vec::new, |id| endpoints::of_cluster(&observation, id));
+    let seeds = match target_cluster {
+        Some(id) if Some(id) != observation.cluster_id => endpoints::of_cluster(&observation, id),
+        _ => Vec::new(),
+    };
     if !seeds.is_empty() {
         observation = cluster.observe_at(seeds).await?;
     }
@@ -93,7 +96,9 @@ pub fn find(
         .collect();
     // RKE2 and k3s name a member after its node, plus a suffix that changes at each join. Without
     // an exact match, ignore that suffix. Either name may have it, so both orders are tried.
-    if let Some(distribution) = observation.distribution().filter(|_| matching.is_empty()) {
+    if matching.is_empty()
+        && let Some(distribution) = observation.distribution()
+    {
         matching.extend(members.iter().filter(|member| {
             let member_name = Target::new(member.listed.as_ref(), member.process.as_ref()).name;
             distribution.is_same_node(&member_name, name)
@@ -119,10 +124,10 @@ pub fn find(
     // All matches are now the same member. Prefer the one with an entry, which has the id.
     let listed = matching.iter().find(|m| m.listed.is_some());
     let Some(member) = listed.or(matching.first()) else {
-        let is_known = is_node || is_kubernetes_node(observation, name);
-        return is_known
-            .then(ResolvedTarget::default)
-            .ok_or_else(|| unknown_name_error(observation, name));
+        if is_node || is_kubernetes_node(observation, name) {
+            return Ok(ResolvedTarget::default());
+        }
+        return Err(unknown_name_error(observation, name));
     };
     let process = process_of(member, observation).cloned();
     Ok(ResolvedTarget {
@@ -164,12 +169,12 @@ fn has_member_settings(member: &MemberObservation) -> bool {
 
 /// Labels a member with its id and peer URLs, because two members can have the same name.
 fn unique_label(member: &MemberObservation) -> String {
-    let (identity, peer_urls) = match (&member.listed, &member.process) {
-        (Some(listed), _) => (listed.id.to_string(), listed.peer_urls.clone()),
-        (None, Some(process)) => (process.name.clone(), advertised_peer_urls(process)),
+    let identity = match (&member.listed, &member.process) {
+        (Some(listed), _) => listed.id.to_string(),
+        (None, Some(process)) => process.name.clone(),
         (None, None) => return format!("\"{}\"", member.label),
     };
-    let urls_text = peer_urls.join(",");
+    let urls_text = peer_urls(member).join(",");
     format!("\"{}\" ({identity} at {urls_text})", member.label)
 }
 
@@ -240,18 +245,18 @@ fn shares_url(process: &ProcessObservation, member: &ListedMember) -> bool {
 
 /// Compares two entries by id, and anything else by peer URL.
 fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
-    let advertises_any = |member: &MemberObservation, urls: &[String]| {
-        let mut advertised = member.process.iter().flat_map(advertised_peer_urls);
-        advertised.any(|url| urls.contains(&url))
-    };
-    match (&a.listed, &b.listed) {
-        (Some(a), Some(b)) => a.id == b.id,
-        (Some(entry), None) => advertises_any(b, &entry.peer_urls),
-        (None, Some(entry)) => advertises_any(a, &entry.peer_urls),
-        (None, None) => {
-            let urls = b.process.as_ref().map(advertised_peer_urls);
-            advertises_any(a, &urls.unwrap_or_default())
-        }
+    if let (Some(a), Some(b)) = (&a.listed, &b.listed) {
+        return a.id == b.id;
+    }
+    let urls_of_b = peer_urls(b);
+    peer_urls(a).iter().any(|url| urls_of_b.contains(url))
+}
+
+fn peer_urls(member: &MemberObservation) -> Vec<String> {
+    match (&member.listed, &member.process) {
+        (Some(entry), _) => entry.peer_urls.clone(),
+        (None, Some(process)) => advertised_peer_urls(process),
+        (None, None) => Vec::new(),
     }
 }
 

@@ -11,9 +11,12 @@ use crate::model::{Probe, SkippedChecks};
 pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
     let mut entries: Vec<SkippedChecks> = Vec::new();
     for (_, member) in view.listed() {
-        let has_answered = member.observed.answered();
-        let gaps = has_answered.then(|| skipped_for_member(member));
-        for skipped in gaps.into_iter().flatten().chain(unknown_address(member)) {
+        let mut member_entries = Vec::new();
+        if member.observed.answered() {
+            member_entries = skipped_for_member(member);
+        }
+        member_entries.extend(unknown_address(member));
+        for skipped in member_entries {
             let is_same = |other: &&mut SkippedChecks| {
                 other.checks == skipped.checks && other.reason == skipped.reason
             };
@@ -39,42 +42,10 @@ fn unknown_address(member: &MemberView<'_>) -> Option<SkippedChecks> {
 /// Lists the checks that lack their input for a member that answered, grouped by reason.
 fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
     let observed = member.observed;
-    let has_tls = member.endpoint().starts_with("https:");
-    let mut peer_urls = observed.listed.iter().flat_map(|listed| &listed.peer_urls);
-    let has_peer_tls = peer_urls.any(|url| url.starts_with("https:"));
-    // Each `no_*` value is the reason why that input is missing, or `None` if it was read.
-    let no_metrics = skip_reason(&observed.metrics, "/metrics");
-    let no_health = skip_reason(&observed.http_health, "/health");
-    // One cause usually affects every HTTP endpoint, so /health reuses the reason of /metrics.
-    let was_health_skipped = matches!(observed.http_health, Probe::Skipped { .. });
-    let shared_reason = no_metrics.clone().filter(|_| !was_health_skipped);
-    let no_health = no_health.map(|health_reason| shared_reason.unwrap_or(health_reason));
-    let is_process_hidden = observed.process.is_none();
-    let no_process = is_process_hidden
-        .then(|| "etcd's process is not visible without access to its node".to_owned());
-    let log = observed.process.as_ref().map(|process| &process.log);
-    let no_log = log.filter(|log| **log != Probe::NotTried);
-    let no_log = no_log.and_then(|log| skip_reason(log, "the log"));
-    let reasons = [
-        ("disk", no_metrics.clone()),
-        ("load", no_metrics.clone()),
-        ("quota", no_metrics.filter(|_| is_quota_guessed(member))),
-        ("health pages", no_health.clone()),
-        ("clock", no_health),
-        (
-            "server certificate",
-            skip_reason(&observed.client_tls, "the certificate").filter(|_| has_tls),
-        ),
-        (
-            "peer certificate",
-            skip_reason(&observed.peer_tls, "the peer port").filter(|_| has_peer_tls),
-        ),
-        ("process", no_process.clone()),
-        ("logs", no_process.or(no_log)),
-    ];
     let mut entries: Vec<SkippedChecks> = Vec::new();
-    for (check, reason) in reasons {
-        let Some(reason) = reason else { continue };
+    // Records `check` as skipped if there is a reason. `None` means that its input was read.
+    let mut skip = |check: &str, reason: Option<String>| {
+        let Some(reason) = reason else { return };
         match entries.iter_mut().find(|entry| entry.reason == reason) {
             Some(entry) => entry.checks.push(check.to_owned()),
             None => entries.push(SkippedChecks {
@@ -82,6 +53,37 @@ fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
                 members: vec![member.label().to_owned()],
                 reason,
             }),
+        }
+    };
+    let metrics_reason = skip_reason(&observed.metrics, "/metrics");
+    skip("disk", metrics_reason.clone());
+    skip("load", metrics_reason.clone());
+    if is_quota_guessed(member) {
+        skip("quota", metrics_reason.clone());
+    }
+    let health_reason = match &observed.http_health {
+        // One cause usually affects every HTTP endpoint, so /health reuses the reason of /metrics.
+        Probe::Failed { .. } | Probe::NotTried if metrics_reason.is_some() => metrics_reason,
+        probe => skip_reason(probe, "/health"),
+    };
+    skip("health pages", health_reason.clone());
+    skip("clock", health_reason);
+    if member.endpoint().starts_with("https:") {
+        let reason = skip_reason(&observed.client_tls, "the certificate");
+        skip("server certificate", reason);
+    }
+    let mut peer_urls = observed.listed.iter().flat_map(|listed| &listed.peer_urls);
+    if peer_urls.any(|url| url.starts_with("https:")) {
+        let reason = skip_reason(&observed.peer_tls, "the peer port");
+        skip("peer certificate", reason);
+    }
+    match &observed.process {
+        Some(process) if process.log == Probe::NotTried => {}
+        Some(process) => skip("logs", skip_reason(&process.log, "the log")),
+        None => {
+            let reason = "etcd's process is not visible without access to its node";
+            skip("process", Some(reason.to_owned()));
+            skip("logs", Some(reason.to_owned()));
         }
     }
     entries

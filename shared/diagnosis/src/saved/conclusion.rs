@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::answers::{Answer, EtcdctlOutput};
 use super::from_logs::member_name;
 use super::roster::{Roster, SavedMember, SavedState};
-use crate::model::{ClusterId, Finding, MemberId, Remedy, Severity, Verdict};
+use crate::model::{Alarm, ClusterId, Finding, MemberId, Remedy, Severity, Verdict};
 use crate::view::ClusterView;
 
 /// The state of the cluster at the end of the input.
@@ -55,32 +55,26 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         false => verdict_without_leader(&roster, &view),
     };
     let is_damaged = worst_log == Some(etcd_logs::Verdict::Damaged);
-    let log_verdict = match is_damaged {
-        true => Verdict::Degraded,
-        false => Verdict::Warning,
-    };
-    // Choose one problem for the summary. A serious finding or an alarm comes first. A warning, or
-    // else a cause from a log, is mentioned only if the cluster would otherwise be healthy.
-    let problem = match (findings.first(), alarms.first()) {
-        (Some(finding), _) if finding.severity > Severity::Warning => {
-            Some((Verdict::Degraded, finding.title.clone()))
+    // Add at most one problem to the summary. Minor ones count only if the cluster is otherwise healthy.
+    if verdict != Verdict::QuorumLost
+        && let Some(problem) = serious_problem(&findings, &alarms)
+    {
+        verdict = Verdict::Degraded;
+        summary += &format!("; {problem}");
+    } else if verdict == Verdict::Healthy {
+        if !is_damaged && let Some(warning) = findings.first() {
+            verdict = Verdict::Warning;
+            summary += &format!("; {}", warning.title);
+        } else if let Some(cause) = logs.iter().find_map(logged_cause) {
+            verdict = match is_damaged {
+                true => Verdict::Degraded,
+                false => Verdict::Warning,
+            };
+            summary += &format!("; {cause}");
+        } else if worst_log.is_some_and(|worst| worst != etcd_logs::Verdict::Sound) {
+            verdict = Verdict::Unknown;
+            summary += "; a log is inconclusive";
         }
-        (_, Some(alarm)) => Some((
-            Verdict::Degraded,
-            format!("a {} alarm is active", alarm.kind),
-        )),
-        _ if verdict != Verdict::Healthy => None,
-        (Some(finding), _) if !is_damaged => Some((Verdict::Warning, finding.title.clone())),
-        _ => logs
-            .iter()
-            .find_map(|log| Some((member_name(log), log.diagnosis.cause.as_ref()?)))
-            .map(|(name, cause)| (log_verdict, format!("{name}: {}", cause.cause))),
-    };
-    if let Some((worse, problem)) = problem.filter(|_| verdict != Verdict::QuorumLost) {
-        (verdict, summary) = (worse, format!("{summary}; {problem}"));
-    } else if verdict == Verdict::Healthy && worst_log > Some(etcd_logs::Verdict::Sound) {
-        verdict = Verdict::Unknown;
-        summary += "; a log is inconclusive";
     }
     let wiped = logs.iter().filter(|log| log.diagnosis.identity.was_wiped());
     let wiped = Vec::from_iter(wiped.map(member_name)).join(", ");
@@ -95,6 +89,18 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         findings,
         remedy: remedy(verdict, platform),
     }
+}
+
+fn serious_problem(findings: &[Finding], alarms: &[Alarm]) -> Option<String> {
+    match findings.first() {
+        Some(worst) if worst.severity > Severity::Warning => Some(worst.title.clone()),
+        _ => Some(format!("a {} alarm is active", alarms.first()?.kind)),
+    }
+}
+
+fn logged_cause(log: &MemberLog) -> Option<String> {
+    let finding = log.diagnosis.cause.as_ref()?;
+    Some(format!("{}: {}", member_name(log), finding.cause))
 }
 
 /// Lists the members and their states for the cluster whose ID occurs most often in the input. Members of
@@ -188,20 +194,14 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
     }
     if let Some(names) = names_in_state(roster, SavedState::is_failing) {
         let has_failed = |state: SavedState| state.is_failing() && state != SavedState::Unreachable;
-        let summary = match roster.lacks_quorum_without(SavedState::is_failing) {
-            true => format!(
-                "the input shows a leader, but too few working members to confirm a quorum; check {names}"
-            ),
-            false if names_in_state(roster, has_failed).is_none() => {
-                format!(
-                    "the cluster has a leader, but not every member is reachable; check {names}"
-                )
-            }
-            false => {
-                format!("the cluster has a leader, but not every member is working; check {names}")
-            }
+        let problem = if roster.lacks_quorum_without(SavedState::is_failing) {
+            "the input shows a leader, but too few working members to confirm a quorum"
+        } else if names_in_state(roster, has_failed).is_some() {
+            "the cluster has a leader, but not every member is working"
+        } else {
+            "the cluster has a leader, but not every member is reachable"
         };
-        return (Verdict::Degraded, summary);
+        return (Verdict::Degraded, format!("{problem}; check {names}"));
     }
     if let Some(names) = names_in_state(roster, |state| state == SavedState::Unknown) {
         return (

@@ -58,11 +58,10 @@ fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
     let lists_as_voter =
         |log: &MemberLog, id: Option<u64>| id.is_some_and(|id| log.voters.contains(&id));
     // The logs must overlap in time, or one may just predate an ordinary membership change.
+    let log_ends_after = |time| is_after(end_time(log), time, MAX_LOG_SKEW);
     let are_concurrent = |loss: &Finding| {
         is_after(end_time(peer), log.leader_seen_at, SignedDuration::ZERO)
-            && [loss.first.time, peer.leader_seen_at]
-                .into_iter()
-                .any(|time| is_after(end_time(log), time, MAX_LOG_SKEW))
+            && (log_ends_after(loss.first.time) || log_ends_after(peer.leader_seen_at))
     };
     lists_as_voter(log, log.id)
         && lists_as_voter(peer, peer.id)
@@ -106,7 +105,9 @@ impl Roster {
         let newest =
             logs_with_voters.max_by_key(|log| (log.leader_seen_at.is_some(), end_time(log)));
         // Take the voters from a log only if etcdctl's output had no member list.
-        if let Some(log) = newest.filter(|_| !self.is_complete) {
+        if !self.is_complete
+            && let Some(log) = newest
+        {
             for id in log.voters.iter().copied().map(MemberId) {
                 self.index_or_insert(Some(id), &id.to_string());
             }
@@ -115,9 +116,8 @@ impl Roster {
         let preference = |log: &MemberLog| (!is_rke2_journal(log), end_time(log));
         let mut latest = LatestLogs::new();
         for log in logs {
-            let latest_log = latest
-                .entry(self.index_or_insert(log.id.map(MemberId), member_name(log)))
-                .or_insert(log);
+            let position = self.index_or_insert(log.id.map(MemberId), member_name(log));
+            let latest_log = latest.entry(position).or_insert(log);
             if preference(log) > preference(latest_log) {
                 *latest_log = log;
             }
@@ -181,33 +181,30 @@ impl Roster {
     /// leader or a majority exited.
     fn discard_outdated_leaders(&mut self, latest: &LatestLogs<'_>) {
         let is_majority_down = self.lacks_quorum_without(|state| state == SavedState::Down);
-        let failed_voters = Vec::from_iter(latest.iter().filter_map(|(position, log)| {
-            let member = &self.members[*position];
-            let since = match member.state {
-                _ if !member.is_voter && member.id.is_some() => return None,
-                SavedState::NoLeader => log.diagnosis.no_leader_finding()?.first.time,
-                SavedState::Down if is_majority_down => end_time(log),
-                _ => return None,
+        for (failed_position, failed) in latest {
+            let member = &self.members[*failed_position];
+            let may_be_voter = member.is_voter || member.id.is_none();
+            let failed_at = match (member.state, failed.diagnosis.no_leader_finding()) {
+                (SavedState::NoLeader, Some(finding)) if may_be_voter => finding.first.time,
+                (SavedState::Down, _) if may_be_voter && is_majority_down => end_time(failed),
+                _ => continue,
             };
-            Some((*log, since))
-        }));
-        for (position, log) in latest {
-            // Whether the leader in `log` is still credible after `other` failed at `since`. The log must go
-            // on past that time or show `other` being cut off, and be of the same incident.
-            let outlasts = |(other, since): &(&MemberLog, Option<Timestamp>)| {
-                let continues = is_after(end_time(log), *since, MAX_LOG_SKEW)
-                    || is_after(log.leader_seen_at, *since, SignedDuration::ZERO);
-                let saw_other_cut_off = !is_majority_down
-                    && other.id.is_some()
-                    && cannot_reach(log, other)
-                    && !is_after(*since, end_time(log), MAX_LOG_SKEW);
-                let is_much_older = is_after(end_time(other), end_time(log), COLLECTION_TIME);
-                (continues || saw_other_cut_off) && !is_much_older
-            };
-            let member = &mut self.members[*position];
-            if member.state.shows_leader() && !failed_voters.iter().all(outlasts) {
-                let detail = "has a log that ends too early to show its current state";
-                member.set_state(SavedState::Unknown, detail);
+            for (position, log) in latest {
+                // The leader in `log` is still credible if the log goes on past the failure or shows the
+                // failed member being cut off, and is of the same incident.
+                let continues = is_after(end_time(log), failed_at, MAX_LOG_SKEW)
+                    || is_after(log.leader_seen_at, failed_at, SignedDuration::ZERO);
+                let saw_cut_off = !is_majority_down
+                    && failed.id.is_some()
+                    && cannot_reach(log, failed)
+                    && !is_after(failed_at, end_time(log), MAX_LOG_SKEW);
+                let is_much_older = is_after(end_time(failed), end_time(log), COLLECTION_TIME);
+                let is_credible = (continues || saw_cut_off) && !is_much_older;
+                let member = &mut self.members[*position];
+                if member.state.shows_leader() && !is_credible {
+                    let detail = "has a log that ends too early to show its current state";
+                    member.set_state(SavedState::Unknown, detail);
+                }
             }
         }
     }

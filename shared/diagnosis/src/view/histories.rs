@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 
 use super::health::lists_only_itself;
 use super::{ClusterView, MemberView, Target, bootstrap_ids, hosts, is_loopback, labels};
-use crate::model::{ClusterId, ListedMember, ProbeErrorKind};
+use crate::model::{ClusterId, HashKv, ListedMember, ProbeErrorKind};
 
 /// The revision of a database to which nothing was ever written.
 pub(crate) const EMPTY_REVISION: i64 = 1;
@@ -50,21 +50,21 @@ impl<'v> History<'v> {
     /// Whether this history has every write of `other`, judging by both hashes at the current
     /// revision of `other`.
     pub fn has_all_writes_of(&self, other: &History<'_>) -> bool {
-        let hash = |history: &History<'_>| {
-            let mut hashes = history.most_advanced().observed.history_hashes.iter();
-            hashes
-                .find(|hash| hash.revision == other.revision())
-                .copied()
+        let revision = other.revision();
+        let (Some(ours), Some(theirs)) = (self.hash_at(revision), other.hash_at(revision)) else {
+            return false;
         };
         // Without a quorum, a member's log can hold acknowledged writes that it has not applied.
         let quorum_read = &other.most_advanced().observed.linearizable_read;
         let has_quorum = quorum_read.value().is_some();
-        hash(self).zip(hash(other)).is_some_and(|(ours, theirs)| {
-            let is_equal =
-                ours.hash == theirs.hash && ours.compact_revision == theirs.compact_revision;
-            let has_no_later_write = theirs.header.revision == theirs.revision;
-            has_quorum && is_equal && has_no_later_write
-        })
+        let is_equal = ours.hash == theirs.hash && ours.compact_revision == theirs.compact_revision;
+        let has_no_later_write = theirs.header.revision == revision;
+        has_quorum && is_equal && has_no_later_write
+    }
+
+    fn hash_at(&self, revision: i64) -> Option<HashKv> {
+        let hashes = &self.most_advanced().observed.history_hashes;
+        hashes.iter().find(|it| it.revision == revision).copied()
     }
 }
 

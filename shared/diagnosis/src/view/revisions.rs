@@ -9,11 +9,9 @@ use crate::model::{Probe, ProbeErrorKind, Status};
 impl ClusterView<'_> {
     /// The voters whose revision `member` cannot reach by applying the entries that they have.
     pub(crate) fn voters_ahead_of(&self, member: &MemberView<'_>) -> Vec<&MemberView<'_>> {
-        let others = self
-            .voters()
-            .filter(|other| other.answers_as_listed && member.answers_as_listed);
-        others
-            .filter(|other| lacks_writes_of(member, other) == Some(true))
+        self.voters()
+            .filter(|other| other.answers_as_listed && member.answers_as_listed)
+            .filter(|other| lacks_writes_of(member, other))
             .collect()
     }
 
@@ -40,7 +38,7 @@ impl ClusterView<'_> {
         statuses.iter().any(|ours| {
             statuses
                 .iter()
-                .any(|theirs| stays_behind(ours.header.revision, ours, theirs) == Some(true))
+                .any(|theirs| stays_behind(ours.header.revision, ours, theirs))
         })
     }
 
@@ -64,7 +62,7 @@ impl ClusterView<'_> {
 
     /// Whether two members of one cluster are known to hold different data now.
     pub fn data_differs(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
-        hashes_differ(a, b) || [lacks_writes_of(a, b), lacks_writes_of(b, a)].contains(&Some(true))
+        hashes_differ(a, b) || lacks_writes_of(a, b) || lacks_writes_of(b, a)
     }
 }
 
@@ -76,30 +74,33 @@ pub(super) fn hashes_differ(a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
 }
 
 /// Whether `member` would still have a lower revision than `other` after applying all of `other`'s entries.
-/// Returns `None` if an answer is missing.
-///
-/// The members answer at different times, so this uses the highest revision that `member` could reach: each
-/// pending entry adds at most one. etcd reads a status's revision before its raft indexes, so the raft index
-/// of `other` covers every write in its revision.
-fn lacks_writes_of(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
-    let ours = member.observed.status.value()?;
-    let theirs = other.observed.status.value()?;
+/// Returns false if an answer is missing.
+fn lacks_writes_of(member: &MemberView<'_>, other: &MemberView<'_>) -> bool {
+    let (ours, theirs) = (&member.observed.status, &other.observed.status);
+    let (Some(ours), Some(theirs)) = (ours.value(), theirs.value()) else {
+        return false;
+    };
     let revision = match &member.observed.hash_kv {
         // The hash is requested after the status, so its header includes every applied entry.
         Probe::Answered { value, .. } => value.header.revision.max(ours.header.revision),
         // A member that lost everything after a compaction restarts at the compact revision.
         Probe::Failed { error } if error.kind == ProbeErrorKind::Compacted => ours.header.revision,
-        _ => return None,
+        _ => return false,
     };
     stays_behind(revision, ours, theirs)
 }
 
 /// Whether `revision`, of the member with the status `ours`, cannot reach the revision in `theirs`.
-fn stays_behind(revision: i64, ours: &Status, theirs: &Status) -> Option<bool> {
-    let pending = i64::try_from(theirs.raft_index.saturating_sub(ours.raft_applied_index)).ok()?;
+///
+/// The members answer at different times, so each pending entry is allowed one more revision: a member at
+/// revision 100 with 3 entries to apply can reach 103, but not 104. etcd reads a status's revision before
+/// its raft indexes, so the raft index in `theirs` covers every write in its revision.
+fn stays_behind(revision: i64, ours: &Status, theirs: &Status) -> bool {
+    let pending = theirs.raft_index.saturating_sub(ours.raft_applied_index);
+    let highest_revision = i64::try_from(pending).map_or(i64::MAX, |n| revision.saturating_add(n));
     let has_leader = ours.leader.0 != 0;
     let is_same_log = has_leader && ours.leader == theirs.leader;
-    Some(is_same_log && revision.saturating_add(pending) < theirs.header.revision)
+    is_same_log && highest_revision < theirs.header.revision
 }
 
 #[cfg(test)]

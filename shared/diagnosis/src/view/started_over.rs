@@ -71,26 +71,23 @@ impl ClusterView<'_> {
             true => REVISION_MARGIN.min(revision / 10),
             false => 0,
         };
-        (revision.saturating_sub(majority) > margin && self.has_agreeing_quorum(&behind)).then(
-            || {
-                format!(
-                    "{} is at revision {revision}, but the majority is only at revision {majority}",
-                    member.label()
-                )
-            },
-        )
+        let is_ahead = revision.saturating_sub(majority) > margin;
+        let name = member.label();
+        (is_ahead && self.has_agreeing_quorum(&behind)).then(|| {
+            format!(
+                "{name} is at revision {revision}, but the majority is only at revision {majority}"
+            )
+        })
     }
 }
 
 impl MemberView<'_> {
     /// Whether the member's log shows that it fails on its settings or its node before it reads any data.
     fn has_never_opened_its_data(&self) -> bool {
-        self.log().is_some_and(|log| {
-            let cause = log.diagnosis.cause.as_ref();
-            let origin = cause
-                .and_then(super::log_reading::signature)
-                .map(|s| s.origin);
-            origin == Some(etcd_logs::Origin::Node) && log.diagnosis.identity.member_id.is_none()
-        })
+        let Some(log) = self.log() else { return false };
+        let cause = log.diagnosis.cause.as_ref();
+        let signature = cause.and_then(super::log_reading::signature);
+        let is_caused_by_node = signature.is_some_and(|it| it.origin == etcd_logs::Origin::Node);
+        is_caused_by_node && log.diagnosis.identity.member_id.is_none()
     }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-//! The events of a journal, which is stored as one JSON object per line.
-//!
-//! "Format 1" is the first journal format, which must remain readable.
+//! The journal of a run (one execution of an operation) has one JSON object per line, such as
+//! `{"at":"2025-01-01T12:00:00Z","event":"step","step":"stop"}`. A typical run writes `Begun`, then
+//! `Step` and `Done` around each step, and `Finished`. Journals of older releases must stay readable.
 
 use diagnosis::model::MemberId;
 use jiff::Timestamp;
@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Choices, Kind, StepId};
 
-/// One line of a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     pub at: Timestamp,
@@ -18,34 +17,35 @@ pub struct Entry {
     pub event: Event,
 }
 
-/// What happened in a run. [`Run`](super::Run) describes the fields of `Begun` and `Resumed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum Event {
+    /// The first event. Its fields are stored in [`Run`](super::Run), which describes them in full.
     Begun {
         run: String,
-        /// Missing in format 1.
-        #[serde(default)]
+        /// This and `choices` are `None` only in older journals.
         operation: Option<Kind>,
         who: String,
         member: String,
+        /// The name that the user typed for `member`.
         named: String,
         cluster: String,
         old_id: Option<MemberId>,
+        /// Where the member's process runs.
         place: String,
         stamp: String,
         access_flags: Vec<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         aside_dir: Option<String>,
+        /// Identifies the writing process in the run's locks.
         #[serde(default)]
         token: String,
-        /// How far another machine may have got with the run.
+        /// If the run was taken over from another machine, the last step that may have begun there.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         furthest: Option<StepId>,
-        /// Missing in format 1.
-        #[serde(default)]
         choices: Option<Box<Choices>>,
     },
+    /// A new process continues the run. The fields mean the same as in `Begun`.
     Resumed {
         #[serde(default)]
         token: String,
@@ -53,10 +53,9 @@ pub enum Event {
         aside_dir: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         furthest: Option<StepId>,
-        #[serde(default)]
         choices: Option<Box<Choices>>,
     },
-    /// The run starts again, this time to replace the member that it added. `old_id` is that member.
+    /// The member that this run added (`old_id`) is broken too, so the run starts again to replace it.
     BegunAgain {
         old_id: MemberId,
         stamp: String,
@@ -72,12 +71,12 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         member: Option<String>,
     },
-    /// A step of a recovery in format 1, which used this instead of `Step` and `Done`.
+    /// Only in older journals, where a recovery wrote this instead of `Step` and `Done`.
     Recovery {
         step: StepId,
         done: bool,
     },
-    /// A snapshot was saved on this machine and verified.
+    /// A snapshot was saved on this machine and verified. The verification took `check_ms`.
     Snapshot {
         path: String,
         sha256: String,
@@ -86,7 +85,7 @@ pub enum Event {
         from: String,
         check_ms: u64,
     },
-    /// The member's definition was saved beside the journal.
+    /// The settings with which the member is started were saved beside the journal.
     Saved {
         restart_policy: String,
         was_running: bool,
@@ -139,11 +138,11 @@ pub enum Outcome {
     Moved,
     /// A step was refused, and the previous state was restored.
     Refused,
-    /// The previous state was restored.
+    /// The user asked for a rollback, and the previous state was restored.
     RolledBack,
     /// The run was closed without reaching its goal, and the previous state could not be restored.
     Withdrawn,
-    /// Something else has done the run's work: a new voter, or a later leadership transfer.
+    /// The run was closed as obsolete: the new member already votes, or a later run moves the leader.
     Overtaken,
     /// The user closed the run without undoing anything.
     Abandoned,

@@ -14,22 +14,19 @@ use crate::Endpoint;
 /// be healthy while the main one is not. `ports` are the target's client ports, if known. Otherwise the
 /// target is the cluster with the lowest port that is not for events.
 pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
-    // The lowest rank wins, and `false` sorts before `true`.
-    let rank = |config: &EtcdConfig| {
-        let server_ports = client_ports(config);
-        let is_target = server_ports.iter().any(|port| ports.contains(port));
-        let lowest_port = server_ports.first().copied();
-        (!is_target, is_for_events(config), lowest_port)
-    };
-    let Some(best_match) = configs.iter().min_by_key(|config| rank(config)) else {
-        return Vec::new();
-    };
-    // The events etcd ranks first on a host that lacks the main one. Select no server then.
-    let (lacks_target_port, stores_events, _) = rank(best_match);
-    let is_events_alone = lacks_target_port && stores_events;
+    let has_target_port =
+        |config: &EtcdConfig| client_ports(config).iter().any(|port| ports.contains(port));
+    // A host may have only the events etcd. No server is selected then, unless `ports` asks for it.
+    let mut candidates = configs.to_vec();
+    candidates.retain(|config| has_target_port(config) || !is_for_events(config));
+    // `false` sorts first, so this prefers a target port, then the main etcd, then the lowest port.
+    let best_match = candidates.into_iter().min_by_key(|config| {
+        let lowest_port = client_ports(config).first().copied();
+        (!has_target_port(config), is_for_events(config), lowest_port)
+    });
     configs
         .iter()
-        .map(|config| !is_events_alone && may_share_cluster(best_match, config))
+        .map(|config| best_match.is_some_and(|best| may_share_cluster(best, config)))
         .collect()
 }
 

@@ -53,8 +53,11 @@ impl WatchResponse {
             let payload_bytes = if tag & 0b111 == 2 { number } else { 0 };
             rest.get(payload_bytes..)
         }
-        let rest = std::iter::successors(Some(&buffer[..]), |rest| after_field(rest)).last();
-        let complete = buffer.len() - rest.map_or(0, <[u8]>::len);
+        let mut rest = buffer.as_slice();
+        while let Some(next) = after_field(rest) {
+            rest = next;
+        }
+        let complete = buffer.len() - rest.len();
         Self::decode(buffer.drain(..complete).as_slice())
     }
 }

@@ -453,29 +453,24 @@ impl<'g, 'a> Walker<'g, 'a> {
             }
             previous = Some(key);
         }
-        self.check_packing(site, open_page, &table, count);
+        let index = match packed_end(&table, count) {
+            Err(misplaced_index) => misplaced_index,
+            // Only zeros may follow the records. Other data is reported at the index after the last element.
+            Ok(end) if self.has_data_after(open_page, end) => count,
+            Ok(_) => return Ok(()),
+        };
+        let kind = FaultKind::PageLayout { index, count };
+        self.report_element_fault(site, kind, Vec::new(), index);
         Ok(())
     }
 
-    /// Checks that a large leaf, whose element table is `table`, has no gaps and no trailing data.
-    fn check_packing(
-        &mut self,
-        site: &PageSite<'_>,
-        open_page: OpenPage,
-        table: &[u8],
-        count: u16,
-    ) {
-        // `packed_end` fails with the index of a misplaced element. Otherwise only zeros may follow the last
-        // record, and any other data is reported at the index after the last element.
-        let misplaced = packed_end(table, count).map_or_else(Some, |end| {
-            let bytes = open_page.bytes.checked_sub(end)?.min(MAX_BUFFERED_BYTES) as usize;
-            let padding = self.window.read(open_page.offset + end, bytes).ok()?;
-            (!is_all_zeros(padding)).then_some(count)
-        });
-        if let Some(index) = misplaced {
-            let kind = FaultKind::PageLayout { index, count };
-            self.report_element_fault(site, kind, Vec::new(), index);
-        }
+    fn has_data_after(&mut self, page: OpenPage, end: u64) -> bool {
+        let Some(bytes_left) = page.bytes.checked_sub(end) else {
+            return false;
+        };
+        let read_bytes = bytes_left.min(MAX_BUFFERED_BYTES) as usize;
+        let padding = self.window.read(page.offset + end, read_bytes);
+        padding.is_ok_and(|padding| !is_all_zeros(padding))
     }
 
     /// Returns how many of the header's elements fit in the page, and reports any excess.
