@@ -25,59 +25,46 @@ const fn rule(resources: &'static [&'static str], verbs: &'static [&'static str]
 
 const NODES: &[Rule] = &[rule(&["nodes"], &["get", "list"])];
 
-const VIEW: &[Rule] = &[
-    rule(&["pods", "events"], &["get", "list"]),
-    rule(&["pods/log"], &["get"]),
-];
+const READ_PODS_AND_EVENTS: Rule = rule(&["pods", "events"], &["get", "list"]);
+const READ_LOGS: Rule = rule(&["pods/log"], &["get"]);
 
 // Exec and port-forward use a WebSocket GET, which older API servers authorise as `get` and newer ones
 // as `create`.
-const FORWARD: &[Rule] = &[
-    rule(&["pods", "events"], &["get", "list"]),
-    rule(&["pods/log"], &["get"]),
-    rule(&["pods/portforward"], &["get", "create"]),
-];
-
-const EXEC: &[Rule] = &[
-    rule(&["pods", "events"], &["get", "list"]),
-    rule(&["pods/log"], &["get"]),
-    rule(&["pods/exec", "pods/portforward"], &["get", "create"]),
-];
-
-const HELPER: &[Rule] = &[
-    rule(&["pods"], &["get", "list", "create", "delete"]),
-    rule(&["configmaps"], &["get", "create", "update", "delete"]),
-    rule(&["events"], &["get", "list"]),
-    rule(&["pods/log"], &["get"]),
-    rule(&["pods/exec", "pods/portforward"], &["get", "create"]),
-];
+const FORWARD: Rule = rule(&["pods/portforward"], &["get", "create"]);
+const EXEC_AND_FORWARD: Rule = rule(&["pods/exec", "pods/portforward"], &["get", "create"]);
 
 const ROLES: &[Role] = &[
     Role {
         via: Via::Api,
         name: "kubectl-etcd-api",
         description: "--via api: finds etcd through the API and connects directly with your certificates.",
-        namespaced_rules: VIEW,
+        namespaced_rules: &[READ_PODS_AND_EVENTS, READ_LOGS],
     },
     Role {
         via: Via::ApiPortforward,
         name: "kubectl-etcd-api-portforward",
         description: "--via api-portforward: connects through the API server with your certificates.",
-        namespaced_rules: FORWARD,
+        namespaced_rules: &[READ_PODS_AND_EVENTS, READ_LOGS, FORWARD],
     },
     Role {
         via: Via::ApiExec,
         name: "kubectl-etcd-api-exec",
         description: "--via api-exec: runs etcdctl in the etcd pods, and forwards their metrics port. Anyone who can exec \
                    into those pods can read every Secret in the cluster.",
-        namespaced_rules: EXEC,
+        namespaced_rules: &[READ_PODS_AND_EVENTS, READ_LOGS, EXEC_AND_FORWARD],
     },
     Role {
         via: Via::ApiHelper,
         name: "kubectl-etcd-api-helper",
         description: "--via api-helper and kubectl etcd-replace: creates a privileged pod. Anyone who \
                    can create one has root access to every node.",
-        namespaced_rules: HELPER,
+        namespaced_rules: &[
+            rule(&["pods"], &["get", "list", "create", "delete"]),
+            rule(&["configmaps"], &["get", "create", "update", "delete"]),
+            rule(&["events"], &["get", "list"]),
+            READ_LOGS,
+            EXEC_AND_FORWARD,
+        ],
     },
 ];
 

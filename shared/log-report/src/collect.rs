@@ -53,7 +53,6 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
             empty_bundles.push(format!("{:?}", collector.name));
         }
         has_bundle |= collector.is_bundle;
-        // The logs of whole nodes are only a fallback for etcd's own.
         if !collector.logs.has_member_log() {
             logs.extend(collector.system_logs);
         }
@@ -69,7 +68,9 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
     if !empty_bundles.is_empty() {
         let message = format!("found no etcd logs in {}", empty_bundles.join(", "));
         if members.is_empty() && outputs.is_empty() {
-            return Err(unread.iter().fold(ShownError::unknown(message), ShownError::caused_by)
+            let error = ShownError::unknown(message);
+            let with_causes = unread.iter().fold(error, ShownError::caused_by);
+            return Err(with_causes
                 .with_hint(SEARCHED_PATHS_HINT)
                 .with_hint("links are not followed; pass the log by name, or check a data directory with:\n  kubectl etcd-health db DIR"));
         }
@@ -171,26 +172,23 @@ impl Collector<'_> {
             platform: platform(&name),
         };
         let mut output = None;
-        // Moves etcdctl's results to `output`. Returns the text that is left to scan as a log.
-        // `None` means that the whole text is scanned.
-        let mut filter = |text: &str| {
-            match kind {
-                BundleFileKind::Unknown => etcdctl::extract(text, &mut output),
-                BundleFileKind::Etcdctl => {
-                    etcdctl::extract(text, &mut output);
-                    Some(String::new())
-                }
-                // etcdctl output in a service's log is ignored, because it can be old output of a startup
-                // script.
-                _ => None,
+        // The scanner calls this first. It moves etcdctl's results to `output`, and returns the text that
+        // is left to scan as a log, or `None` to have all of it scanned.
+        let mut take_etcdctl_results = |text: &str| match kind {
+            BundleFileKind::Unknown => etcdctl::extract(text, &mut output),
+            BundleFileKind::Etcdctl => {
+                etcdctl::extract(text, &mut output);
+                Some(String::new())
             }
+            // Results in a service's log are ignored, because they can be old output of a startup script.
+            _ => None,
         };
         let logs = if kind == BundleFileKind::SystemLog {
             &mut self.system_logs
         } else {
             &mut self.logs
         };
-        let result = logs.read(file, contents, &mut filter);
+        let result = logs.read(file, contents, &mut take_etcdctl_results);
         let Some(output) = output else {
             return result;
         };
@@ -216,12 +214,13 @@ fn kind_of<'p>(path: &'p str, full_path: &'p str) -> BundleFileKind<'p> {
 
 impl Visitor for Collector<'_> {
     fn wants(&self, path: &str) -> bool {
-        self.etcd_file_count <= MAX_FILES
-            && self.error.is_none()
-            && match kind_of(path, &self.full_path(path)) {
-                BundleFileKind::SystemLog => !self.logs.has_member_log(),
-                kind => kind != BundleFileKind::Unrelated,
-            }
+        if self.etcd_file_count > MAX_FILES || self.error.is_some() {
+            return false;
+        }
+        match kind_of(path, &self.full_path(path)) {
+            BundleFileKind::SystemLog => !self.logs.has_member_log(),
+            kind => kind != BundleFileKind::Unrelated,
+        }
     }
 
     /// Reads one file. In a bundle, only `TooManyMembers` ends the command. After any other error
@@ -229,7 +228,8 @@ impl Visitor for Collector<'_> {
     fn file(&mut self, path: &str, contents: &mut Stream<'_>) {
         // An empty path means that the argument is a single file.
         if path.is_empty() {
-            (self.is_bundle, self.etcd_file_count) = (false, 1);
+            self.is_bundle = false;
+            self.etcd_file_count = 1;
             self.error = self.read(path, BundleFileKind::Unknown, contents).err();
             return;
         }

@@ -77,16 +77,19 @@ impl Report {
     }
 
     pub fn text(&self) -> String {
-        let section = |log: &MemberLog| {
+        let mut sections = Vec::new();
+        if let Some(cluster) = &self.cluster {
+            sections.push(conclusion_text(cluster, &self.unread));
+        }
+        for log in &self.members {
             let files = log.files.join(", ");
-            match log.member.as_ref().filter(|_| self.cluster.is_some()) {
-                Some(member) => report_text(&log.diagnosis, &format!("{member} ({files})")),
-                None => report_text(&log.diagnosis, &files),
-            }
-        };
-        let conclusion = self.cluster.iter();
-        let cluster = conclusion.map(|cluster| conclusion_text(cluster, &self.unread));
-        Vec::from_iter(cluster.chain(self.members.iter().map(section))).join("\n---\n\n")
+            let heading = match &log.member {
+                Some(member) if self.cluster.is_some() => format!("{member} ({files})"),
+                _ => files,
+            };
+            sections.push(report_text(&log.diagnosis, &heading));
+        }
+        sections.join("\n---\n\n")
     }
 }
 
@@ -146,11 +149,8 @@ fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
         let _ = writeln!(out, "\n{}", wrap(&finding.remedy.text, "  "));
     }
     if !unread.is_empty() {
-        let _ = writeln!(
-            out,
-            "\nThese files could not be read, so a problem may be missing:\n  {}",
-            unread.join("\n  ")
-        );
+        out.push_str("\nThese files could not be read, so a problem may be missing:\n");
+        let _ = writeln!(out, "  {}", unread.join("\n  "));
     }
     if let Some(remedy) = &cluster.remedy {
         let commands = remedy.commands.join("\n    ");

@@ -87,8 +87,8 @@ impl CommandLine {
         if is_updated {
             return;
         }
-        let words = || self.entrypoint.iter().chain(&self.command);
-        let uses_flags = words().any(|word| is_flag(word));
+        let mut words = self.entrypoint.iter().chain(&self.command);
+        let uses_flags = words.any(|word| is_flag(word));
         let mut variables = self.environment.iter();
         let uses_variables = variables.any(|pair| pair.starts_with("ETCD_"));
         if uses_flags || !uses_variables {
@@ -104,15 +104,14 @@ fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
     const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ash", "ksh"];
     let is_shell = |word: &&String| SHELLS.contains(&file_name(word));
     let shell = words.iter().position(is_shell)?;
+    let arguments = &words[shell + 1..];
     let is_option = |word: &str| word.starts_with('-') && !word.starts_with("--");
-    let options = words.iter().skip(shell + 1);
+    let option_count = arguments.iter().position(|word| !is_option(word))?;
+    let (options, script) = (&arguments[..option_count], arguments[option_count]);
     // `-c` can be combined with other options, as in `-ec`.
-    let has_script = options
-        .take_while(|word| is_option(word))
-        .any(|word| word.ends_with('c'));
-    let mut rest = words.iter().skip(shell + 1);
-    let script = rest.find(|word| !is_option(word)).filter(|_| has_script)?;
-    (!script.contains("$@") && !script.contains("$*")).then_some(*script)
+    let is_script = options.iter().any(|word| word.ends_with('c'));
+    let forwards_arguments = script.contains("$@") || script.contains("$*");
+    (is_script && !forwards_arguments).then_some(script)
 }
 
 /// Whether `settings` already make etcd join the existing cluster, with the members in `join`.

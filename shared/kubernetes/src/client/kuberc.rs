@@ -64,18 +64,20 @@ fn allows(kuberc: &str, program: &str) -> Result<bool, String> {
         entry.command == program
             || (resolved.is_some() && which::which(&entry.command).ok() == resolved)
     };
-    documents.iter().try_fold(true, |allowed, document| {
+    let mut allowed = true;
+    for document in &documents {
         let policy = document.credential_plugin_policy.as_deref().unwrap_or("");
         match (policy, &document.credential_plugin_allowlist) {
-            ("" | "AllowAll", None) => Ok(allowed),
-            ("DenyAll", None) => Ok(false),
-            ("Allowlist", list) => Ok(allowed && list.iter().flatten().any(matches)),
+            ("" | "AllowAll", None) => {}
+            ("DenyAll", None) => allowed = false,
+            ("Allowlist", list) => allowed = allowed && list.iter().flatten().any(matches),
             (_, Some(_)) => {
-                Err("credentialPluginAllowlist requires the policy Allowlist".to_owned())
+                return Err("credentialPluginAllowlist requires the policy Allowlist".to_owned());
             }
-            (other, None) => Err(format!("{other:?} is not AllowAll, DenyAll or Allowlist")),
+            (_, None) => return Err(format!("{policy:?} is not AllowAll, DenyAll or Allowlist")),
         }
-    })
+    }
+    Ok(allowed)
 }
 
 #[cfg(test)]

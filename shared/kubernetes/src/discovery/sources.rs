@@ -9,7 +9,7 @@ use super::source::node_service::{control_plane_nodes, has_etcd_role};
 use super::source::{
     external, kops, kubeadm, node_service, none, openshift, other_pods, rke2, talos,
 };
-use crate::model::{ApiObjects, EtcdDeployment, node_observation};
+use crate::model::{ApiObjects, EtcdDeployment, host_addresses, node_observation};
 
 /// Recognises one kind of deployment.
 type Finder = fn(&ApiObjects) -> Option<EtcdDeployment>;
@@ -39,25 +39,25 @@ pub struct Discovery {
 
 /// Returns the result of the first source that matches.
 pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
-    // If the user named a namespace, the etcd on the nodes is not the target.
-    let is_node_source = |name: &str| matches!(name, "talos" | "node-role");
-    let mut sources = SOURCES
-        .iter()
-        .filter(|(name, ..)| !objects.of_one_namespace || !is_node_source(name));
-    let (source, deployment) = sources.find_map(|(name, default_distribution, find)| {
-        let mut deployment = find(objects)?;
-        deployment.distribution = deployment.distribution.or(*default_distribution);
-        if deployment.distribution.is_none() && *name == "none" {
+    for &(source, default_distribution, find) in SOURCES {
+        // If the user named a namespace, the etcd on the nodes is not the target.
+        if objects.of_one_namespace && matches!(source, "talos" | "node-role") {
+            continue;
+        }
+        let Some(mut deployment) = find(objects) else {
+            continue;
+        };
+        deployment.distribution = deployment.distribution.or(default_distribution);
+        if deployment.distribution.is_none() && source == "none" {
             deployment.distribution = node_distribution(objects);
         }
-        Some((*name, deployment))
-    })?;
-    let nodes = etcd_nodes(objects, &deployment);
-    Some(Discovery {
-        source,
-        deployment,
-        nodes,
-    })
+        return Some(Discovery {
+            source,
+            nodes: etcd_nodes(objects, &deployment),
+            deployment,
+        });
+    }
+    None
 }
 
 /// Recognises the distributions whose etcd does not appear in the API at all.
@@ -83,9 +83,9 @@ fn etcd_nodes(objects: &ApiObjects, deployment: &EtcdDeployment) -> Vec<NodeObse
     let any_has_etcd_role = objects.nodes.iter().any(has_etcd_role);
     // With two control-plane nodes, kubespray puts the third member on a worker.
     let has_endpoint = |node: &Node| {
-        let facts = node_observation(node);
+        let addresses = host_addresses(node);
         let mut endpoints = deployment.endpoints.iter();
-        endpoints.any(|endpoint| facts.addresses.contains(&endpoint.host))
+        endpoints.any(|endpoint| addresses.contains(&endpoint.host))
     };
     let nodes = objects.nodes.iter().filter(|node| {
         let name = node.metadata.name.as_deref().unwrap_or_default();

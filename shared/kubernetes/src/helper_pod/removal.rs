@@ -45,15 +45,15 @@ async fn remove_within(
     name: &str,
     node: &str,
 ) -> Result<(), HelperPodError> {
-    let deletion_error =
-        |what| move |e| HelperPodError::from_request(e, "delete", what, namespace, node);
+    let deletion_error = |error: KubeError, resource: &'static str| {
+        HelperPodError::from_request(error, "delete", resource, namespace, node)
+    };
     let began = Instant::now();
     let mut timed_out = false;
     // `delete` is repeated, because it can force the deletion once the container has exited.
     while let Some(pod) = get_pod(target, namespace, name).await? {
-        delete(target, namespace, name, &pod)
-            .await
-            .map_err(deletion_error("pods"))?;
+        let deleted = delete(target, namespace, name, &pod).await;
+        deleted.map_err(|error| deletion_error(error, "pods"))?;
         timed_out = began.elapsed() > timeout;
         if timed_out {
             break;
@@ -66,7 +66,7 @@ async fn remove_within(
     let params = DeleteParams::default();
     let delete_map = || maps.delete(name, &params);
     let deleted = with_retries(target, "the helper's ConfigMap", delete_map).await;
-    ignore_missing(deleted).map_err(deletion_error("configmaps"))?;
+    ignore_missing(deleted).map_err(|error| deletion_error(error, "configmaps"))?;
     if timed_out {
         return Err(HelperPodError::NotRemoved {
             node: node.to_owned(),
@@ -119,11 +119,9 @@ fn may_force_delete(pod: &Pod) -> bool {
 fn has_ended(pod: &Pod) -> bool {
     let statuses = container_statuses(pod);
     let ended = |status: &ContainerStatus| {
-        let current_state = status.state.as_ref();
-        let states = [current_state, status.last_state.as_ref()];
-        let mut states = states.into_iter().flatten();
-        current_state.is_none_or(|state| state.running.is_none())
-            && states.any(|state| state.terminated.is_some())
+        let is_running = status.state.iter().any(|state| state.running.is_some());
+        let mut current_and_last = status.state.iter().chain(&status.last_state);
+        !is_running && current_and_last.any(|state| state.terminated.is_some())
     };
     !statuses.is_empty() && statuses.iter().all(ended)
 }
@@ -220,7 +218,7 @@ pub async fn remove_all() -> Vec<(String, HelperPodError)> {
         let (namespace, name) = (&entry.namespace, &entry.name);
         let removed = remove_within(timeout, &entry.target, namespace, name, &entry.node).await;
         let error = removed.err()?;
-        Some((format!("pod {}/{}", entry.namespace, entry.name), error))
+        Some((format!("pod {namespace}/{name}"), error))
     });
     join_all(removals).await.into_iter().flatten().collect()
 }

@@ -2,7 +2,6 @@
 
 //! Opens a stream to a pod's port through the API server.
 
-use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -86,8 +85,7 @@ impl AsyncRead for ForwardedStream {
         let result = Pin::new(&mut self.stream).poll_read(cx, buf);
         let has_no_data = match &result {
             Poll::Ready(Ok(())) => buf.filled().len() == before,
-            Poll::Ready(Err(_)) => true,
-            Poll::Pending => true,
+            Poll::Ready(Err(_)) | Poll::Pending => true,
         };
         if has_no_data && let Some(error) = self.poll_session_error(cx) {
             return Poll::Ready(Err(error));

@@ -46,23 +46,24 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
     if !may_be_etcdctl_output(text.as_bytes()) {
         return None;
     }
-    let (mut rows, mut retries, mut has_json) = (Vec::new(), Vec::new(), false);
+    let (mut rows, mut retry_lines) = (Vec::new(), Vec::new());
+    let mut has_json = false;
     let (mut other_text, mut rest) = (String::new(), text);
-    while let Some(raw) = rest.split_inclusive('\n').next() {
-        let line = raw.trim();
-        let mut length = raw.len();
-        if let Some((json_rows, bytes)) = parse_json_document(line, rest) {
+    while let Some(raw_line) = rest.split_inclusive('\n').next() {
+        let line = raw_line.trim();
+        let mut consumed = raw_line;
+        if let Some((json_rows, length)) = parse_json_document(line, rest) {
             rows.extend(json_rows);
-            (length, has_json) = (bytes, true);
+            has_json = true;
+            consumed = &rest[..length];
         } else if line.starts_with('{') && line.contains("retrying of unary invoker failed") {
-            // etcdctl's own log line has the real reason for a failed request, which is looked up below.
-            retries.push(line);
+            retry_lines.push(line);
         } else if text::parse_line(line, &mut rows).is_none() && !is_prompt_or_summary(line) {
-            other_text.push_str(raw.trim_end_matches('\n'));
+            other_text.push_str(raw_line.trim_end_matches('\n'));
         }
         // Keep the line breaks, so that the report cites the right line numbers.
-        other_text.extend(rest[..length].matches('\n'));
-        rest = &rest[length..];
+        other_text.extend(consumed.matches('\n'));
+        rest = &rest[consumed.len()..];
     }
     // JSON without rows is still a result, such as an empty alarm list.
     let is_only_json = has_json && other_text.trim().is_empty();
@@ -71,7 +72,7 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
     }
     let output = output.get_or_insert_default();
     for row in rows {
-        add_row(output, row, &retries);
+        add_row(output, row, &retry_lines);
     }
     output.reached_etcd().then_some(other_text)
 }
@@ -107,16 +108,16 @@ fn answer_for(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
 }
 
 /// Returns why a request to `endpoint` failed. etcdctl reports most failures as a timeout, and logs the
-/// real reason in `retries`, where the target ends with `/HOST:PORT"` and the reason follows `transport: `.
-fn real_reason(endpoint: &str, error: String, retries: &[&str]) -> String {
+/// real reason in a retry line: `{…"target":"…/HOST:PORT",…"error":"…transport: REASON\""}`.
+fn real_reason(endpoint: &str, error: String, retry_lines: &[&str]) -> String {
     let target = format!("/{}\"", endpoint.rsplit('/').next().unwrap_or(endpoint));
-    let mut lines = retries.iter().filter(|line| line.contains(&target));
+    let mut lines = retry_lines.iter().filter(|line| line.contains(&target));
     let reason = lines.find_map(|line| line.split_once("transport: ")?.1.split(['\\', '"']).next());
     reason.map_or(error, sanitize)
 }
 
 /// Adds a result to `output`. It replaces an earlier one for the same member or endpoint.
-fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
+fn add_row(output: &mut EtcdctlOutput, row: Row, retry_lines: &[&str]) {
     match row {
         Row::Member(member) => {
             output.members.retain(|existing| existing.id != member.id);
@@ -124,7 +125,7 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
         }
         Row::Alarm(alarm) => output.alarms.push(alarm),
         Row::Status(endpoint, status) => {
-            let mut status = status.map_err(|error| real_reason(&endpoint, error, retries));
+            let mut status = status.map_err(|error| real_reason(&endpoint, error, retry_lines));
             if let Ok(status) = &mut status {
                 let errors = status.errors.join(" ");
                 output.alarms.extend(parse_alarms(&errors));
@@ -136,7 +137,7 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
             answer_for(output, endpoint).status = Some(status);
         }
         Row::Health(endpoint, health) => {
-            let mut health = health.map_err(|error| real_reason(&endpoint, error, retries));
+            let mut health = health.map_err(|error| real_reason(&endpoint, error, retry_lines));
             // etcdctl looks for alarms only after its read has succeeded, so the endpoint counts as healthy.
             // etcdctl does not name the alarm's member.
             if let Err(error) = &health
@@ -171,7 +172,7 @@ pub(crate) fn merge(output: &mut EtcdctlOutput, file: EtcdctlOutput) -> Result<(
     }
     let member_count = output.members.len().max(output.answers.len());
     // Each member can have two alarms, NOSPACE and CORRUPT.
-    if member_count.max(output.alarms.len() / 2) > MAX_MEMBERS {
+    if member_count > MAX_MEMBERS || output.alarms.len() / 2 > MAX_MEMBERS {
         return Err(LogError::TooManyMembers);
     }
     Ok(())

@@ -159,13 +159,13 @@ async fn connect(
         Some(reason) = OptionFuture::from(give_up) => Err(LoginError::Unreachable(reason)),
     };
     let error = match login {
-        Ok(Ok(_)) => return Ok((ssh, shell)),
+        Ok(output) if output.marker.is_some() => return Ok((ssh, shell)),
         // The output ended without the marker, so the script never ran.
-        Ok(Err(stdout)) => {
+        Ok(output) => {
             // Wait for stderr to close, but not for long: a ControlPersist master can keep it open.
             let _ = timeout(Duration::from_secs(1), stderr.wait_for(|_| false)).await;
             // Cloud images refuse root by printing the user name to use instead, on stdout.
-            match stdout.trim() {
+            match output.text.trim() {
                 "" => LoginError::from_ssh(&stderr.borrow()),
                 text => LoginError::Denied(last_line(text)),
             }
@@ -218,45 +218,55 @@ struct RemoteShell {
     timeout: Duration,
 }
 
+/// What the shell printed, up to and including `marker`.
+struct ShellOutput {
+    text: String,
+    /// `None` if the output ended or grew too long before any of the expected markers.
+    marker: Option<&'static str>,
+}
+
 impl RemoteShell {
     /// Waits until the script runs as root, and answers sudo's password prompt at most once.
     async fn become_root(&mut self, destination: &Destination) -> Result<(), LoginError> {
         let mut has_answered = false;
         loop {
             let markers = [IS_ROOT, PASSWORD_PROMPT, HAS_TERMINAL];
-            match self.read_until(&markers).await? {
-                Ok(text) if text.ends_with(IS_ROOT) => return Ok(()),
+            let ShellOutput { text, marker } = self.read_until(&markers).await?;
+            match marker {
+                Some(IS_ROOT) => return Ok(()),
                 // sudo starts again under `script`, so discard its "must have a tty" message.
-                Ok(text) if text.ends_with(HAS_TERMINAL) => {}
+                Some(HAS_TERMINAL) => {}
                 // A second prompt means that the password was wrong. Forget it, because further
                 // attempts on several nodes could lock the account.
-                Ok(_) if has_answered => {
+                Some(PASSWORD_PROMPT) if has_answered => {
                     *TERMINAL.lock().await = None;
                     return Err(LoginError::SudoWrongPassword);
                 }
-                Ok(_) => {
+                Some(PASSWORD_PROMPT) => {
                     let password = sudo_password(destination).await?;
                     self.write(format!("{password}\n").as_bytes()).await;
                     has_answered = true;
                 }
-                Err(text) if text.trim().is_empty() => {
+                _ if text.trim().is_empty() => {
                     return Err(LoginError::Unreachable(last_line(&text)));
                 }
-                Err(text) => return Err(LoginError::from_sudo(&text)),
+                _ => return Err(LoginError::from_sudo(&text)),
             }
         }
     }
 
     /// Uploads the helper for the architecture that `START_HELPER` prints, and awaits its greeting.
     async fn start_agent(&mut self, helper: &HelperSource) -> Result<(), LoginError> {
-        let failed = |text: String| LoginError::HelperFailed(last_line(&text));
-        let architecture = self.read_until(&["\n"]).await?.map_err(failed)?;
+        let require_marker = |output: ShellOutput| match output.marker {
+            Some(_) => Ok(output.text),
+            None => Err(LoginError::HelperFailed(last_line(&output.text))),
+        };
+        let architecture = require_marker(self.read_until(&["\n"]).await?)?;
         let binary = helper.load_binary(&last_line(&architecture));
         let binary = binary.map_err(LoginError::NoHelper)?;
         let length = format!("{}\n", binary.len());
         self.write(&[length.as_bytes(), &binary].concat()).await;
-        let greeting = self.read_until(&[frames::GREETING]).await?;
-        greeting.map(drop).map_err(failed)
+        require_marker(self.read_until(&[frames::GREETING]).await?).map(drop)
     }
 
     /// Sends bytes to the shell. If this fails, the next read reports why.
@@ -264,21 +274,21 @@ impl RemoteShell {
         let _ = timeout(self.timeout, self.stdin.write_all(bytes)).await;
     }
 
-    /// Returns the output up to and including a marker. The inner `Err` holds the output if no marker came,
-    /// and the outer one is a timeout.
-    async fn read_until(&mut self, markers: &[&str]) -> Result<Result<String, String>, LoginError> {
+    /// Reads until one of `markers` arrives. Fails only on a timeout.
+    async fn read_until(&mut self, markers: &[&'static str]) -> Result<ShellOutput, LoginError> {
         let read = async {
             let mut bytes = Vec::new();
-            while bytes.len() < MAX_NOISE_BYTES
+            let mut marker: Option<&'static str> = None;
+            while marker.is_none()
+                && bytes.len() < MAX_NOISE_BYTES
                 && let Ok(byte) = self.stdout.read_u8().await
             {
                 bytes.push(byte);
                 let has_arrived = |marker: &&str| bytes.ends_with(marker.as_bytes());
-                if markers.iter().any(has_arrived) {
-                    return Ok(String::from_utf8_lossy(&bytes).into_owned());
-                }
+                marker = markers.iter().copied().find(has_arrived);
             }
-            Err(String::from_utf8_lossy(&bytes).into_owned())
+            let text = String::from_utf8_lossy(&bytes).into_owned();
+            ShellOutput { text, marker }
         };
         timeout(self.timeout, read).await.map_err(|_| {
             let seconds = self.timeout.as_secs();

@@ -64,21 +64,23 @@ impl RancherServer {
             if entries.is_empty() {
                 entries = default.split(',').collect();
             }
-            Vec::from_iter(entries.into_iter().map(|text| normalize(text, None))).join(",")
+            let canonical = |text: &str| normalize(text).unwrap_or_else(|| text.to_owned());
+            Vec::from_iter(entries.into_iter().map(canonical)).join(",")
         };
         let services = addresses("service-cidr", default_services);
         // By default, the DNS service has the tenth address of each service range.
-        let dns = Vec::from_iter(services.split(',').map(|range| normalize(range, Some(10))));
+        let tenth = |range: &str| nth_address(range, 10).unwrap_or_else(|| range.to_owned());
+        let dns = Vec::from_iter(services.split(',').map(tenth));
         let mut settings = vec![
             ("cluster-cidr", addresses("cluster-cidr", default_pods)),
             ("service-cidr", services),
             ("cluster-dns", addresses("cluster-dns", &dns.join(","))),
         ];
         let is_k3s = self.distribution == Distribution::K3s;
-        let provider = self.get("cloud-provider-name").filter(|_| !is_k3s);
-        let has_provider = provider.is_some_and(|name| RKE2_CLOUD_PROVIDERS.contains(&name));
-        let k3s_only = K3S_SETTINGS.into_iter().filter(|_| is_k3s);
-        for (key, default) in COMMON_SETTINGS.into_iter().chain(k3s_only) {
+        let provider = self.get("cloud-provider-name").unwrap_or_default();
+        let has_provider = !is_k3s && RKE2_CLOUD_PROVIDERS.contains(&provider);
+        let k3s_only: &[(&str, &str)] = if is_k3s { &K3S_SETTINGS } else { &[] };
+        for &(key, default) in COMMON_SETTINGS.iter().chain(k3s_only) {
             let value = self.get(key).unwrap_or(default);
             let value = match (key, default) {
                 ("disable-cloud-controller", _) if has_provider => "true".to_owned(),
@@ -111,25 +113,27 @@ fn is_true(value: &str) -> bool {
     )
 }
 
-/// Returns the canonical form of an address or range. With `index`, returns that address of the range.
-/// For example, `10.43.1.2/16` becomes `10.43.0.0/16`, or `10.43.0.10` with index 10. Invalid text is kept.
-fn normalize(text: &str, index: Option<u32>) -> String {
-    let parsed = || {
-        let Some((address, prefix)) = text.split_once('/') else {
-            return Some(text.parse::<IpAddr>().ok()?.to_string());
-        };
-        let (prefix, offset) = (prefix.parse::<u32>().ok()?, index.unwrap_or(0));
-        let address: IpAddr = match address.parse().ok()? {
-            IpAddr::V4(address) => {
-                let network = address.to_bits() & !u32::MAX.checked_shr(prefix).unwrap_or(0);
-                Ipv4Addr::from_bits(network.checked_add(offset)?).into()
-            }
-            IpAddr::V6(address) => {
-                let network = address.to_bits() & !u128::MAX.checked_shr(prefix).unwrap_or(0);
-                Ipv6Addr::from_bits(network.checked_add(offset.into())?).into()
-            }
-        };
-        Some(index.map_or_else(|| format!("{address}/{prefix}"), |_| address.to_string()))
+/// Returns the canonical form of a valid address or range, such as `10.43.0.0/16` for `10.43.1.2/16`.
+fn normalize(text: &str) -> Option<String> {
+    let Some((_, prefix)) = text.split_once('/') else {
+        return Some(text.parse::<IpAddr>().ok()?.to_string());
     };
-    parsed().unwrap_or_else(|| text.to_owned())
+    let prefix: u32 = prefix.parse().ok()?;
+    Some(format!("{}/{prefix}", nth_address(text, 0)?))
+}
+
+/// Counts from the start of a valid range: address 10 of `10.43.1.2/16` is `10.43.0.10`.
+fn nth_address(range: &str, index: u32) -> Option<String> {
+    let (address, prefix) = range.split_once('/')?;
+    let prefix: u32 = prefix.parse().ok()?;
+    Some(match address.parse::<IpAddr>().ok()? {
+        IpAddr::V4(address) => {
+            let network = address.to_bits() & !u32::MAX.checked_shr(prefix).unwrap_or(0);
+            Ipv4Addr::from_bits(network.checked_add(index)?).to_string()
+        }
+        IpAddr::V6(address) => {
+            let network = address.to_bits() & !u128::MAX.checked_shr(prefix).unwrap_or(0);
+            Ipv6Addr::from_bits(network.checked_add(index.into())?).to_string()
+        }
+    })
 }

@@ -17,30 +17,30 @@ impl RancherServer {
     /// and variables, which can set the data directory and the node's address.
     pub fn reset_command(&self) -> ResetCommand {
         let mut omitted = Vec::new();
-        let mut unless_secret = |name: &str, value: &str| {
-            let is_secret = is_credential(name) || holds_credential(name, value);
-            if is_secret && !is_join_token(name) {
+        let mut push_unless_secret = |words: &mut Vec<String>, name: &str, value: &str| {
+            if !is_credential(name) && !holds_credential(name, value) {
+                words.push(format!("{name}={value}"));
+            } else if !is_join_token(name) {
                 omitted.push(name.to_owned());
             }
-            (!is_secret).then(|| format!("{name}={value}"))
         };
         // The reset fails while `server` is set, so that flag and its variable (`K3S_URL`) are left out.
-        let mut words: Vec<String> = self
-            .variables
-            .iter()
-            .filter_map(|pair| pair.split_once('='))
-            .filter(|(name, _)| setting_name(name) != "url")
-            .filter_map(|(name, value)| unless_secret(name, value))
-            .collect();
+        let mut words: Vec<String> = Vec::new();
+        for (name, value) in self.variables.iter().filter_map(|it| it.split_once('=')) {
+            if setting_name(name) != "url" {
+                push_unless_secret(&mut words, name, value);
+            }
+        }
         if !words.is_empty() {
             words.insert(0, "env".to_owned());
         }
         // The empty `--server=` overrides the configuration files.
         words.extend([&self.binary, "server", "--cluster-reset", "--server="].map(str::to_owned));
-        let flags = self.settings.iter();
-        let flags =
-            flags.filter(|(key, _, source)| *source == SettingSource::Flag && key != "server");
-        words.extend(flags.filter_map(|(key, value, _)| unless_secret(&format!("--{key}"), value)));
+        for (key, value, source) in &self.settings {
+            if *source == SettingSource::Flag && key != "server" {
+                push_unless_secret(&mut words, &format!("--{key}"), value);
+            }
+        }
         ResetCommand { words, omitted }
     }
 }

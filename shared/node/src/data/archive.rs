@@ -125,7 +125,7 @@ pub async fn remove_copied(
         return Ok(());
     };
     for (stamp, sources) in find_sources(runner, paths, since).await? {
-        let (mut files, mut folders) = (Vec::new(), Vec::new());
+        let (mut files, mut databases, mut folders) = (Vec::new(), Vec::new(), Vec::new());
         for source in &sources {
             let copy = format!("{}/{}", aside.copy_path(&stamp), source.name);
             folders.push(Task::new(["remove-copied", &source.from, &copy]));
@@ -134,16 +134,16 @@ pub async fn remove_copied(
                 let task = Task::new(["remove-copied", &stat.path, &format!("{copy}{suffix}")]);
                 if stat.kind == Kind::Folder {
                     folders.push(task);
+                } else if stat.path == paths.database_in(&source.from) {
+                    databases.push(task);
                 } else {
-                    let is_database = stat.path == paths.database_in(&source.from);
-                    files.push((is_database, task));
+                    files.push(task);
                 }
             }
         }
         // Remove the database last, so that it stays locked, and each directory after its contents.
-        files.sort_by_key(|(is_database, _)| *is_database);
-        let files = files.into_iter().map(|(_, task)| task);
-        let tasks: Vec<Task> = files.chain(folders.into_iter().rev()).collect();
+        folders.reverse();
+        let tasks: Vec<Task> = files.into_iter().chain(databases).chain(folders).collect();
         let always_continue = |_done, _total| true;
         run_tasks(runner, &tasks, &always_continue).await?;
     }
@@ -255,8 +255,8 @@ fn plan_copy(from: &str, to: &str, entries: &[Stat], plan: &mut CopyPlan) {
             plan.copy.push(Task::new(["mkdir", &copy]));
             continue;
         }
-        let mut offset = 0;
-        loop {
+        // An empty file has one part, too.
+        for offset in (0..stat.size_bytes.max(1)).step_by(PART_BYTES as usize) {
             let length = PART_BYTES.min(stat.size_bytes - offset);
             for (verb, tasks) in [("copy-part", &mut plan.copy), ("same", &mut plan.verify)] {
                 let args = [verb, path, &copy, &offset.to_string(), &length.to_string()];
@@ -264,11 +264,6 @@ fn plan_copy(from: &str, to: &str, entries: &[Stat], plan: &mut CopyPlan) {
                     bytes: length,
                     ..Task::new(args)
                 });
-            }
-            offset += length;
-            // An empty file has one part, too.
-            if offset >= stat.size_bytes {
-                break;
             }
         }
     }
@@ -314,15 +309,15 @@ async fn run_tasks(
             .map(|task| task.args.iter().map(String::as_str).collect())
             .collect();
         let lines = runner.run(&commands.join(&"--"), None).await?;
-        let differs = lines.iter().find_map(|line| match line {
-            Outcome::Failed { tried, path, .. } if tried == "compare" => Some(path),
-            _ => None,
-        });
-        if let Some(path) = differs {
-            let why = format!(
-                "the copy \"{path}\" differs from its original, which is kept: the destination disk may be faulty, or someone has changed one of them"
-            );
-            return Err(NodeError::unexpected(runner.description(), why));
+        for line in &lines {
+            if let Outcome::Failed { tried, path, .. } = line
+                && tried == "compare"
+            {
+                let why = format!(
+                    "the copy \"{path}\" differs from its original, which is kept: the destination disk may be faulty, or someone has changed one of them"
+                );
+                return Err(NodeError::unexpected(runner.description(), why));
+            }
         }
         ensure_success(runner.description(), lines)?;
         done_bytes += batch.iter().map(|task| task.bytes).sum::<u64>();

@@ -79,14 +79,16 @@ pub async fn inspect(
         let wal = paths.wal();
         let head = node_helper::read_content(&lines, &wal);
         view.identity = head.as_deref().and_then(identity::parse);
-        view.fingerprint = view.identity.and(fingerprint(&lines, paths));
-        view.identity_error = view.identity.is_none().then(|| match head {
-            Some(_) => "its write-ahead log holds no readable metadata".to_owned(),
-            None => format!("there is no readable write-ahead log in \"{wal}\""),
-        });
+        if view.identity.is_some() {
+            view.fingerprint = fingerprint(&lines, paths);
+        } else {
+            view.identity_error = Some(match head {
+                Some(_) => "its write-ahead log holds no readable metadata".to_owned(),
+                None => format!("there is no readable write-ahead log in \"{wal}\""),
+            });
+        }
     }
     let content = |name: &str| node_helper::read_content(&lines, &paths.in_data_dir(name));
-    // An unreadable lock still counts as held.
     inspection.lock = content(names::LOCK_FILE).map(|bytes| run_files::parse_lock(&bytes));
     inspection.record =
         content(names::RECORD_FILE).and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -316,9 +318,8 @@ fn stat_obstacle(
 ) -> Option<Obstacle> {
     let is_data_dir = stat.path == paths.data_dir;
     // Before Linux 5.8, a mount point can only be recognized by its device.
-    let is_mount = stat.mount_point.unwrap_or_else(|| {
-        !is_data_dir && parent_device.is_some_and(|device| device != stat.device)
-    });
+    let is_on_other_device = parent_device.is_some_and(|device| device != stat.device);
+    let is_mount = stat.mount_point.unwrap_or(is_on_other_device);
     let path = &stat.path;
     match stat.kind {
         Kind::Symlink => Some(Obstacle::new(

@@ -31,7 +31,7 @@ pub fn is_copy_dir_name(name: &str) -> bool {
     name.strip_prefix("etcd-before-").is_some_and(is_stamp)
 }
 
-/// The stamp in `aside`, if that is a name under which `path` was set aside.
+/// The stamp in `renamed`, if that is a name under which `original` was set aside.
 pub(crate) fn set_aside_stamp<'a>(renamed: &'a str, original: &str) -> Option<&'a str> {
     let stamp = renamed.strip_prefix(original)?.strip_prefix(".before-")?;
     is_stamp(stamp).then_some(stamp)

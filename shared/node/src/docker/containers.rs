@@ -79,15 +79,15 @@ pub async fn find(
         containers.newest_set_aside = inspect(engine, &newest_name).await?;
         containers.newest_set_aside_name = Some(newest_name);
     }
-    if let Some(current) = containers.current.as_ref().filter(|_| with_references) {
-        let id = current["Id"].as_str().unwrap_or_default().to_owned();
+    if with_references && let Some(current) = &containers.current {
+        let id = current["Id"].as_str().unwrap_or_default();
         // A Kubernetes node has dozens of containers, and each costs a round trip.
         for batch in others.chunks(CONCURRENCY) {
             let requests = batch.iter().map(|(_, other_id)| inspect(engine, other_id));
             let inspects = futures_util::future::try_join_all(requests).await?;
             for ((other, _), inspect) in batch.iter().zip(inspects) {
-                if let Some(usage) = inspect.and_then(|inspect| reference_kind(&inspect, name, &id))
-                {
+                let Some(inspect) = inspect else { continue };
+                if let Some(usage) = reference_kind(&inspect, name, id) {
                     containers.dependents.push(format!("\"{other}\" ({usage})"));
                 }
             }

@@ -36,6 +36,9 @@ const IDLE_LIMIT: Timespec = Timespec {
 /// Input that the processes have not read yet. Only the pages in use take memory.
 static mut INPUT: [[u8; INPUT_WINDOW]; CHANNELS] = [[0; INPUT_WINDOW]; CHANNELS];
 
+/// The index in `Process::sockets` of the socket for standard input and output.
+const STDIO: usize = 0;
+
 struct Process {
     pid: Pid,
     /// Its standard input and output (one socket), and its standard error.
@@ -82,33 +85,27 @@ pub fn run(args: Command) -> i32 {
 }
 
 impl Agent {
+    /// Waits for I/O, forwards the bytes of every channel, and then handles a frame if one has arrived.
     fn step(&mut self) -> Result<()> {
-        let (has_frame, readable) = self.wait()?;
-        for (channel, readable) in (0..).zip(readable) {
-            self.forward(channel, readable)?;
-        }
-        if has_frame { self.receive() } else { Ok(()) }
-    }
-
-    /// Waits for I/O. Returns whether stdin has a frame, and which process sockets can be read.
-    fn wait(&self) -> Result<(bool, [[bool; 2]; CHANNELS])> {
         // SAFETY: descriptor 0 is never closed by this program.
         let stdin = unsafe { rustix::stdio::stdin() };
         let mut watched: [_; 2 * CHANNELS + 1] =
             core::array::from_fn(|_| PollFd::from_borrowed_fd(stdin, PollFlags::IN));
         // Entry 0 of `watched` is stdin. `owners` has the channel and socket index of each later entry.
         let mut owners = [(0, 0); 2 * CHANNELS + 1];
-        let (mut count, mut timeout) = (1, self.serves_requests.then_some(&IDLE_LIMIT));
+        let mut count = 1;
+        let mut timeout = self.serves_requests.then_some(&IDLE_LIMIT);
         for (channel, process) in self.processes.iter().enumerate() {
             let Some(process) = process else { continue };
             if matches!(process.sockets, [None, None]) {
                 timeout = Some(&REAP_INTERVAL);
             }
             for (index, socket) in process.sockets.iter().enumerate() {
+                let Some(socket) = socket else { continue };
                 let mut events = PollFlags::empty();
                 events.set(PollFlags::IN, process.output_window > 0);
-                events.set(PollFlags::OUT, index == 0 && process.pending_input > 0);
-                if let Some(socket) = socket.as_ref().filter(|_| !events.is_empty()) {
+                events.set(PollFlags::OUT, index == STDIO && process.pending_input > 0);
+                if !events.is_empty() {
                     watched[count] = PollFd::from_borrowed_fd(socket.as_fd(), events);
                     owners[count] = (channel, index);
                     count += 1;
@@ -119,20 +116,28 @@ impl Agent {
         if ready == 0 && timeout == Some(&IDLE_LIMIT) {
             return Err(Errno::TIMEDOUT);
         }
+
+        let has_frame = !watched[0].revents().is_empty();
         let mut readable = [[false; 2]; CHANNELS];
         for (socket, (channel, index)) in watched.iter().zip(owners).take(count).skip(1) {
+            // A hang-up or an error counts too, because the read then closes the socket.
             readable[channel][index] = !(socket.revents() - PollFlags::OUT).is_empty();
         }
-        Ok((!watched[0].revents().is_empty(), readable))
+        for (channel, readable) in (0..).zip(readable) {
+            self.forward(channel, readable)?;
+        }
+        if has_frame { self.receive() } else { Ok(()) }
     }
 
-    /// Moves the bytes of one channel that can be moved without waiting.
+    /// Moves the bytes of one channel that can be moved without waiting, and reports the process's exit.
     fn forward(&mut self, channel: u8, readable: [bool; 2]) -> Result<()> {
         let slot = &mut self.processes[usize::from(channel)];
         let Some(process) = slot else { return Ok(()) };
         let send = |kind, number| files::print(&frames::header(kind, channel, number));
         let input = &mut self.input[usize::from(channel)][..process.pending_input];
-        if let Some(socket) = process.sockets[0].as_ref().filter(|_| !input.is_empty()) {
+        if let Some(socket) = &process.sockets[STDIO]
+            && !input.is_empty()
+        {
             match rustix::net::send(socket, input, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
                 Err(Errno::AGAIN | Errno::INTR) => {}
                 sent => {
@@ -146,8 +151,10 @@ impl Agent {
         }
         for (index, kind) in [frames::DATA, frames::STDERR].into_iter().enumerate() {
             let buffer = &mut self.buffer[..process.output_window.min(MAX_PAYLOAD)];
-            let can_read = readable[index] && !buffer.is_empty();
-            let Some(socket) = process.sockets[index].as_ref().filter(|_| can_read) else {
+            if !readable[index] || buffer.is_empty() {
+                continue;
+            }
+            let Some(socket) = &process.sockets[index] else {
                 continue;
             };
             match retry_on_intr(|| rustix::io::read(socket, &mut *buffer)) {
@@ -274,14 +281,11 @@ fn run_and_exit(mut rest: &[u8]) -> ! {
         if count == MAX_ARGUMENTS {
             system::exit(crate::USAGE);
         }
-        if let Some(slot) = args.get_mut(count) {
-            *slot = word.as_ptr();
-        }
+        args[count] = word.as_ptr();
         count += 1;
         rest = rest.get(word.count_bytes() + 1..).unwrap_or_default();
     }
-    let args = args.get(..count).unwrap_or_default();
     // SAFETY: this process never leaves this function, so the arguments stay valid.
-    let arguments = unsafe { Arguments::from_words(args) };
+    let arguments = unsafe { Arguments::from_words(&args[..count]) };
     system::exit(crate::run(arguments))
 }

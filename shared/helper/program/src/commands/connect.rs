@@ -7,7 +7,7 @@ use core::ffi::CStr;
 use core::net::{IpAddr, SocketAddr};
 
 use rustix::event::{PollFd, PollFlags};
-use rustix::fd::OwnedFd;
+use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
@@ -63,27 +63,20 @@ fn bridge(socket: &OwnedFd) -> Result<(), Errno> {
     let (stdin, stdout) = unsafe { (rustix::stdio::stdin(), rustix::stdio::stdout()) };
     let mut buffer = [0_u8; 65536];
     loop {
-        let [stdin_is_ready, socket_is_ready] = {
-            let mut watched = [
-                PollFd::new(&stdin, PollFlags::IN),
-                PollFd::new(socket, PollFlags::IN),
-            ];
-            rustix::io::retry_on_intr(|| rustix::event::poll(&mut watched, None))?;
-            watched.map(|descriptor| !descriptor.revents().is_empty())
-        };
-        if stdin_is_ready {
-            let read = rustix::io::retry_on_intr(|| rustix::io::read(stdin, &mut buffer))?;
-            let Some(bytes) = buffer.get(..read).filter(|bytes| !bytes.is_empty()) else {
-                return Ok(());
-            };
-            files::write_all(socket, bytes)?;
-        }
-        if socket_is_ready {
-            let read = rustix::io::retry_on_intr(|| rustix::io::read(socket, &mut buffer))?;
-            let Some(bytes) = buffer.get(..read).filter(|bytes| !bytes.is_empty()) else {
-                return Ok(());
-            };
-            files::write_all(stdout, bytes)?;
+        let mut watched = [
+            PollFd::new(&stdin, PollFlags::IN),
+            PollFd::new(socket, PollFlags::IN),
+        ];
+        rustix::io::retry_on_intr(|| rustix::event::poll(&mut watched, None))?;
+        let [from_stdin, from_socket] = &watched;
+        for (from, to) in [(from_stdin, socket.as_fd()), (from_socket, stdout)] {
+            if from.revents().is_empty() {
+                continue;
+            }
+            match rustix::io::retry_on_intr(|| rustix::io::read(from, &mut buffer))? {
+                0 => return Ok(()),
+                read => files::write_all(to, &buffer[..read])?,
+            }
         }
     }
 }

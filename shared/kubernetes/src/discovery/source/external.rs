@@ -13,11 +13,10 @@ use crate::model::{ApiObjects, EtcdDeployment, Placement, host_addresses};
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let mut servers: Vec<Endpoint> = Vec::new();
     for server in objects.api_servers().flat_map(etcd_servers) {
-        if !servers.contains(&server) {
+        if !is_loopback(&server.host) && !servers.contains(&server) {
             servers.push(server);
         }
     }
-    servers.retain(|server| !is_loopback(&server.host));
     if servers.is_empty() {
         return None;
     }
@@ -35,12 +34,12 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let what = format!("{what}, according to the API server's --etcd-servers");
     let mut deployment = EtcdDeployment::without_pods(what, placement);
     deployment.endpoints = servers;
-    Some(match events_servers(objects) {
-        Some(urls) => deployment.with_note(format!(
+    if let Some(urls) = events_servers(objects) {
+        deployment.notes.push(format!(
             "the API server stores events in a second etcd; check it with `--endpoints {urls}`"
-        )),
-        None => deployment,
-    })
+        ));
+    }
+    Some(deployment)
 }
 
 /// Converts `--etcd-servers-overrides=/events#URL;URL` to a value for `--endpoints`.
