@@ -8,7 +8,6 @@ use engine::target;
 
 const DEFAULT_MEMBERS: usize = 3;
 
-/// Describes the disposable cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterSpec {
     pub members: usize,
@@ -90,39 +89,35 @@ impl ClusterSpec {
             .filter(|member| matches!(&member.listed, Some(listed) if !listed.is_learner))
             .collect();
         let defaults = Self::default();
-        let members = if voters.is_empty() {
-            defaults.members
-        } else {
-            voters.len()
+        let members = match voters.len() {
+            0 => defaults.members,
+            count => count,
         };
-        let selected = name
-            .map(|name| target::find(observation, name, /* is_known_node */ false))
-            .transpose()?;
-        let target_index = selected.as_ref().and_then(|selected| {
-            voters.iter().position(|member| {
-                member.listed.as_ref().is_some_and(|listed| {
-                    let is_target_url = |url: &String| selected.target.peer_urls.contains(url);
-                    listed.name == selected.target.name
-                        || listed.peer_urls.iter().any(is_target_url)
-                })
-            })
-        });
+        let mut target_index = defaults.target_index.min(members - 1);
+        let mut real_member_name = None;
         // The image and flags come from the member to replace, or else from any voter.
-        let process = selected
-            .as_ref()
-            .and_then(|selected| selected.process.as_ref())
-            .or_else(|| voters.iter().find_map(|member| member.process.as_ref()));
+        let mut process = voters.iter().find_map(|member| member.process.clone());
+        if let Some(name) = name {
+            let selected = target::find(observation, name, /* is_known_node */ false)?;
+            let target = selected.target;
+            let is_target_url = |url: &String| target.peer_urls.contains(url);
+            let mut entries = voters.iter().filter_map(|member| member.listed.as_ref());
+            let position = entries.position(|entry| {
+                entry.name == target.name || entry.peer_urls.iter().any(is_target_url)
+            });
+            target_index = position.unwrap_or(target_index);
+            real_member_name = Some(target.name);
+            process = selected.process.or(process);
+        }
         Ok(Self {
             members,
-            target_index: target_index.unwrap_or(defaults.target_index.min(members - 1)),
-            real_member_name: selected
-                .as_ref()
-                .map(|selected| selected.target.name.clone()),
+            target_index,
+            real_member_name,
             version: voters
                 .iter()
                 .filter_map(|member| member.status.value()?.version.parse().ok())
                 .max(),
-            image: process.and_then(|process| process.image.clone()),
+            image: process.as_ref().and_then(|process| process.image.clone()),
             flags: process.map(|p| copied_flags(&p.config)).unwrap_or_default(),
         })
     }

@@ -18,7 +18,6 @@ pub const DEFAULT_IMAGE: &str = "quay.io/coreos/etcd:v3.5.30";
 /// Allows for a slow container start on a busy machine.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The user's image options.
 #[derive(Clone, Debug, Default)]
 pub struct ImageChoice {
     /// Overrides the real cluster's image.
@@ -79,16 +78,12 @@ pub async fn choose_image(
 }
 
 fn image_name(choice: &ImageChoice, spec: &ClusterSpec) -> String {
-    let by_version = || {
-        let version = spec.version?;
-        Some(format!("quay.io/coreos/etcd:v{version}"))
-    };
-    choice
-        .image
-        .clone()
-        .or_else(|| spec.image.clone())
-        .or_else(by_version)
-        .unwrap_or_else(|| DEFAULT_IMAGE.to_owned())
+    match (&choice.image, &spec.image, spec.version) {
+        (Some(chosen_image), _, _) => chosen_image.clone(),
+        (None, Some(real_image), _) => real_image.clone(),
+        (None, None, Some(version)) => format!("quay.io/coreos/etcd:v{version}"),
+        (None, None, None) => DEFAULT_IMAGE.to_owned(),
+    }
 }
 
 #[cfg(test)]

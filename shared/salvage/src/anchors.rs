@@ -87,41 +87,35 @@ impl<'a> Timeline<'a> {
 
     /// Pairs each record with the only entry that puts its value, unless another revision has it too.
     fn unique_anchors<'r>(&self, records: impl Iterator<Item = &'r Record>) -> Vec<Anchor> {
-        let pairs = records
-            .filter(|record| !record.revision.is_tombstone)
-            .filter_map(|record| {
-                let mut entries =
-                    self.entries_with(Effect::Put(record.key, record.content), 0..usize::MAX);
-                let entry = entries.next().filter(|_| entries.next().is_none())?;
-                Some((entry, record.revision.main))
-            });
-        let mut pairs: Vec<_> = pairs.collect();
-        pairs.sort_unstable();
-        pairs.dedup();
-        let unique = pairs
-            .chunk_by(|a, b| a.0 == b.0)
-            .filter(|same| same.len() == 1);
-        unique
-            .flatten()
-            .map(|&(entry, revision)| Anchor { revision, entry })
-            .collect()
+        let mut anchors = Vec::new();
+        for record in records.filter(|record| !record.revision.is_tombstone) {
+            let put = Effect::Put(record.key, record.content);
+            let mut entries = self.entries_with(put, 0..usize::MAX);
+            if let (Some(entry), None) = (entries.next(), entries.next()) {
+                let revision = record.revision.main;
+                anchors.push(Anchor { revision, entry });
+            }
+        }
+        anchors.sort_unstable_by_key(|anchor| (anchor.entry, anchor.revision));
+        anchors.dedup();
+        let by_entry = anchors.chunk_by(|a, b| a.entry == b.entry);
+        let unique = by_entry.filter(|same_entry| same_entry.len() == 1);
+        unique.flatten().copied().collect()
     }
 
     /// The positions in `window` of the entries with this effect.
     fn entries_with(&self, effect: Effect, window: Range<usize>) -> impl Iterator<Item = usize> {
-        let first = self
-            .effects
-            .partition_point(|known| *known < (effect, window.start));
+        let (from, until) = ((effect, window.start), (effect, window.end));
+        let first = self.effects.partition_point(|known| *known < from);
         let rest = self.effects[first..].iter();
-        rest.take_while(move |known| **known < (effect, window.end))
-            .map(|known| known.1)
+        rest.take_while(move |known| **known < until)
+            .map(|(_, position)| *position)
     }
 
     /// The positions of the entries that can have written `revision`.
     fn candidate_entries(&self, revision: i64) -> Range<usize> {
-        let (before, after) = self
-            .anchors
-            .split_at(self.anchors.partition_point(|a| a.revision <= revision));
+        let split = self.anchors.partition_point(|a| a.revision <= revision);
+        let (before, after) = self.anchors.split_at(split);
         // An entry creates at most one revision. If entry 4 wrote revision 500, revision 502 comes from entry
         // 6 or later. The next anchor gives an upper limit in the same way.
         let position_from = |anchor: &Anchor| anchor.entry as i64 + revision - anchor.revision;

@@ -84,11 +84,10 @@ impl<'a> LogEvidence<'a> {
 
     /// Returns the index of the first entry that puts this record's value, or 0.
     fn first_put_index(&self, record: &Record) -> u64 {
-        let index = self.puts.get(&(record.key, record.content));
-        index
-            .copied()
-            .filter(|_| !record.revision.is_tombstone)
-            .unwrap_or(0)
+        match self.puts.get(&(record.key, record.content)) {
+            Some(index) if !record.revision.is_tombstone => *index,
+            _ => 0,
+        }
     }
 }
 

@@ -51,13 +51,10 @@ impl Salvage {
         }
         let open = |path| BoltFile::open(path).map_err(SalvageError::reading(path));
         let replayed = replayed.map(open).transpose()?;
-        let auth_buckets = replayed.as_ref().map_or_else(
-            || Some(self.plan.buckets.clone()),
-            |bolt| {
-                let list = BucketList::read(bolt, bolt.meta?.root.root, Trust::CurrentMeta)?;
-                Some(list.small_buckets(bolt)).filter(SmallBuckets::has_auth_data)
-            },
-        );
+        let auth_buckets = match &replayed {
+            Some(bolt) => current_auth_buckets(bolt),
+            None => Some(self.plan.buckets.clone()),
+        };
         let auth_buckets = auth_buckets.ok_or_else(|| SalvageError::NotReplayed {
             path: snapshot.to_owned(),
         })?;
@@ -119,7 +116,7 @@ impl Salvage {
         let mut written = ReplayedRecords::new();
         bolt.visit_bucket(&required_bucket(bolt, "key")?, &mut |key, value| {
             if let Some(revision) = Revision::parse(key)
-                .filter(|record_revision| record_revision.main > self.plan.revision)
+                && revision.main > self.plan.revision
             {
                 let record = KeyValue::parse(value, value.len() as u64);
                 let key_id = record.and_then(|kv| self.inputs.keys.find(kv.key));
@@ -202,35 +199,36 @@ impl Salvage {
             .clone()
             .filter(|(record_revision, key)| written.get(record_revision) != Some(&Some(*key)))
             .collect();
-        let doubts = differing
-            .iter()
-            .map(|(_, key)| (*key, ReviewReason::DiffersFromReplay));
-        self.plan.keys.doubts.extend(doubts);
+        for (_, key) in &differing {
+            let doubts = &mut self.plan.keys.doubts;
+            doubts.insert(*key, ReviewReason::DiffersFromReplay);
+        }
 
         let mut tally = self.count_base_keys();
         let base_records = self.plan.keys.records.iter();
         let in_base: HashSet<_> = base_records.map(|record| record.key).collect();
         // The last change of each key decides whether it exists after the replay.
-        let changes = written.iter();
-        let exists_by_key: HashMap<_, _> = (changes
-            .filter_map(|(record_revision, key)| Some(((*key)?, !record_revision.is_tombstone))))
-        .collect();
+        let mut exists_by_key: HashMap<KeyId, bool> = HashMap::new();
+        for (record_revision, key) in written {
+            exists_by_key.extend(key.map(|key| (key, !record_revision.is_tombstone)));
+        }
         for (key, exists) in exists_by_key {
             let change = i64::from(exists) - i64::from(in_base.contains(&key));
             tally.add(self.inputs.keys.name(key), change);
         }
         let expected = self.summary();
+        let case = match differing.is_empty() {
+            true => expected.case,
+            false => SalvageCompleteness::Incomplete,
+        };
         // A faulty or incomplete replay can end at the wrong revision, so use the predicted one.
-        let reached = match differing.is_empty() && expected.case == SalvageCompleteness::Complete {
-            true => revision,
-            false => self.plan.revision + expected.replayed_writes as i64,
+        let reached = match case {
+            SalvageCompleteness::Complete => revision,
+            SalvageCompleteness::Incomplete => self.plan.revision + expected.replayed_writes as i64,
         };
         let (_, omissions) = self.omissions(reached);
         Summary {
-            case: match differing.is_empty() {
-                true => expected.case,
-                false => SalvageCompleteness::Incomplete,
-            },
+            case,
             is_final: true,
             revision,
             missing_revisions: (self.highest_revision() - reached).max(0).unsigned_abs(),
@@ -241,6 +239,11 @@ impl Salvage {
             ..expected
         }
     }
+}
+
+fn current_auth_buckets(bolt: &BoltFile) -> Option<SmallBuckets> {
+    let list = BucketList::read(bolt, bolt.meta?.root.root, Trust::CurrentMeta)?;
+    Some(list.small_buckets(bolt)).filter(SmallBuckets::has_auth_data)
 }
 
 pub(crate) fn required_bucket(bolt: &BoltFile, name: &str) -> io::Result<Vec<u8>> {

@@ -51,10 +51,10 @@ impl<'a> History<'a> {
         let linked = anchor_records(inputs, RecordEvidence::Linked);
         let unlinked = anchor_records(inputs, RecordEvidence::Unlinked);
         let timeline = Timeline::new(entries, &inputs.keys, linked, unlinked);
-        let compact_revision = primary.map_or_else(
-            || last_compaction(inputs, &timeline),
-            |db| db.verified.compact_revision,
-        );
+        let compact_revision = match primary {
+            Some(database) => database.verified.compact_revision,
+            None => last_compaction(inputs, &timeline),
+        };
         let best = inputs.authoritative_databases().max_by_key(|db| {
             let tree = &db.verified.tree;
             let coverage = tree.coverage(compact_revision);
@@ -173,9 +173,8 @@ impl<'a> History<'a> {
             }
             found.is_torn |= timeline.contradicts(found.record);
             if let Ok(index) = timeline.anchors.binary_search_by_key(&main, |a| a.revision) {
-                let writes = timeline.entries[timeline.anchors[index].entry]
-                    .request
-                    .writes();
+                let entry = &timeline.entries[timeline.anchors[index].entry];
+                let writes = entry.request.writes();
                 // An entry writes at most one record for each of its writes, unless it deletes a range.
                 let is_range = |action: &Action| matches!(action, Action::DeleteUntil(_));
                 found.ends_revision |= sub + 1 == writes.len() as i64
@@ -240,20 +239,20 @@ impl<'a> History<'a> {
 
     /// The last record from `revision` on that the WAL matches, or that closely follows another.
     pub fn last_plausible_record(&self, mut revision: i64) -> Option<&FoundRecord<'a>> {
-        let later = self.records[self.position(Revision::first_of(revision))..].iter();
-        later.fold(None, |last, found| {
+        let mut last = None;
+        for found in &self.records[self.position(Revision::first_of(revision))..] {
             let main = found.record.revision.main;
             let is_deletion = found.record.revision.is_tombstone;
             // A deletion does not repeat its revision, so a flipped bit could have raised it.
             let max_gap = if is_deletion { 1 } else { MAX_REVISION_GAP };
             let is_plausible = found.evidence == RecordEvidence::Logged
                 || (found.evidence != RecordEvidence::Fragment && main - revision <= max_gap);
-            if !is_plausible {
-                return last;
+            if is_plausible {
+                revision = main;
+                last = Some(found);
             }
-            revision = main;
-            Some(found)
-        })
+        }
+        last
     }
 
     /// Returns the highest revision whose state is known in full, if any. That needs a tree that is
@@ -264,9 +263,9 @@ impl<'a> History<'a> {
         let mut expected = intact_until.min(first_uncompacted);
         let start = self.position(expected);
         // If the tree breaks off just after the last record of a transaction, expect the next transaction.
-        let previous = start.checked_sub(1).map(|index| &self.records[index]);
-        if previous
-            .is_some_and(|p| p.ends_revision && next_sub_revision(p.record.revision) == expected)
+        if let Some(previous) = self.records[..start].last()
+            && previous.ends_revision
+            && next_sub_revision(previous.record.revision) == expected
         {
             expected = Revision::first_of(expected.main + 1);
         }
@@ -279,8 +278,8 @@ impl<'a> History<'a> {
             }
             expected = found.next_revision();
         }
-        Some(expected.main - 1)
-            .filter(|end| *end >= self.compact_revision && !self.primary.has_checksum_mismatch())
+        let end = expected.main - 1;
+        (end >= self.compact_revision && !self.primary.has_checksum_mismatch()).then_some(end)
     }
 
     /// Whether all records of this revision were found.

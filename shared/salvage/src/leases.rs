@@ -19,42 +19,39 @@ pub(crate) fn base_leases(
 ) -> BTreeMap<LeaseId, i64> {
     let mut leases: BTreeMap<_, _> = inputs.buckets.leases().collect();
     let mut not_needed = HashSet::new();
-    let requests = inputs.entries.iter().map(|entry| &entry.request);
+    let mut requests = inputs.entries.iter().map(|entry| &entry.request);
     // An alarm rejects grants. If the log disarms one before it raises one, it began with that alarm.
-    let first_alarm = requests
-        .clone()
-        .find(|request| matches!(request, Request::Alarm { .. }));
-    let mut has_alarm = first_alarm.map_or(!inputs.buckets.get("alarm").is_empty(), |request| {
-        matches!(request, Request::Alarm { is_raised: false })
-    });
-    let revoked_later = requests
-        .skip(inputs.applied)
-        .filter_map(|request| match request {
-            Request::Revoke(lease) => Some(*lease),
-            _ => None,
-        });
-    let revoked_later: HashSet<_> = revoked_later.collect();
+    let mut has_alarm = match requests.find(|request| matches!(request, Request::Alarm { .. })) {
+        Some(Request::Alarm { is_raised }) => !is_raised,
+        _ => !inputs.buckets.get("alarm").is_empty(),
+    };
+    let mut revoked_later = HashSet::new();
+    for entry in inputs.entries.iter().skip(inputs.applied) {
+        if let Request::Revoke(lease) = entry.request {
+            revoked_later.insert(lease);
+        }
+    }
     // A lease that is not stored may have existed if the log revokes it later, or if the bucket is lost.
     // Otherwise, etcd rejected the put that names it.
     let may_exist = |lease| revoked_later.contains(&lease) || !inputs.buckets.is_readable("lease");
     // Apply the grants and revocations of the first `applied` entries, which the base contains. For later
     // entries, add the leases that their puts need during the replay.
     for (position, entry) in inputs.entries.iter().enumerate() {
+        let is_in_base = position < inputs.applied;
         match entry.request {
             Request::Alarm { is_raised } => has_alarm = is_raised,
             Request::Grant { .. } if has_alarm => {}
-            Request::Grant { lease, ttl_seconds } if position < inputs.applied => {
+            Request::Grant { lease, ttl_seconds } if is_in_base => {
                 leases.entry(lease).or_insert(ttl_seconds);
                 not_needed.remove(&lease);
             }
-            Request::Revoke(lease) if position < inputs.applied => {
+            Request::Revoke(lease) if is_in_base => {
                 leases.remove(&lease);
                 not_needed.insert(lease);
             }
             // The replay grants it, so the base does not need it.
             Request::Grant { lease, .. } => drop(not_needed.insert(lease)),
-            _ if position < inputs.applied || !inputs.can_replay => {}
-            _ => {
+            Request::Writes(_) if !is_in_base && inputs.can_replay => {
                 for write in entry.request.writes() {
                     if let Action::Put(Some(content)) = write.action
                         && !not_needed.contains(&content.lease)
@@ -64,6 +61,7 @@ pub(crate) fn base_leases(
                     }
                 }
             }
+            _ => {}
         }
     }
     for record in records {

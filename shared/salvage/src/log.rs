@@ -202,23 +202,27 @@ impl Reader<'_> {
             let is_intact = crc32c::crc32c_append(crc, record.data()) == record.crc;
             let data = record.data();
             let mut writes = 0;
-            // `accepted` is `None` if the record is damaged and is skipped.
-            let accepted = match record.known_kind() {
-                Some(RecordKind::Crc) => Some(()),
-                _ if !is_intact => None,
-                Some(RecordKind::Entry) => (FullEntry::decode(data).ok())
-                    .filter(|entry| (1..MAX_INDEX).contains(&entry.index))
-                    .map(|entry| writes = self.add_entry(&entry, segment, offset)),
-                Some(RecordKind::State) => (State::decode(data).ok())
-                    .map(|state| self.commit = self.commit.max(state.commit)),
-                Some(RecordKind::Snapshot) => {
-                    (SnapshotRecord::decode(data).ok()).map(|snapshot| self.add_snapshot(&snapshot))
-                }
-                Some(RecordKind::Metadata) => Some(()),
-                None => None,
-            };
+            match record.known_kind() {
+                Some(RecordKind::Crc) => {}
+                _ if !is_intact => self.has_skipped_record = true,
+                Some(RecordKind::Entry) => match FullEntry::decode(data) {
+                    Ok(entry) if (1..MAX_INDEX).contains(&entry.index) => {
+                        writes = self.add_entry(&entry, segment, offset);
+                    }
+                    _ => self.has_skipped_record = true,
+                },
+                Some(RecordKind::State) => match State::decode(data) {
+                    Ok(state) => self.commit = self.commit.max(state.commit),
+                    Err(_) => self.has_skipped_record = true,
+                },
+                Some(RecordKind::Snapshot) => match SnapshotRecord::decode(data) {
+                    Ok(snapshot) => self.add_snapshot(&snapshot),
+                    Err(_) => self.has_skipped_record = true,
+                },
+                Some(RecordKind::Metadata) => {}
+                None => self.has_skipped_record = true,
+            }
             memory.reserve(writes * WRITE_BYTES, self.keys)?;
-            self.has_skipped_record |= accepted.is_none();
             (offset, crc) = (next, record.crc);
         }
     }
@@ -240,10 +244,10 @@ impl Reader<'_> {
         let reads_past_revision = request.changes_keys() && reads_past_revision(&entry.data);
         // The database may have applied a request that `--force-new-cluster` removed. Keep that
         // request in place of the new one, unless the new one must be replayed.
-        let removed = self.force_removed.remove(&entry.index);
-        let removed = removed.filter(|_| !request.needs_replay());
-        let is_overwritten = removed.is_some();
-        let mut request = removed.unwrap_or(request);
+        let (mut request, is_overwritten) = match self.force_removed.remove(&entry.index) {
+            Some(removed) if !request.needs_replay() => (removed, true),
+            _ => (request, false),
+        };
         if reads_past_revision || is_overwritten {
             request.mark_possibly_failed();
         }

@@ -17,26 +17,26 @@ use crate::summary::Omission;
 
 /// The raft indexes that the cluster is known to have reached, each with the file that shows it.
 fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
-    let logs = inputs.logs.iter().chain(&inputs.empty_logs);
-    let snapshots = inputs.raft_snapshots.iter();
-    let snapshots = snapshots.map(|(path, index)| (path.as_path(), *index));
+    let mut reached = Vec::new();
+    for log in inputs.logs.iter().chain(&inputs.empty_logs) {
+        reached.push((log.directory.as_path(), log.commit));
+    }
+    for (path, index) in &inputs.raft_snapshots {
+        reached.push((path.as_path(), *index));
+    }
     // Without a WAL, nothing shows that two databases count their indexes alike.
-    let databases = inputs
-        .comparable_databases()
-        .filter(|_| !inputs.logs.is_empty());
-    // Each bucket list is a version of bbolt's root bucket. Take the index from one that a meta
-    // page points to, or else from one that can belong to the file's last commit.
-    let stored_indexes = databases.filter_map(|db| {
-        let list = db
-            .bucket_lists
-            .first()
-            .filter(|list| list.trust >= Trust::PreviousMeta)
-            .or_else(|| db.last_commit_lists().next())?;
-        Some((db.path.as_path(), list.consistent_index))
-    });
-    logs.map(|log| (log.directory.as_path(), log.commit))
-        .chain(snapshots)
-        .chain(stored_indexes)
+    if !inputs.logs.is_empty() {
+        for db in inputs.comparable_databases() {
+            // Each bucket list is a version of bbolt's root bucket. Take the index from one that a meta
+            // page points to, or else from one that can belong to the file's last commit.
+            let list = match db.bucket_lists.first() {
+                Some(list) if list.trust >= Trust::PreviousMeta => Some(list),
+                _ => db.last_commit_lists().next(),
+            };
+            reached.extend(list.map(|list| (db.path.as_path(), list.consistent_index)));
+        }
+    }
+    reached.into_iter()
 }
 
 pub(crate) fn highest_index(inputs: &Inputs) -> u64 {
@@ -64,13 +64,12 @@ impl Salvage {
         let mut reasons = BTreeMap::new();
         // Most entries change no key, so a higher index counts as a loss only if no WAL holds its entry. The
         // entries that a WAL holds are examined below.
-        let continuing_logs = inputs
-            .logs
-            .iter()
-            .filter(|log| log.index_before_first <= last_index);
-        let readable_until = continuing_logs
-            .map(Log::last_index)
-            .fold(last_index, u64::max);
+        let mut readable_until = last_index;
+        for log in &inputs.logs {
+            if log.index_before_first <= last_index {
+                readable_until = readable_until.max(log.last_index());
+            }
+        }
         for (path, index) in reached_indexes(inputs).filter(|(_, index)| *index > readable_until) {
             reasons.insert(path, format!("shows that the cluster reached raft index {index}, which the result does not reach"));
         }
@@ -89,11 +88,8 @@ impl Salvage {
         let mut left_out: BTreeMap<&Path, BTreeSet<u64>> = BTreeMap::new();
         for log in &inputs.logs {
             // The result contains no entry of a WAL from another history.
-            let applied = if self.is_in_history(log) {
-                last_index
-            } else {
-                0
-            };
+            let is_in_history = self.is_in_history(log);
+            let applied = if is_in_history { last_index } else { 0 };
             let best_log = &inputs.logs[0];
             // A restore starts the indexes again, so low indexes do not prove that this WAL is old.
             if applied == 0 && log.is_restored && log.last_index() < best_log.index_before_first {
@@ -122,10 +118,9 @@ impl Salvage {
                 true => "",
                 false => ". No log confirms it, so it is either newer or from before a restore",
             };
-            reasons.insert(
-                &database.path,
-                format!("holds revision {highest}, which the result does not reach{origin}"),
-            );
+            let reason =
+                format!("holds revision {highest}, which the result does not reach{origin}");
+            reasons.insert(&database.path, reason);
         }
         let writes: BTreeSet<_> = left_out.into_values().flatten().collect();
         let omissions = reasons.into_iter().map(|(path, reason)| Omission {

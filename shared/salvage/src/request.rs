@@ -288,14 +288,13 @@ fn condition_of(compare: &Compare, operation: &Operation) -> Condition {
     let is_simple = put.or(deleted.map(|delete| &delete.key)) == Some(&compare.key)
         && compare.result == COMPARE_EQUAL
         && compare.range_end.is_empty();
-    // The targets numbered below `COMPARE_MOD_REVISION` are the version and the create revision.
-    let asks_for_absence = compare.target < COMPARE_MOD_REVISION
-        && compare.version == 0
-        && compare.create_revision == 0;
+    let expects_zero = compare.version == 0 && compare.create_revision == 0;
     match compare.target {
-        COMPARE_MOD_REVISION if is_simple && compare.revision == 0 => Condition::Absent,
-        COMPARE_MOD_REVISION if is_simple => Condition::Revision(compare.revision),
-        _ if is_simple && asks_for_absence => Condition::Absent,
+        _ if !is_simple => Condition::Other,
+        COMPARE_MOD_REVISION if compare.revision == 0 => Condition::Absent,
+        COMPARE_MOD_REVISION => Condition::Revision(compare.revision),
+        // The targets numbered below `COMPARE_MOD_REVISION` are the version and the create revision.
+        target if target < COMPARE_MOD_REVISION && expects_zero => Condition::Absent,
         _ => Condition::Other,
     }
 }

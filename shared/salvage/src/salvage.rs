@@ -56,9 +56,8 @@ impl Salvage {
         options: Options,
         watch: ProgressCallback<'_>,
     ) -> Result<Self, SalvageError> {
-        let inputs = Inputs::read(paths, watch)?;
         let mut salvage = Self {
-            inputs,
+            inputs: Inputs::read(paths, watch)?,
             plan: Plan::default(),
             options,
             gains_from_etcd: false,
@@ -98,11 +97,9 @@ impl Salvage {
     /// change nothing, fail the authentication check or need a newer etcd.
     pub fn retry(&mut self) -> bool {
         let is_retry = true;
-        let plan = self.planner().plan_from_pages(is_retry).ok();
-        let Some(mut plan) =
-            plan.filter(|plan| plan.revision > self.plan.revision || self.plan.is_complete)
-        else {
-            return false;
+        let mut plan = match self.planner().plan_from_pages(is_retry) {
+            Ok(plan) if plan.revision > self.plan.revision || self.plan.is_complete => plan,
+            _ => return false,
         };
         let previous_oldest_etcd = self.oldest_etcd();
         plan.is_complete = false;
@@ -154,21 +151,20 @@ impl Salvage {
     pub fn oldest_etcd(&self) -> MinorVersion {
         let uses_auth =
             self.is_auth_enabled() || self.replayed_requests().any(Request::changes_auth);
-        let has_hash = self.replayed_requests().any(|request| match request {
-            Request::Auth {
-                has_hashed_password,
+        let mut oldest = OLDEST_ETCD;
+        for request in self.replayed_requests() {
+            if let Request::Auth {
+                has_hashed_password: true,
                 ..
-            } => *has_hashed_password,
-            _ => false,
-        });
-        let oldest_for_format = if has_hash {
-            FIRST_VERSION_WITH_PASSWORD_HASHES
-        } else {
-            OLDEST_ETCD
-        };
-        self.cluster_version()
-            .filter(|_| uses_auth)
-            .map_or(oldest_for_format, |version| version.max(oldest_for_format))
+            } = request
+            {
+                oldest = FIRST_VERSION_WITH_PASSWORD_HASHES;
+            }
+        }
+        match self.cluster_version() {
+            Some(version) if uses_auth => version.max(oldest),
+            _ => oldest,
+        }
     }
 
     /// The highest revision that the files show.

@@ -91,13 +91,11 @@ impl Report {
         let rates = usage.rates.unwrap_or_default();
         let objects =
             rates.new_objects_per_second.unwrap_or(0.0) * self.sample_seconds.unwrap_or(0.0);
-        rates
-            .new_bytes_per_second
-            .filter(|bytes| {
-                let fills_quota_in_an_hour = bytes * 3600.0 > self.quota() as f64;
-                objects >= MIN_NEW_OBJECTS || (objects >= MIN_WRITES && fills_quota_in_an_hour)
-            })
-            .unwrap_or(0.0)
+        let bytes = rates.new_bytes_per_second.unwrap_or(0.0);
+        let fills_quota_in_an_hour = bytes * 3600.0 > self.quota() as f64;
+        let is_trend =
+            objects >= MIN_NEW_OBJECTS || (objects >= MIN_WRITES && fills_quota_in_an_hour);
+        if is_trend { bytes } else { 0.0 }
     }
 
     /// Estimates the history that updates at these rates build up within [`HISTORY_SECONDS`].
@@ -117,7 +115,7 @@ impl Report {
             return group.objects >= 10 * MANY_OBJECTS;
         };
         let is_large =
-            bytes >= quota / 10 || group.objects >= MANY_OBJECTS && bytes >= self.notable_bytes();
+            bytes >= quota / 10 || (group.objects >= MANY_OBJECTS && bytes >= self.notable_bytes());
         let dominates = is_large && bytes >= current / 2;
         let fills_quota_soon = self.growth_per_second(group) * FORECAST_SECONDS
             > quota.saturating_sub(self.used_bytes()) as f64;
@@ -231,9 +229,11 @@ impl Report {
         }
         let (usage, namespace) = dominant_namespace(resource, &weight);
         let is_still_written = self.expected_history_bytes(usage.rates) > bytes / 10;
-        let activity = match usage.rates.filter(|_| is_still_written) {
-            Some(rates) => format!("are written {}", describe_write_rate(rates)),
-            None => format!(
+        let activity = match usage.rates {
+            Some(rates) if is_still_written => {
+                format!("are written {}", describe_write_rate(rates))
+            }
+            _ => format!(
                 "have about {} of history",
                 format_size(usage.history_bytes?)
             ),
@@ -275,10 +275,10 @@ impl Report {
     }
 
     fn free_pages(&self) -> Option<WeightedConclusion> {
-        let (file, free) = self.file_bytes.zip(self.free_bytes)?;
+        let (file, free) = (self.file_bytes?, self.free_bytes?);
         // Health advises a defragmentation under the same conditions. The first is OpenShift's rule.
-        let applies = file >= 100_000_000 && free > file / 100 * 45
-            || self.is_nearly_full() && free > file / 10;
+        let applies = (file >= 100_000_000 && free > file / 100 * 45)
+            || (self.is_nearly_full() && free > file / 10);
         let text = format!(
             "Free pages take {} of {}. They count towards the quota until the database is defragmented.",
             format_size(free),
@@ -291,9 +291,8 @@ impl Report {
     /// Attributes unexplained space to the history of deleted keys, which a member's API does not list. That
     /// space must be three quarters of the used space, and some revisions must be uncompacted.
     fn deleted_history(&self) -> Option<WeightedConclusion> {
-        let other = self
-            .other_bytes
-            .filter(|it| *it >= self.notable_bytes().max(self.used_bytes() / 4 * 3))?;
+        let min_bytes = self.notable_bytes().max(self.used_bytes() / 4 * 3);
+        let other = self.other_bytes.filter(|bytes| *bytes >= min_bytes)?;
         let text = format!(
             "Existing objects do not explain {}, which is probably the history of deleted or shrunken ones. A compaction \
              frees it. To see those objects, save a snapshot and pass it to this command.",

@@ -6,6 +6,8 @@
 //! visits every key of a range in its index, whatever the limit. Open ranges would therefore take quadratic
 //! time and delay writes, so the end of each range is extrapolated from the previous pages.
 
+use crate::keys::truncate_key;
+
 /// The number of keys to request while their sizes are unknown. At 1.5 MiB each, they take 48 MiB.
 const INITIAL_LIMIT: u64 = 32;
 /// A database of this size cannot produce a harmful response.
@@ -13,7 +15,10 @@ const SMALL_DATABASE_BYTES: u64 = 32 << 20;
 /// Visiting this many keys in the index takes a few milliseconds.
 const FEW_KEYS: u64 = 5000;
 /// The most by which the limit is multiplied from one request to the next.
-const GROWTH_FACTOR: u8 = 4;
+const GROWTH_FACTOR: u64 = 4;
+
+/// Exclusive. `None` makes the range *open*: it extends to the end of all keys.
+type RangeEnd = Option<Vec<u8>>;
 
 /// The most keys that a page may have, and the size that it aims for.
 #[derive(Clone, Copy, Debug)]
@@ -22,12 +27,10 @@ pub struct PageLimits {
     pub bytes: u64,
 }
 
-/// One range request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
     pub start: Vec<u8>,
-    /// Exclusive. `None` is the end of all keys.
-    pub end: Option<Vec<u8>>,
+    pub end: RangeEnd,
     pub limit: u64,
 }
 
@@ -36,11 +39,10 @@ pub struct Pager {
     limits: PageLimits,
     is_small_database: bool,
     next: Option<Page>,
-    /// The first key of each page so far.
     page_first_keys: Vec<Vec<u8>>,
     /// How many recent pages the next range's width is estimated from. It grows while ranges are too narrow.
     pages_back: usize,
-    /// The unread keys. The response to an open range, which has no end, gives their number.
+    /// The unread keys. The response to an open range gives their number.
     keys_left: u64,
 }
 
@@ -68,20 +70,21 @@ impl Pager {
         }
     }
 
-    /// The next request, or `None` when all keys are read.
     pub fn next_page(&self) -> Option<&Page> {
         self.next.as_ref()
     }
 
     /// Divides the limit by [`INITIAL_LIMIT`] after a failure. Returns false if it cannot get any lower.
     pub fn reduce_limit(&mut self) -> bool {
-        let page = self.next.as_mut().filter(|page| page.limit > 1);
-        page.map(|page| page.limit = page.limit.div_ceil(INITIAL_LIMIT))
-            .is_some()
+        match &mut self.next {
+            Some(page) if page.limit > 1 => page.limit = page.limit.div_ceil(INITIAL_LIMIT),
+            _ => return false,
+        }
+        true
     }
 
     /// Plans the next request. `keys` are the returned keys with their sizes, and `keys_in_range` counts
-    /// all keys of the requested range. `resource` is the last key's Kubernetes resource prefix.
+    /// all keys of the requested range. `resource` is the last key's prefix, such as `/registry/pods/`.
     pub fn advance(&mut self, keys: &[(&[u8], u64)], keys_in_range: u64, resource: &[u8]) {
         let Some(page) = self.next.take() else { return };
         let count = keys.len() as u64;
@@ -89,50 +92,69 @@ impl Pager {
             self.keys_left = keys_in_range;
         }
         self.keys_left = self.keys_left.saturating_sub(count);
-        let first_key = keys.first().map(|(key, _)| crate::keys::truncate_key(key));
-        self.page_first_keys.extend(first_key.map(<[u8]>::to_vec));
-        let last_key_if_more = keys.last().filter(|_| keys_in_range > count);
-        let (start, mut end) = match (last_key_if_more, page.end) {
-            // The range has more keys. Appending a zero byte gives the first possible key after `last`.
-            (Some((last, _)), end) => {
-                self.pages_back = 1;
-                let start = [last, &[0][..]].concat();
-                // End the range about four pages ahead: 16 times the span of this page's last quarter.
-                let (recent_key, _) = keys[keys.len().saturating_sub(1) * 3 / 4];
-                let nearer_end =
-                    extrapolate_end(recent_key, &start, 16).filter(|_| keys_in_range > FEW_KEYS);
-                (start, end.into_iter().chain(nearer_end).min())
-            }
-            // The range is exhausted, so continue at its end with a wider one.
-            (None, Some(start)) => {
-                self.pages_back = self.pages_back.saturating_mul(2);
-                let earlier = self.page_first_keys.iter().nth_back(self.pages_back - 1);
-                let end = earlier.and_then(|key| extrapolate_end(key, &start, 1));
-                (start, end)
-            }
+        if let Some((first_key, _)) = keys.first() {
+            self.page_first_keys.push(truncate_key(first_key).to_vec());
+        }
+        let has_more_in_range = count > 0 && keys_in_range > count;
+        let mut next = match page.end {
+            end if has_more_in_range => self.rest_of_range(keys, keys_in_range, end),
+            Some(end) => self.following_range(end),
             // An open range is exhausted, so all keys are read.
-            (None, None) => return,
+            None => return,
         };
         // An open range is cheap when few keys remain.
-        end = end.filter(|_| self.keys_left > FEW_KEYS);
-        let mut limit = self.limits.keys;
+        if self.keys_left <= FEW_KEYS {
+            next.end = None;
+        }
         if !self.is_small_database {
             // Request as many keys as should fit in `limits.bytes`, but raise the limit gradually.
-            let mean_bytes = keys.iter().map(|(_, bytes)| *bytes).sum::<u64>() / count.max(1);
-            let expected_key_bytes = keys.last().map_or(0, |it| it.1).max(mean_bytes).max(1);
-            let max_limit = limit.min(page.limit * u64::from(GROWTH_FACTOR));
-            limit = (self.limits.bytes / expected_key_bytes).clamp(1, max_limit);
+            let max_limit = self.limits.keys.min(page.limit * GROWTH_FACTOR);
+            next.limit = (self.limits.bytes / expected_key_bytes(keys)).clamp(1, max_limit);
             // The sizes in one resource say nothing about the next.
             let is_one_resource = keys.first().is_some_and(|it| it.0.starts_with(resource));
-            if !is_one_resource || !start.starts_with(resource) {
-                limit = limit.min(INITIAL_LIMIT);
+            if !is_one_resource || !next.start.starts_with(resource) {
+                next.limit = next.limit.min(INITIAL_LIMIT);
             } else if let Some(path) = resource.strip_suffix(b"/") {
-                // `0` follows `/` in ASCII, so this ends the range with the resource.
-                end = end.into_iter().chain([[path, b"0"].concat()]).min();
+                // `0` follows `/` in ASCII, so `/registry/pods0` ends the range with the last pod.
+                next.end = nearer_end(next.end, Some([path, b"0"].concat()));
             }
         }
-        self.next = Some(Page { start, end, limit });
+        self.next = Some(next);
     }
+
+    /// Continues a range of `in_range` keys after the returned `keys`, which must not be empty.
+    fn rest_of_range(&mut self, keys: &[(&[u8], u64)], in_range: u64, mut end: RangeEnd) -> Page {
+        self.pages_back = 1;
+        let (last_key, _) = keys[keys.len() - 1];
+        // Appending a zero byte gives the first possible key after `last_key`.
+        let start = [last_key, &[0][..]].concat();
+        if in_range > FEW_KEYS {
+            // End the range about four pages ahead: 16 times the span of this page's last quarter.
+            let (last_quarter_start, _) = keys[(keys.len() - 1) * 3 / 4];
+            end = nearer_end(end, extrapolate_end(last_quarter_start, &start, 16));
+        }
+        let limit = self.limits.keys;
+        Page { start, end, limit }
+    }
+
+    /// Begins a wider range at `start`, where an exhausted one ended.
+    fn following_range(&mut self, start: Vec<u8>) -> Page {
+        self.pages_back = self.pages_back.saturating_mul(2);
+        let earlier = self.page_first_keys.iter().nth_back(self.pages_back - 1);
+        let end = earlier.and_then(|key| extrapolate_end(key, &start, 1));
+        let limit = self.limits.keys;
+        Page { start, end, limit }
+    }
+}
+
+fn nearer_end(a: RangeEnd, b: RangeEnd) -> RangeEnd {
+    [a, b].into_iter().flatten().min()
+}
+
+fn expected_key_bytes(keys: &[(&[u8], u64)]) -> u64 {
+    let mean_bytes = keys.iter().map(|(_, bytes)| *bytes).sum::<u64>() / keys.len().max(1) as u64;
+    let last_bytes = keys.last().map_or(0, |(_, bytes)| *bytes);
+    last_bytes.max(mean_bytes).max(1)
 }
 
 /// Returns a range end about `factor` times as far after `start` as `start` is after `earlier`.

@@ -10,7 +10,7 @@ use diagnosis::model::Observation;
 use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Run, load_definition};
 use engine::target::{self, ResolvedTarget};
-use engine::{Context, Environment, Kind};
+use engine::{Context, Environment, Kind, StepId};
 use node::NodeRequest;
 use node::view::{NodeView, RuntimeState};
 use serde::{Deserialize, Serialize};
@@ -84,11 +84,11 @@ impl Removal {
             old_id: candidate.entry().map(|entry| entry.id),
             ..Run::new(Kind::Remove, name)
         };
-        let (node, is_node_optional) = (candidate.node_name(), candidate.is_joining());
+        let is_node_optional = candidate.is_joining();
         let context = environment.context(cluster, run);
         let record = Record {
             target: resolved.target.clone(),
-            node,
+            node: candidate.node_name(),
             stops_member: false,
             is_shrink: candidate
                 .member()
@@ -127,10 +127,7 @@ impl Removal {
                 Err(_) => (cluster.observe_fully().await?, ResolvedTarget::default()),
             };
         run.check_cluster(&observation)?;
-        let was_removed = run
-            .done
-            .iter()
-            .any(|(step, _)| *step == engine::StepId::Remove);
+        let was_removed = run.done.iter().any(|(step, _)| *step == StepId::Remove);
         let is_listed_again = observation.has_current_list()
             && observation
                 .listed()
@@ -165,9 +162,8 @@ impl Removal {
                 .await?;
         }
         // If the run never reached the node, the user confirmed its loss when the run began.
-        if removal.machine == MachineAccess::Unreachable
-            && (!removal.record.stops_member || !destroyed.is_empty())
-        {
+        let is_loss_confirmed = !removal.record.stops_member || !destroyed.is_empty();
+        if removal.machine == MachineAccess::Unreachable && is_loss_confirmed {
             removal.machine = MachineAccess::Destroyed;
         }
         removal.inspect_api_servers().await;
@@ -232,8 +228,10 @@ impl Removal {
         options.remember_node(&request);
         target::fill_from_config(&mut self.state.target, &view.settings);
         self.context.run_mut().place = node.manager.description();
-        (self.context.options, self.context.node) = (options, Some(node.manager));
-        (self.state.node, self.machine) = (view, MachineAccess::Reached);
+        self.context.options = options;
+        self.context.node = Some(node.manager);
+        self.state.node = view;
+        self.machine = MachineAccess::Reached;
         Ok(())
     }
 }

@@ -93,16 +93,17 @@ impl LocatedMember {
         let same_name = || runs.iter().filter(|run| run.is_unfinished_with_name(name));
         same_name().for_each(|run| environment.add_ssh_destination_of(run));
         let cluster = environment.cluster();
-        let resumed_run = same_name().find(|_| takes_over);
+        let resumed_run = if takes_over { same_name().next() } else { None };
         let hint = |observation: &Observation| {
             // A resumed run's member can be unlisted and have no container, as after a prune.
-            let is_of_this_cluster =
-                |run: &&Run| matches_cluster(&run.cluster, observation.cluster_id);
-            let run = resumed_run.filter(|_| observation.has_current_list());
-            let rescue = run
-                .filter(is_of_this_cluster)
-                .and_then(|run| rescue_hint(run, /* is_listed */ false));
-            rescue.or_else(|| missing_member_hint(observation, name))
+            if let Some(run) = resumed_run
+                && observation.has_current_list()
+                && matches_cluster(&run.cluster, observation.cluster_id)
+                && let Some(hint) = rescue_hint(run, /* is_listed */ false)
+            {
+                return Some(hint);
+            }
+            missing_member_hint(observation, name)
         };
         let (observation, member_name, resolved) =
             target::locate(&cluster, name, resumed_run, hint).await?;
@@ -290,7 +291,7 @@ impl Replacement {
             ReplacementState::read(&cluster, &*node, observation, resolved.target).await?;
         if unfinished.is_some() {
             state.continue_run(&run);
-        } else if let Some(record) = state.node.record.as_ref().filter(|_| takes_over) {
+        } else if takes_over && let Some(record) = &state.node.record {
             check_same_cluster(&record.member, &record.cluster, cluster_id).map_err(|error| {
                 let command = options.abandon_command(&record.run);
                 error.with_hint(format!(
@@ -453,9 +454,7 @@ fn rescue_hint(run: &Run, is_listed: bool) -> Option<String> {
 /// Whether another machine has finished the run: the local journal is idle, a new voter has taken
 /// the old member's place, and the run's lock and record are gone from the node.
 fn is_finished_elsewhere(run: &Run, state: &ReplacementState) -> bool {
-    let idle = run
-        .last_at
-        .map(|last| Timestamp::now().duration_since(last).as_secs());
+    let idle_time = run.last_at.map(|at| Timestamp::now().duration_since(at));
     let is_voter = state
         .entry()
         .is_some_and(|entry| entry.is_started() && !entry.is_learner);
@@ -463,7 +462,7 @@ fn is_finished_elsewhere(run: &Run, state: &ReplacementState) -> bool {
     let mut obstacles = node.obstacles.iter();
     let was_node_read = obstacles.all(|o| !unreadable.contains(&o.refusal));
     let is_released = node.lock.is_none() && node.record.is_none() && !node.data.in_container_layer;
-    let is_idle = idle > Some(IDLE_SECONDS);
+    let is_idle = idle_time.is_some_and(|time| time.as_secs() > IDLE_SECONDS);
     is_idle && is_voter && state.entry_is_successor() && was_node_read && is_released
 }
 
