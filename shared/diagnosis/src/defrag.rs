@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::blockers::{Candidate, quorum};
 use crate::model::{AlarmKind, Distribution, Refusal, RefusalId};
 use crate::releases::{
-    DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH, Releases,
+    DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH,
 };
 use crate::rules::{is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes};
 use crate::view::{ClusterView, MemberView, Target, labels};
@@ -26,10 +26,10 @@ const MAX_LAG_ENTRIES: u64 = 1_000;
 impl MemberView<'_> {
     /// The bytes in use, or the file size if unknown. Just after a compaction it can be too high.
     pub fn bytes_in_use(&self) -> u64 {
-        let status = self.observed.status.value();
-        let in_use = status.map(|status| status.db_size_in_use_bytes);
-        let in_use = in_use.filter(|bytes| *bytes > 0);
-        in_use.map_or(self.database_bytes(), i64::unsigned_abs)
+        match self.observed.status.value() {
+            Some(it) if it.db_size_in_use_bytes > 0 => it.db_size_in_use_bytes.unsigned_abs(),
+            _ => self.database_bytes(),
+        }
     }
 
     /// `None` if the quota is disabled, or the member did not respond.
@@ -144,15 +144,15 @@ impl ClusterView<'_> {
 
     /// Warns of members that stay too large: learners, and those whose live data nears the quota.
     pub fn remaining_size_warning(&self) -> Option<String> {
-        let stays_big = |member: &&MemberView<'_>| match member.needs_defrag() {
-            true => member.observed.is_learner(),
-            false => {
-                let status = member.observed.status.value();
-                status.is_some_and(|status| is_near_quota(member, status))
-            }
+        let stays_big = |member: &&MemberView<'_>| match member.observed.status.value() {
+            Some(_) if member.needs_defrag() => member.observed.is_learner(),
+            Some(status) => is_near_quota(member, status),
+            None => false,
         };
-        let names = Some(labels(self.responding_members().filter(stays_big)))
-            .filter(|names| !names.is_empty())?;
+        let names = labels(self.responding_members().filter(stays_big));
+        if names.is_empty() {
+            return None;
+        }
         Some(format!(
             "The size of {names} still needs attention, because a defragmentation shrinks neither \
              live data nor a learner. `kubectl etcd-health` has the details."
@@ -218,30 +218,27 @@ impl ClusterView<'_> {
     /// Refuses if the member's etcd release has a defragmentation bug that could affect it now.
     fn defrag_defect(&self, member: &MemberView<'_>) -> Option<Refusal> {
         let version = member.observed.version()?;
-        let refuse_on = |releases: Releases, risk: &str, other_remedy: &str| {
-            let fixed = releases.fixed_in(version)?;
-            let sentence = format!("{} runs etcd {version}: {risk}", member.label());
-            let remedy = format!("Upgrade it to {fixed} or later.{other_remedy}");
-            Some(Refusal::new(RefusalId::DefragDefect, sentence, remedy))
+        let (releases, risk, other_remedy) = if DEFRAG_CORRUPTS_DATA.contains(version) {
+            let risk = "a defragmentation can corrupt its data";
+            (DEFRAG_CORRUPTS_DATA, risk, "")
+        } else if INCONSISTENT_AFTER_DEFRAG_CRASH.contains(version)
+            && member.defrag_may_outlast_probe()
+        {
+            let risk =
+                "its data can become inconsistent if its liveness probe kills it during the pause";
+            let other_remedy = " Otherwise stop it and use `etcdutl defrag`.";
+            (INCONSISTENT_AFTER_DEFRAG_CRASH, risk, other_remedy)
+        } else if DEFRAG_RACES_SNAPSHOT.contains(version) && self.is_behind(member) {
+            let risk = "it is far behind the leader, and a snapshot that arrives during the defragmentation can corrupt its data";
+            let other_remedy = " Otherwise wait until it has caught up.";
+            (DEFRAG_RACES_SNAPSHOT, risk, other_remedy)
+        } else {
+            return None;
         };
-        let always = refuse_on(
-            DEFRAG_CORRUPTS_DATA,
-            "a defragmentation can corrupt its data",
-            "",
-        );
-        let if_killed = refuse_on(
-            INCONSISTENT_AFTER_DEFRAG_CRASH,
-            "its data can become inconsistent if its liveness probe kills it during the pause",
-            " Otherwise stop it and use `etcdutl defrag`.",
-        );
-        let if_behind = refuse_on(
-            DEFRAG_RACES_SNAPSHOT,
-            "it is far behind the leader, and a snapshot that arrives during the defragmentation can corrupt its data",
-            " Otherwise wait until it has caught up.",
-        );
-        always
-            .or(if_killed.filter(|_| member.defrag_may_outlast_probe()))
-            .or(if_behind.filter(|_| self.is_behind(member)))
+        let fixed = releases.fixed_in(version)?;
+        let sentence = format!("{} runs etcd {version}: {risk}", member.label());
+        let remedy = format!("Upgrade it to {fixed} or later.{other_remedy}");
+        Some(Refusal::new(RefusalId::DefragDefect, sentence, remedy))
     }
 
     /// Refuses to rewrite the data of a sole voter. Call it only if no snapshot can be taken.

@@ -8,7 +8,6 @@ use base::human::human_bytes;
 use crate::model::{
     Contents, Distribution, EtcdConfig, MemberId, ProcessKind, Refusal, RefusalId, Remedy, Via,
 };
-use crate::rules::is_quota_guessed;
 use crate::view::{ClusterView, MemberView, labels};
 
 pub const FLAG: &str = "quota-backend-bytes";
@@ -68,9 +67,10 @@ pub struct NodeCapacity {
 impl MemberView<'_> {
     /// The quota of the running process, which can differ from that in its settings.
     pub fn reported_quota(&self) -> Option<u64> {
-        let status =
-            Some(self.observed.status.value()?.db_size_quota_bytes).filter(|bytes| *bytes != 0);
-        let bytes = status.or_else(|| self.gauge("etcd_server_quota_backend_bytes"))?;
+        let bytes = match self.observed.status.value()?.db_size_quota_bytes {
+            0 => self.gauge("etcd_server_quota_backend_bytes")?,
+            bytes => bytes,
+        };
         u64::try_from(bytes).ok().filter(|bytes| *bytes > 0)
     }
 
@@ -89,8 +89,19 @@ impl MemberView<'_> {
 
     /// Whether the database would still fill 90% of its quota if only `live_share` (0 to 1) of it were kept.
     fn stays_full(&self, live_share: f64) -> bool {
-        let quota = self.quota_bytes().filter(|_| !is_quota_guessed(self));
+        let quota = self.reported_quota_bytes();
         quota.is_some_and(|quota| self.bytes_in_use() as f64 * live_share >= quota as f64 * 0.9)
+    }
+
+    fn why_too_small(&self, new_quota: u64) -> Option<String> {
+        let name = self.label();
+        if let Some(quota) = self.reported_quota().filter(|quota| *quota > new_quota) {
+            let quota = format_size(quota);
+            return Some(format!("{name} already has a quota of {quota}"));
+        }
+        let is_nearly_full = self.database_bytes() >= new_quota / 10 * 9;
+        let used = format_size(self.database_bytes());
+        is_nearly_full.then(|| format!("the database of {name} already takes {used}"))
     }
 
     /// Returns the refusals if the member's database could not grow to `bytes`.
@@ -161,16 +172,18 @@ impl ClusterView<'_> {
         only_member: Option<MemberId>,
         contents: Option<&Contents>,
     ) -> Option<Refusal> {
-        let full = || self.voters().filter(|member| member.is_nearly_full());
-        let Some(member) = full().find(|member| only_member.is_none_or(|id| id == member.id()))
-        else {
+        let full = Vec::from_iter(self.voters().filter(|member| member.is_nearly_full()));
+        if full.is_empty() {
+            return None;
+        }
+        let was_defragmented = |id: MemberId| only_member.is_none_or(|only| only == id);
+        let Some(member) = full.iter().find(|it| was_defragmented(it.id())) else {
             let sentence = format!(
                 "the alarm stays active, because these members are still nearly full: {}",
-                labels(full())
+                labels(full.iter().copied())
             );
             let refusal = Refusal::new(RefusalId::OverQuota, sentence, "Defragment them too.");
-            let refusal = refusal.with_commands([self.commands().defrag_command()]);
-            return full().next().is_some().then_some(refusal);
+            return Some(refusal.with_commands([self.commands().defrag_command()]));
         };
         let alarm = match self.has_nospace_alarm() {
             true => "stays active",
@@ -262,14 +275,12 @@ impl ClusterView<'_> {
     }
 
     fn quota_command(&self, bytes: u64) -> String {
-        let mut units = [(GIB, "GiB"), (MIB, "MiB")].into_iter();
-        let (factor, unit) = units
-            .find(|(factor, _)| bytes.is_multiple_of(*factor))
-            .unwrap_or((1, ""));
-        let command = format!(
-            "kubectl etcd-replace defrag --quota {}{unit}",
-            bytes / factor
-        );
+        let size = match bytes {
+            _ if bytes.is_multiple_of(GIB) => format!("{}GiB", bytes / GIB),
+            _ if bytes.is_multiple_of(MIB) => format!("{}MiB", bytes / MIB),
+            _ => bytes.to_string(),
+        };
+        let command = format!("kubectl etcd-replace defrag --quota {size}");
         match self.reaches_nodes() {
             true => self.commands().with_access_flags(&command),
             false => self.commands().over_ssh(&command),
@@ -305,11 +316,11 @@ impl ClusterView<'_> {
 
     /// Returns the reason to refuse a quota of `bytes`, in addition to the blockers of a defragmentation.
     pub fn quota_blocker(&self, bytes: u64) -> Option<Refusal> {
-        let mut to_change = self
-            .voters()
-            .filter(|it| it.health.is_healthy() && it.reported_quota() != Some(bytes));
-        // There is nothing to refuse if every healthy voter already has this quota.
-        to_change.clone().next()?;
+        let healthy = self.voters().filter(|it| it.health.is_healthy());
+        let to_change = Vec::from_iter(healthy.filter(|it| it.reported_quota() != Some(bytes)));
+        if to_change.is_empty() {
+            return None;
+        }
         if let Some(owner) = self.settings_owner() {
             let why = format!("{} manages etcd's settings", owner.name());
             return Some(self.cannot_raise_quota(bytes, &why));
@@ -317,18 +328,7 @@ impl ClusterView<'_> {
         if let Some(refusal) = self.peer_link_refusal() {
             return Some(refusal);
         }
-        let too_small = to_change.clone().find_map(|member| {
-            let (name, used) = (member.label(), member.database_bytes());
-            match member.reported_quota().filter(|quota| *quota > bytes) {
-                Some(quota) => Some(format!(
-                    "{name} already has a quota of {}",
-                    format_size(quota)
-                )),
-                None => (used >= bytes / 10 * 9)
-                    .then(|| format!("the database of {name} already takes {}", format_size(used))),
-            }
-        });
-        if let Some(why) = too_small {
+        if let Some(why) = to_change.iter().find_map(|it| it.why_too_small(bytes)) {
             let quota = format_size(bytes);
             let sentence = format!("a quota of {quota} is too small, because {why}");
             let refusal = Refusal::new(RefusalId::QuotaTooSmall, sentence, "Choose a larger one.");
@@ -339,7 +339,8 @@ impl ClusterView<'_> {
             let refusal = Refusal::new(RefusalId::NodeUnreachable, sentence, "Use ssh.");
             return Some(refusal.with_commands([self.quota_command(bytes)]));
         }
-        let name = to_change.find(|it| it.reported_quota().is_none())?.label();
+        let unverifiable = to_change.iter().find(|it| it.reported_quota().is_none())?;
+        let name = unverifiable.label();
         let why = format!("{name} reports no quota, so a change could not be verified");
         Some(self.cannot_raise_quota(bytes, &why))
     }

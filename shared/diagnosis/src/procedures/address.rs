@@ -148,12 +148,10 @@ impl<'a> ClusterView<'a> {
             }
             role => !member.hosts_to_certify(role).is_empty(),
         };
-        Vec::from_iter(
-            change
-                .new
-                .clone()
-                .filter(|_| needs_address && !is_automatic),
-        )
+        match &change.new {
+            Some(new) if needs_address && !is_automatic => vec![new.clone()],
+            _ => Vec::new(),
+        }
     }
 
     fn member_update_command(
@@ -184,10 +182,11 @@ impl<'a> ClusterView<'a> {
     ) -> String {
         let changes = moves.iter().map(|(_, change)| change);
         let real_moves = changes.filter(|change| !is_loopback(&change.old));
-        // If a node took another's old address, substitutions would cascade, so use only its own.
-        let is_chained = real_moves
-            .clone()
-            .any(|a| real_moves.clone().any(|b| a.new.as_ref() == Some(&b.old)));
+        // If one node moved from A to B and another from B to C, applying both substitutions would
+        // turn A into C. In that case, only the member's own address is changed.
+        let took_old_address =
+            |a: &AddressChange| real_moves.clone().any(|b| a.new.as_ref() == Some(&b.old));
+        let is_chained = real_moves.clone().any(took_old_address);
         let substitutions = real_moves
             .filter(|change| !is_chained || *change == own_change)
             .filter_map(|change| substitution(&change.old, change.new.as_ref()?));

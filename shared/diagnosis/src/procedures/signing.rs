@@ -121,15 +121,18 @@ fn sign_command(
             Err(_) => format!("DNS:{name}"),
         })
         .collect();
-    let usages = [
-        ("serverAuth", facts.server_auth),
-        ("clientAuth", facts.client_auth),
-    ];
     // `None` means that the old certificate does not restrict its usage, so it allows both.
-    let usages = usages.iter().filter(|(_, allowed)| *allowed != Some(false));
-    let usages: Vec<_> = usages.map(|(usage, _)| *usage).collect();
+    let mut usages = Vec::new();
+    if facts.server_auth.unwrap_or(true) {
+        usages.push("serverAuth");
+    }
+    if facts.client_auth.unwrap_or(true) {
+        usages.push("clientAuth");
+    }
     let mut extensions = vec![format!("extendedKeyUsage={}", usages.join(","))];
-    extensions.extend((!names.is_empty()).then(|| format!("subjectAltName={}", names.join(","))));
+    if !names.is_empty() {
+        extensions.push(format!("subjectAltName={}", names.join(",")));
+    }
     let echo = |line: &String| format!("echo {}", quote(line));
     let print_extensions = Vec::from_iter(extensions.iter().map(echo));
     // The old certificate's hash gives an unused serial number. 30 hex digits fit the limit of 20 bytes.
@@ -162,12 +165,11 @@ impl<'a> MemberView<'a> {
         let mut lacking: Vec<(&CertificateFile, Vec<String>)> = Vec::new();
         for file in self.host().into_iter().flat_map(|host| &host.certificates) {
             for host in wanted(file.role) {
+                if file.facts.is_valid_for_host(&host) {
+                    continue;
+                }
                 // A file that serves both ports occurs once for each role, so its hosts are merged.
-                match lacking
-                    .iter_mut()
-                    .find(|(known, _)| known.path == file.path)
-                {
-                    _ if file.facts.is_valid_for_host(&host) => {}
+                match lacking.iter_mut().find(|(it, _)| it.path == file.path) {
                     Some((_, missing)) if missing.contains(&host) => {}
                     Some((_, missing)) => missing.push(host),
                     None => lacking.push((file, vec![host])),

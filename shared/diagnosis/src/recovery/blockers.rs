@@ -91,36 +91,35 @@ impl Evidence {
         if self.have_all_moved() {
             return None;
         }
-        let intact = self.voters().filter(|member| member.is_intact);
+        let quorum = self.quorum().max(1);
         let running = self.names_where(|member| {
             member.role == Role::Voter
                 && member.has_sound_files
                 && member.presence == Presence::Running
         });
-        let (sentence, remedy) = if running.len() >= self.quorum().max(1) && !self.is_split() {
-            (
-                format!("enough members for a quorum are running with intact data: {}", running.join(", ")),
-                "check the network and the certificates, both between the members and from this machine".to_owned(),
-            )
-        } else if intact.clone().count() >= self.quorum().max(1) && !self.is_source_given() {
-            let logs = intact.clone().filter_map(|member| member.log);
-            let newest_log = logs.max_by_key(|log| log.end);
-            let is_lossless = newest_log.is_some_and(|log| self.holds_every_write(log));
-            let assurance = is_lossless.then_some(" without losing data");
-            let down = intact.filter(|member| member.presence == Presence::Down);
-            let down: Vec<_> = down.map(|member| member.name.as_str()).collect();
-            (
-                "no recovery is needed, because enough members for a quorum have intact data"
-                    .to_owned(),
-                format!(
-                    "start {}. The quorum then returns{}. If etcd cannot start from that data, run this command with `--source NAME`",
-                    down.join(", "),
-                    assurance.unwrap_or_default()
-                ),
-            )
-        } else {
+        if running.len() >= quorum && !self.is_split() {
+            let names = running.join(", ");
+            let sentence =
+                format!("enough members for a quorum are running with intact data: {names}");
+            let remedy = "check the network and the certificates, both between the members and from this machine";
+            return Some(Refusal::new(RefusalId::MembersIntact, sentence, remedy));
+        }
+        let intact = self.voters().filter(|member| member.is_intact);
+        if intact.clone().count() < quorum || self.is_source_given() {
             return None;
+        }
+        let logs = intact.clone().filter_map(|member| member.log);
+        let assurance = match logs.max_by_key(|log| log.end) {
+            Some(newest) if self.holds_every_write(newest) => " without losing data",
+            _ => "",
         };
+        let down = intact.filter(|member| member.presence == Presence::Down);
+        let down = Vec::from_iter(down.map(|member| member.name.as_str())).join(", ");
+        let sentence =
+            "no recovery is needed, because enough members for a quorum have intact data";
+        let remedy = format!(
+            "start {down}. The quorum then returns{assurance}. If etcd cannot start from that data, run this command with `--source NAME`"
+        );
         Some(Refusal::new(RefusalId::MembersIntact, sentence, remedy))
     }
 
@@ -197,11 +196,14 @@ impl Evidence {
                 "choose the data to keep with `--source NAME`. The files of the other members are set aside, not deleted. `kubectl etcd-health db DIRECTORY` shows what each one contains",
             ));
         }
-        if let Some(refusal) = self.lossy_salvage().filter(|_| !accepts_data_loss) {
+        if accepts_data_loss {
+            return None;
+        }
+        if let Some(refusal) = self.lossy_salvage() {
             return Some(refusal);
         }
         let ahead = self.members_ahead_of(source);
-        if ahead.is_empty() || accepts_data_loss {
+        if ahead.is_empty() {
             return None;
         }
         let keep = self.advice_to_keep_newer_data();

@@ -1,65 +1,74 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The conclusions about one member. The *source* is the member whose data a recovery restores.
+//! The conclusions that a recovery draws from one member's database and write-ahead log (WAL).
+//!
+//! Each member is compared with the *reference*: the member given with `--source`, or else the most
+//! advanced one. For example, if A is the reference and B was wiped and has since accepted writes as
+//! a new cluster, B's `history` is `Different` and `has_own_writes` is true.
 
 use serde::{Deserialize, Serialize};
 
 use crate::model::{ClusterId, MemberId, Version};
 
-/// A member as a possible source, with the conclusions that `assess` drew from its files.
+/// A member whose data a recovery could restore. `Survey::evidence` builds one for each member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Candidate {
     pub name: String,
-    pub role: Role,
-    pub presence: Presence,
-    /// The cluster that its WAL belongs to.
-    pub cluster_id: Option<ClusterId>,
-    /// The member's write-ahead log (WAL), unless that is missing or damaged.
-    pub log: Option<Log>,
-    /// Its database, unless that is missing or damaged.
-    pub database: Option<AppliedState>,
-    /// What the running process reports. It can be ahead of the files.
-    pub live: Option<AppliedState>,
-    /// Whether it is safe to start this member from its files.
-    pub is_intact: bool,
-    pub problems: Vec<String>,
-    pub history: Lineage,
-    /// Its id in the newest member list, or else in its WAL.
+    /// The id from the newest member list, or else from the WAL.
     #[serde(skip)]
     pub id: Option<MemberId>,
     #[serde(skip)]
     pub version: Option<Version>,
-    /// Whether etcd can start from these files, and they hold all that the member confirmed.
-    #[serde(skip)]
-    pub has_sound_files: bool,
-    /// Whether it is configured for another address than the one at which it is listed.
-    #[serde(skip)]
-    pub has_moved: bool,
-    /// Whether a quorum removed it. It can still count as a voter of an older member list.
+    pub role: Role,
+    /// Whether a quorum removed the member. `role` can still be `Voter`, from an older member list.
     #[serde(skip)]
     pub(super) is_retired: bool,
-    /// Whether its WAL shares the source's history, and is not known to end before its database's state.
+    pub presence: Presence,
+    /// Whether the member's address differs from the one in the member list.
     #[serde(skip)]
-    pub(super) is_database_verified: bool,
-    /// The index of the last write that its WAL, even a damaged one, shows to be committed.
+    pub has_moved: bool,
+
+    /// The cluster id in the WAL.
+    pub cluster_id: Option<ClusterId>,
+    /// `None` if the WAL is missing or damaged.
+    pub log: Option<Log>,
+    /// The raft index of the last committed write in the WAL. A damaged WAL provides it too.
     #[serde(skip)]
     pub(super) last_committed_write: u64,
-    /// Whether it may hold writes that the source lacks, if their histories differ.
-    #[serde(skip)]
-    pub(super) has_own_writes: bool,
-    /// Whether its database differs from the source's, although their WALs agree.
-    #[serde(skip)]
-    pub(super) has_other_database: bool,
-    /// Whether the WAL of the `--source` member has every write that this member's WAL has.
-    #[serde(skip)]
-    pub(super) is_log_in_source: bool,
-    /// Its revision, or an estimate of it from its WAL, for comparing different histories.
+    /// `None` if the database is missing or damaged.
+    pub database: Option<AppliedState>,
+    /// What the running process reports. It can be ahead of the files.
+    pub live: Option<AppliedState>,
+    /// The revision, estimated from the WAL if it is unknown. It is used to compare different histories.
     #[serde(skip)]
     pub(super) estimated_revision: u64,
+
+    /// Whether etcd can start from the files, and they hold every entry that the member acknowledged.
+    #[serde(skip)]
+    pub has_sound_files: bool,
+    /// Whether a start is also safe: the files are sound, and nothing suggests that the cluster has split.
+    pub is_intact: bool,
+    pub problems: Vec<String>,
+
+    pub history: Lineage,
+    /// Whether the database counts as part of the reference's history. That needs `history` to be
+    /// `Same`, and a WAL that is not known to end before the database's last applied entry.
+    #[serde(skip)]
+    pub(super) is_database_verified: bool,
+    /// Whether the database differs from the reference's, although `history` is not `Different`.
+    #[serde(skip)]
+    pub(super) has_other_database: bool,
+    /// Whether the member may hold writes that the reference lacks. Writes are compared only between
+    /// different histories, so this can also be true for a member that is known to agree with it.
+    #[serde(skip)]
+    pub(super) has_own_writes: bool,
+    /// Whether every write in the WAL is also in the WAL of the `--source` member.
+    #[serde(skip)]
+    pub(super) is_log_in_source: bool,
 }
 
 impl Candidate {
-    /// The role that decides whether it joins the recovered cluster.
+    /// The role that decides whether the member joins the recovered cluster.
     pub fn role_after_recovery(&self) -> Role {
         match self.is_retired {
             true => Role::Removed,
@@ -68,7 +77,7 @@ impl Candidate {
     }
 }
 
-/// How a member's files relate to the source's.
+/// How a member's files relate to the reference's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Lineage {

@@ -93,7 +93,7 @@ impl Evidence {
 
     /// The last entry that is replayed, or `None` if the base is restored without a replay.
     fn replay_end(&self, source: Source) -> Option<LogPosition> {
-        Some(self.log(source.log?)?.end)
+        Some(self.candidates[source.log?].log?.end)
     }
 
     /// Whether a salvage may recover more than the files that are sound. It cannot choose between
@@ -111,9 +111,10 @@ impl Evidence {
     /// Chooses the database on which to replay a member's WAL. A learner's WAL is never replayed:
     /// etcd cannot make a learner the only member.
     pub(super) fn replay_source(&self, member: usize) -> Option<Source> {
-        let log = self
-            .log(member)
-            .filter(|_| self.candidates[member].role == Role::Voter)?;
+        if self.candidates[member].role != Role::Voter {
+            return None;
+        }
+        let log = self.candidates[member].log?;
         let replayable_indexes = log.replayable_from?..=log.end.index;
         let source = |base| Source {
             base,
@@ -195,8 +196,13 @@ impl Evidence {
                 revisions => Loss::AtLeast { revisions },
             };
         }
-        let revision = replayed.or(source.log.is_none().then(|| self.base(source).revision));
-        if let Some(revision) = revision.filter(|revision| *revision < self.highest_revision()) {
+        let restored_revision = match replayed {
+            None if source.log.is_none() => Some(self.base(source).revision),
+            _ => replayed,
+        };
+        if let Some(revision) = restored_revision
+            && revision < self.highest_revision()
+        {
             let revisions = self.highest_revision().abs_diff(revision);
             return Loss::AtLeast { revisions };
         }
@@ -225,21 +231,24 @@ impl Evidence {
 
     /// Why the replay of a complete WAL may still miss a write.
     fn uncertainty_of_replay(&self, source: Source) -> Option<Uncertainty> {
-        let if_affected = |member: &Candidate, releases: Releases| {
-            let is_affected = member.version.is_none_or(|it| releases.contains(it));
-            is_affected.then(|| Uncertainty::UnsafeRelease(vec![member.name.clone()]))
+        let may_run = |member: &Candidate, releases: Releases| {
+            member.version.is_none_or(|it| releases.contains(it))
         };
-        let about_database = || match source.base {
-            BaseData::Member(member) => match &self.candidates[member] {
-                owner if owner.is_database_verified => if_affected(owner, INCONSISTENT_AFTER_CRASH),
-                owner => Some(Uncertainty::HistoriesUnverified(vec![owner.name.clone()])),
-            },
-            BaseData::Snapshot | BaseData::Empty | BaseData::Salvaged => None,
+        if let Some(voter) = source.log.map(|member| &self.candidates[member])
+            && self.quorum() == 1
+            && may_run(voter, SINGLE_VOTER_ACKNOWLEDGES_EARLY)
+        {
+            return Some(Uncertainty::UnsafeRelease(vec![voter.name.clone()]));
+        }
+        let owner = match source.base {
+            BaseData::Member(member) => &self.candidates[member],
+            BaseData::Snapshot | BaseData::Empty | BaseData::Salvaged => return None,
         };
-        let only_voter = source.log.filter(|_| self.quorum() == 1);
-        only_voter
-            .and_then(|voter| if_affected(&self.candidates[voter], SINGLE_VOTER_ACKNOWLEDGES_EARLY))
-            .or_else(about_database)
+        let names = vec![owner.name.clone()];
+        if !owner.is_database_verified {
+            return Some(Uncertainty::HistoriesUnverified(names));
+        }
+        may_run(owner, INCONSISTENT_AFTER_CRASH).then_some(Uncertainty::UnsafeRelease(names))
     }
 
     /// Whether `log` has every acknowledged write. A quorum stored each acknowledged write, so one of the
@@ -340,10 +349,6 @@ impl Evidence {
 
     pub(super) fn voters(&self) -> impl Iterator<Item = &Candidate> + Clone {
         self.candidates.iter().filter(|it| it.role == Role::Voter)
-    }
-
-    fn log(&self, member: usize) -> Option<Log> {
-        self.candidates[member].log
     }
 
     pub(super) fn names_where(&self, is_wanted: impl Fn(&Candidate) -> bool) -> Vec<String> {

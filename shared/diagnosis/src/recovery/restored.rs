@@ -30,43 +30,43 @@ impl Survey<'_> {
         }
     }
 
-    /// Whether all cluster ids in the WALs stem from these nodes. Each id needs a member whose
-    /// files name another reached node, or list only that member's own node.
+    /// Whether every cluster id in the WALs has a member that shows the cluster to be on these nodes.
     pub(super) fn are_clusters_related(&self) -> bool {
-        let related = self.member_indexes_where(|index, member| {
-            let others = self
-                .member_indexes_where(|other, facts| other != index && facts.presence.is_reached());
-            let other_nodes_urls: Vec<_> = others
-                .iter()
-                .flat_map(|index| self.members[*index].peer_urls.clone())
-                .collect();
-            let stored_list = member.database.as_ref().map(|database| &database.members);
-            let logged_list = member
-                .log
-                .map(|log| logged_members(log.history, log.ending));
-            let list = stored_list
-                .filter(|list| !list.is_empty())
-                .or(logged_list.as_ref());
-            let mut logged_urls = changes(member).flat_map(|change| &change.peer_urls);
-            list.is_some_and(|list| list_matches_nodes(list, &member.peer_urls, &other_nodes_urls))
-                || logged_urls.any(|url| other_nodes_urls.contains(url))
-        });
-        let cluster = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
-        let mut ids = self.members.iter().filter_map(cluster);
-        let related_ids =
-            Vec::from_iter(related.iter().map(|index| cluster(&self.members[*index])));
-        ids.all(|id| related_ids.contains(&Some(id)))
+        let cluster_id = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
+        let related_ids: Vec<_> = (0..self.members.len())
+            .filter(|&index| self.files_name_these_nodes(index))
+            .filter_map(|index| cluster_id(&self.members[index]))
+            .collect();
+        let mut ids = self.members.iter().filter_map(cluster_id);
+        ids.all(|id| related_ids.contains(&id))
+    }
+
+    /// Whether a member's files name another reached node, or list only that member's own node.
+    fn files_name_these_nodes(&self, index: usize) -> bool {
+        let member = &self.members[index];
+        let mut other_nodes_urls: Vec<String> = Vec::new();
+        for (other_index, other) in self.members.iter().enumerate() {
+            if other_index != index && other.presence.is_reached() {
+                other_nodes_urls.extend_from_slice(&other.peer_urls);
+            }
+        }
+        let list = match (&member.database, member.log) {
+            (Some(database), _) if !database.members.is_empty() => database.members.clone(),
+            (_, Some(log)) => logged_members(log.history, log.ending),
+            (_, None) => return false,
+        };
+        let mut logged_urls = changes(member).flat_map(|change| &change.peer_urls);
+        list_matches_nodes(&list, &member.peer_urls, &other_nodes_urls)
+            || logged_urls.any(|url| other_nodes_urls.contains(url))
     }
 
     /// Whether both databases are sound, but their revisions conflict or their live data differed.
     pub(super) fn databases_differ(&self, a: usize, b: usize) -> bool {
-        let databases = self.members[a]
-            .sound_database()
-            .zip(self.members[b].sound_database());
-        databases.is_some_and(|(one, other)| {
-            have_conflicting_revisions(one.state, other.state)
-                || self.members[a].differs_from.contains(&b)
-        })
+        let (one, other) = (&self.members[a], &self.members[b]);
+        let (Some(one_db), Some(other_db)) = (one.sound_database(), other.sound_database()) else {
+            return false;
+        };
+        have_conflicting_revisions(one_db.state, other_db.state) || one.differs_from.contains(&b)
     }
 
     /// Whether members of one history, whose databases show no fault, answered with different data.
@@ -83,13 +83,19 @@ impl Survey<'_> {
     /// Whether a member was restored to the same revision as `source`, and has accepted no write since.
     pub(super) fn is_unchanged_copy(&self, member: usize, source: usize) -> bool {
         let (member, source) = (&self.members[member], &self.members[source]);
-        let state = member.since_restore().zip(source.since_restore());
-        // A write raises the revision by at most one, so the source was restored to at least
-        // `source_revision - source_writes`.
-        state.is_some_and(|((writes, revision), (source_writes, source_revision))| {
-            writes == 0 && revision == source_revision - source_writes
-        })
+        let (Some(member), Some(source)) = (member.since_restore(), source.since_restore()) else {
+            return false;
+        };
+        // A write raises the revision by at most one, so the source was restored to at least this one.
+        let restored_revision = source.revision - source.writes;
+        member.writes == 0 && member.revision == restored_revision
     }
+}
+
+/// The number of writes since a member's restore, and the revision that it has now.
+struct SinceRestore {
+    writes: i64,
+    revision: i64,
 }
 
 impl MemberFacts<'_> {
@@ -100,15 +106,15 @@ impl MemberFacts<'_> {
         })
     }
 
-    /// Returns the number of writes since the member's restore, and its revision. A restore starts
-    /// the WAL at index 1, so this is `None` without all entries from there, or a sound database.
-    fn since_restore(&self) -> Option<(i64, i64)> {
+    /// `None` without a sound database, or without all entries from index 1, where a restore starts the WAL.
+    fn since_restore(&self) -> Option<SinceRestore> {
         let log = self
             .log
             .filter(|log| log.ending.has_all_entries() && log.history.offset() <= 1)?;
         let entries = log.history.entries();
         let writes = entries.filter(|(_, entry)| entry.kind == EntryKind::Write);
+        let writes = i64::try_from(writes.count()).ok()?;
         let revision = self.sound_database()?.state.revision;
-        Some((writes.count().try_into().ok()?, revision))
+        Some(SinceRestore { writes, revision })
     }
 }

@@ -6,7 +6,7 @@
 use etcd_logs::{Finding as LogFinding, RESTART_LOOP};
 
 use super::{ClusterView, MemberView, rank};
-use crate::model::{Evidence, Finding, MemberId};
+use crate::model::{Evidence, Finding};
 use crate::view::log_reading::shows_no_own_fault;
 
 /// The most log lines of other members that one finding quotes. More would only repeat them.
@@ -16,6 +16,7 @@ const MAX_LINES: usize = 2;
 pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]) {
     let members = view.listed().map(|(_, member)| member);
     let unhealthy = Vec::from_iter(members.filter(|member| !member.health.is_healthy()));
+    let is_only_unhealthy = unhealthy.len() == 1;
     for member in &unhealthy {
         let subject = member.subject();
         // Merging has left the member one finding of such a rank, which is its main problem.
@@ -23,14 +24,11 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
             .iter_mut()
             .find(|f| f.subject == subject && f.rank >= rank::SYMPTOM);
         let Some(finding) = finding else { continue };
-        let mut lines = 0;
-        for (witness, complaint) in peer_complaints(view, member) {
-            if !is_about(complaint, member, unhealthy.len() == 1) {
-                continue;
-            }
+        let mut complaints = peer_complaints(view, member);
+        complaints.retain(|(_, complaint)| is_about(complaint, member, is_only_unhealthy));
+        for (position, (witness, complaint)) in complaints.into_iter().enumerate() {
             finding.echoes.push(complaint.into());
-            if lines < MAX_LINES {
-                lines += 1;
+            if position < MAX_LINES {
                 finding.evidence.push(Evidence {
                     source: format!("log of {}", witness.label()),
                     text: complaint.last.text.clone(),
@@ -60,17 +58,13 @@ fn peer_complaints<'a>(
 /// Whether the line names the member's id or address. A line that names no peer also counts if this
 /// is the only unhealthy member.
 fn is_about(complaint: &LogFinding, member: &MemberView<'_>, is_only_unhealthy: bool) -> bool {
-    let id = member.observed.id().map(|id: MemberId| id.to_string());
-    let mentions_id = id
-        .as_ref()
-        .is_some_and(|id| complaint.peers.contains(id) || complaint.last.text.contains(id));
-    if mentions_id {
-        return true;
-    }
+    let id = member.observed.id().map(|id| id.to_string());
+    let mentions_id =
+        id.is_some_and(|id| complaint.peers.contains(&id) || complaint.last.text.contains(&id));
     let mentions_address = member.listed().is_some_and(|listed| {
         let urls = listed.peer_urls.iter().chain(&listed.client_urls);
         urls.filter_map(|url| url.split_once("://"))
             .any(|(_, address)| complaint.last.text.contains(address))
     });
-    mentions_address || (is_only_unhealthy && complaint.peers.is_empty())
+    mentions_id || mentions_address || (is_only_unhealthy && complaint.peers.is_empty())
 }

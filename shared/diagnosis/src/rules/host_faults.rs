@@ -48,22 +48,17 @@ impl ClusterView<'_> {
         }
         let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
         // There is no stop command for a pod, because the kubelet would start it again.
-        let (action, command) = match self.commands().stop_command(process) {
-            None => (
-                "Keep the kubelet from starting it before you change anything else.",
-                None,
-            ),
-            Some(_) if is_stopped => ("Leave it stopped.", None),
-            stop => (
-                "Stop it before you change anything else, and leave it stopped.",
-                stop,
-            ),
+        let stop = self.commands().stop_command(process);
+        let action = match stop {
+            None => "Keep the kubelet from starting it before you change anything else.",
+            Some(_) if is_stopped => "Leave it stopped.",
+            Some(_) => "Stop it before you change anything else, and leave it stopped.",
         };
         let text = format!(
             "Member {} has no data, and could form an empty cluster if it starts. {action} ",
             member.label()
         );
-        Some(Remedy::new(text, command))
+        Some(Remedy::new(text, if is_stopped { None } else { stop }))
     }
 
     /// Makes a refusal that advises repairing the member's node safe to follow without a quorum.
@@ -165,9 +160,10 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     finding.evidence.rotate_left(log_evidence_count);
 
     // Without a quorum, only the next check can tell whether a start is safe.
-    let process = member.observed.process.as_ref();
-    let startable = process.filter(|_| view.may_start_members());
-    let start = startable.and_then(|process| view.commands().start_command(process));
+    let start = match &member.observed.process {
+        Some(process) if view.may_start_members() => view.commands().start_command(process),
+        _ => None,
+    };
     finding.with_command(start.unwrap_or_else(|| view.commands().health_command()))
 }
 
@@ -209,16 +205,15 @@ fn advise_ownership(
             "Other programs also use {shared}. Give etcd a directory of its own first."
         ));
     }
+    let mut script = Vec::from_iter(parent.map(|it| join(["chown", user, it.path.as_str()])));
     // Change the data directory itself, and recurse only into `trees`, which hold only etcd's files.
-    let changes = [["chown", user], ["chmod", "u+rwX"]].into_iter();
-    let commands = changes.flat_map(|[program, value]| {
-        let recursive =
-            (!trees.is_empty()).then(|| join([&[program, "-R", value][..], &trees].concat()));
-        std::iter::once(join([program, value, directory])).chain(recursive)
-    });
-    let chown_parent = parent.map(|it| join(["chown", user, it.path.as_str()]));
-    let script = Vec::from_iter(chown_parent.into_iter().chain(commands)).join(" && ");
-    let command = join(["sh", "-c", &script]);
+    for (program, value) in [("chown", user), ("chmod", "u+rwX")] {
+        script.push(join([program, value, directory]));
+        if !trees.is_empty() {
+            script.push(join([&[program, "-R", value][..], &trees].concat()));
+        }
+    }
+    let command = join(["sh", "-c", script.join(" && ").as_str()]);
     finding
         .with_remedy(format!(
             "Give the data to user {user}. With SELinux, also run `restorecon -R` on the directory."
@@ -302,7 +297,7 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
         let first_repair = findings.iter_mut().find(|it| may_repair(it, &subject));
         // `advise` has already added these commands to a `perm` finding.
         let first_repair = first_repair.filter(|it| it.id != "perm");
-        let Some((finding, ownership)) = first_repair.zip(storage.ownership.as_ref()) else {
+        let (Some(finding), Some(ownership)) = (first_repair, &storage.ownership) else {
             continue;
         };
         // This finding only collects the evidence and commands, so its rule and cause do not matter.
@@ -333,8 +328,9 @@ fn postpone_recovery(view: &ClusterView<'_>, findings: &mut [Finding]) {
             && (findings.iter().any(is_denied)
                 || member.storage().is_some_and(StorageFacts::is_unwritable))
     }));
-    let quorum_loss = findings.iter_mut().find(|it| it.id == LOST.id);
-    if let Some(quorum_loss) = quorum_loss.filter(|_| !names.is_empty()) {
+    if !names.is_empty()
+        && let Some(quorum_loss) = findings.iter_mut().find(|it| it.id == LOST.id)
+    {
         let text = format!(
             "etcd keeps restarting on {names}. Once it has access to its data, wait for the next \
              restart and check again. Do not remove, replace or wipe any member."

@@ -118,26 +118,20 @@ fn due_for_renewal<'a>(now: Timestamp, member: &MemberView<'a>) -> Vec<LocatedCe
     due
 }
 
-fn seconds_left(now: Timestamp, certificate: &CertificateFacts) -> i64 {
-    certificate.not_after.as_second() - now.as_second()
-}
-
 /// Reports the member's expired certificates or, if there are none, those that expire soon.
 fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let mut due = due_for_renewal(view.now(), member);
-    let remaining_seconds = due
-        .iter()
-        .map(|located| seconds_left(view.now(), located.facts))
-        .min()?;
+    let earliest_expiry = due.iter().map(|located| located.facts.not_after).min()?;
+    let seconds_until = |time: Timestamp| time.as_second() - view.now().as_second();
+    let remaining_seconds = seconds_until(earliest_expiry);
     let days = match remaining_seconds.unsigned_abs() / DAY_SECONDS.unsigned_abs() {
         0 => "less than a day".to_owned(),
         days => pluralize(days, "day"),
     };
     let has_expired = remaining_seconds <= 0;
     if has_expired {
-        due.retain(|located| seconds_left(view.now(), located.facts) <= 0);
+        due.retain(|located| seconds_until(located.facts.not_after) <= 0);
     }
-    let earliest_expiry = due.iter().map(|located| located.facts.not_after).min()?;
     let base_names: Vec<_> = due
         .iter()
         .map(|located| located.location.rsplit('/').next().unwrap_or_default())

@@ -58,18 +58,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let finding = FORCE_NEW
                 .finding(member.subject(), cause)
                 .with_evidence(&source, "force-new-cluster is true");
-            // A sole voter has no other voter left to remove, but it may have removed them already.
-            let is_sole_voter = view.quorum.voters <= 1;
-            let past_restart =
-                forced_restart_finding(view, member, &source).filter(|_| is_sole_voter);
-            let severity = if is_sole_voter {
-                Severity::Warning
+            findings.push(if view.quorum.voters <= 1 {
+                // A sole voter has no other voter left to remove, but it may have removed them already.
+                forced_restart_finding(view, member, &source)
+                    .unwrap_or_else(|| finding.with_severity(Severity::Warning))
             } else if member.health.is_healthy() {
-                Severity::Critical
+                finding.with_severity(Severity::Critical)
             } else {
-                Severity::Degraded
-            };
-            findings.push(past_restart.unwrap_or_else(|| finding.with_severity(severity)));
+                finding.with_severity(Severity::Degraded)
+            });
         }
         for flag in DISCOVERY_FLAGS {
             if etcd_process.config.get(flag).is_some_and(|v| !v.is_empty()) {

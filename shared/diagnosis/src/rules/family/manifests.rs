@@ -56,19 +56,18 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let member = member_of(view, folder);
         let name = folder.node.as_deref().unwrap_or("this node").to_owned();
         let subject = member.map_or(Subject::Node { name }, MemberView::subject);
-        // If the member is healthy, this finding is independent and explains no other.
-        let is_healthy = member.is_some_and(|member| member.health.is_healthy());
+        let mut faults = Vec::from_iter(extra_manifests(view, folder, subject.clone()));
         // On kops, the files named after etcd run etcd-manager, so they are not reported as invalid.
-        let invalid_findings = invalid_manifests(folder, &subject).into_iter();
-        let invalid_findings = invalid_findings
-            .filter(|_| view.observation.distribution() != Some(Distribution::Kops));
-        let extra_findings = extra_manifests(view, folder, subject.clone()).into_iter();
-        findings.extend(extra_findings.chain(invalid_findings).map(|mut finding| {
-            if is_healthy {
+        if view.observation.distribution() != Some(Distribution::Kops) {
+            faults.extend(invalid_manifests(folder, &subject));
+        }
+        for mut finding in faults {
+            // If the member is healthy, this finding is independent and explains no other.
+            if member.is_some_and(|member| member.health.is_healthy()) {
                 finding.rank = rank::INDEPENDENT;
             }
-            finding
-        }));
+            findings.push(finding);
+        }
         findings.extend(member.and_then(|member| unapplied_manifest(folder, member)));
     }
 }
@@ -82,16 +81,10 @@ fn member_of<'a, 'b>(
         let node = member.observed.node.as_ref();
         folder.node.is_some() && node.map(|node| &node.name) == folder.node.as_ref()
     });
-    by_node.or_else(|| {
-        let names: Vec<&str> = folder
-            .files
-            .iter()
-            .filter_map(|file| file.config.as_ref()?.get("name"))
-            .collect();
-        view.members
-            .iter()
-            .find(|member| names.contains(&member.observed.label.as_str()))
-    })
+    let configs = folder.files.iter().filter_map(|file| file.config.as_ref());
+    let names = Vec::from_iter(configs.filter_map(|config| config.get("name")));
+    let is_named = |member: &MemberView<'_>| names.contains(&member.observed.label.as_str());
+    by_node.or_else(|| view.members.iter().find(|member| is_named(member)))
 }
 
 /// Whether two manifests share a data directory or a port. A separate etcd for events shares neither.
