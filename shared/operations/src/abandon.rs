@@ -76,14 +76,8 @@ pub async fn abandon(
         context.note(&format!("The run had moved {from} to {to}."));
     }
     // After a recovery or a removal, the member list no longer leads to every node.
-    for machine in context
-        .cluster
-        .settings()
-        .nodes
-        .all()
-        .into_iter()
-        .flat_map(|node| node.machine)
-    {
+    let discovered = context.cluster.settings().nodes.all();
+    for machine in discovered.into_iter().filter_map(|node| node.machine.ok()) {
         if let Some(destination) = machine.name().strip_prefix("ssh://") {
             context.options.add_ssh_destination(destination);
         }
@@ -160,22 +154,18 @@ async fn unlock(
         return Ok(NodeLock::Unknown);
     };
     // The user may have deleted the lock file and left the record.
-    let holder = view
-        .lock
-        .map(|lock| lock.run)
-        .or(view.record.map(|record| record.run));
+    let recorded_run = view.record.map(|record| record.run);
+    let holder = view.lock.map(|lock| lock.run).or(recorded_run);
     if holder.as_ref() == Some(&context.lock_holder.run) {
         node.manager.release().await?;
         context.note(&format!("Removed the run's lock from {}.", view.place));
         return Ok(NodeLock::Removed);
     }
     let mut obstacles = view.obstacles.iter();
-    Ok(
-        match obstacles.any(|it| it.refusal == RefusalId::HelperFailed) {
-            true => NodeLock::Unknown,
-            false => NodeLock::NotHeld,
-        },
-    )
+    if obstacles.any(|obstacle| obstacle.refusal == RefusalId::HelperFailed) {
+        return Ok(NodeLock::Unknown);
+    }
+    Ok(NodeLock::NotHeld)
 }
 
 /// The refusal for a node that has another run's lock file. It says how to finish or abandon that run.

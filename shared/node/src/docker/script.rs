@@ -19,15 +19,14 @@ pub fn rescue_script(container: &str, request: &CreateRequest, all_networks: boo
         &format!("containers/create?name={container}"),
         &request.body(all_networks),
     );
-    let other_endpoints = request.endpoints.iter().skip(1);
-    let connect: String = other_endpoints
-        .filter(|_| !all_networks)
-        .map(|endpoint| {
+    let mut connect = String::new();
+    if !all_networks {
+        for endpoint in request.endpoints.iter().skip(1) {
             let body = json!({ "Container": container, "EndpointConfig": endpoint.settings });
             let network = docker_client::escape_segment(&endpoint.network);
-            post(&format!("networks/{network}/connect"), &body)
-        })
-        .collect();
+            connect += &post(&format!("networks/{network}/connect"), &body);
+        }
+    }
     format!(
         "#!/bin/sh\n\
          # Re-creates the container {container} through the engine's socket, and starts it.\n\
@@ -84,13 +83,12 @@ impl ManualCommands<'_> {
                     .collect()
             }
             NodeStep::Recreate { new, stamp } => {
-                let mut commands = match self.settings_file {
-                    Some(file) => self.edit_file(file, new, stamp),
-                    None => self.recreate_commands(new, stamp),
-                };
-                // An edited config file needs a start, whereas `recreate_commands` runs the new container.
-                if self.settings_file.is_some() {
+                let mut commands = Vec::new();
+                if let Some(file) = self.settings_file {
+                    commands.extend(self.edit_file(file, new, stamp));
                     commands.push(format!("{docker} start {name}"));
+                } else {
+                    commands.extend(self.recreate_commands(new, stamp));
                 }
                 // The stop disabled restarts, and the new container inherits that.
                 if let Some(policy) = self.restart_policy {

@@ -196,17 +196,15 @@ impl MemberManager for StaticPodNode {
         if !manifests.backups.contains(&old) {
             return Ok(());
         }
-        // The new manifest is in one of these places, depending on whether it was ever started.
-        let new_manifest = [
-            manifests.stopped.map(|_| names::stopped_manifest_path()),
-            manifests.staged.map(|_| names::staged_manifest_path()),
-        ];
-        if let Some(new_manifest) = new_manifest.into_iter().flatten().next() {
-            let now = base::stamp::stamp(jiff::Timestamp::now());
-            let to = names::backup_manifest_path(&now);
-            self.runner.execute(&["rename", &new_manifest, &to]).await?;
-        }
         let stopped = names::stopped_manifest_path();
+        let backup = names::backup_manifest_path(&base::stamp::stamp(jiff::Timestamp::now()));
+        // The new manifest is the stopped one if it was ever started, and otherwise still staged.
+        if manifests.stopped.is_some() {
+            self.runner.execute(&["rename", &stopped, &backup]).await?;
+        } else if manifests.staged.is_some() {
+            let staged = names::staged_manifest_path();
+            self.runner.execute(&["rename", &staged, &backup]).await?;
+        }
         self.runner.execute(&["rename", &old, &stopped]).await
     }
 

@@ -57,36 +57,33 @@ impl QuotaRecord {
         wanted: Option<u64>,
     ) -> Result<Self, ShownError> {
         let bytes = wanted.unwrap_or(0);
-        let record = Self::load(&context.run())?;
-        let unfinished = (!record.changes.is_empty()).then_some(record);
-        match unfinished {
-            Some(stored) if stored.bytes == bytes => Ok(stored),
-            Some(stored) => Err(ShownError::refused(format!(
-                "an unfinished run is raising the quota to {}",
-                format_size(stored.bytes)
-            ))
-            .with_hint(format!(
-                "Finish it first:\n  {}\nOr roll it back:\n  {}",
-                context.resume_command(),
-                context.rollback_command()
-            ))),
-            None if bytes == 0 => Ok(Self::default()),
-            None => {
-                let mut voters = Vec::from_iter(view.voters());
-                voters.retain(|voter| voter.reported_quota() != Some(bytes));
-                // The leader restarts last.
-                voters.sort_by_key(|voter| voter.leader() == Some(voter.id()));
-                let members = voters.iter().map(|voter| Voter {
-                    id: voter.id(),
-                    target: crate::nodes::resolve_member(voter).target,
-                });
-                Ok(Self {
-                    bytes,
-                    members: members.collect(),
-                    ..Self::default()
-                })
+        let stored = Self::load(&context.run())?;
+        if stored.has_changed_a_member() {
+            if stored.bytes == bytes {
+                return Ok(stored);
             }
+            let quota = format_size(stored.bytes);
+            let (resume, rollback) = (context.resume_command(), context.rollback_command());
+            let message = format!("an unfinished run is raising the quota to {quota}");
+            let hint = format!("Finish it first:\n  {resume}\nOr roll it back:\n  {rollback}");
+            return Err(ShownError::refused(message).with_hint(hint));
         }
+        if bytes == 0 {
+            return Ok(Self::default());
+        }
+        let mut voters = Vec::from_iter(view.voters());
+        voters.retain(|voter| voter.reported_quota() != Some(bytes));
+        // The leader restarts last.
+        voters.sort_by_key(|voter| voter.leader() == Some(voter.id()));
+        let members = voters.iter().map(|voter| Voter {
+            id: voter.id(),
+            target: crate::nodes::resolve_member(voter).target,
+        });
+        Ok(Self {
+            bytes,
+            members: members.collect(),
+            ..Self::default()
+        })
     }
 
     pub(super) fn save(&self, context: &Context) -> Result<(), ShownError> {

@@ -58,6 +58,10 @@ impl Defrag {
         self.members.iter().find(|other| other.id == member.id())
     }
 
+    fn free_bytes(&self, member: &MemberView<'_>) -> Option<u64> {
+        self.selected(member)?.space.free_bytes
+    }
+
     /// Returns the cells for the columns MEMBER, SIZE, QUOTA, GAIN and PAUSE.
     fn plan_row(&self, member: &MemberView<'_>) -> Vec<String> {
         if member.observed.status.value().is_none() {
@@ -94,7 +98,7 @@ impl Defrag {
             "quota_bytes": member.quota_bytes(),
             "expected_gain_bytes": if_responding(reclaimable_bytes(member)),
             "expected_pause_seconds": if_responding(member.expected_defrag_pause().as_secs()),
-            "disk_free_bytes": self.selected(member).and_then(|member| member.space.free_bytes),
+            "disk_free_bytes": self.free_bytes(member),
         })
     }
 
@@ -109,26 +113,39 @@ impl Defrag {
         };
         let has_selection = selected_names(&|_| true).is_some();
         let has_nothing_to_do = !self.has_work() && !is_refused;
-        let notes = [
-            has_nothing_to_do.then(|| "There is nothing worth reclaiming, so nothing is changed. A member is defragmented if its database takes at least 100 MB and over 45% is free. A tenth is enough if you name the member, or if it has reached 80% of its quota.".to_owned()),
-            (has_selection && view.quorum.voters < 3 && self.quota.members.is_empty()).then(|| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
-            (has_selection && self.uses_etcdctl()).then(|| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
-            selected_names(&|member| member.defrag_may_outlast_probe()).map(|names| format!(
+        let mut notes = Vec::new();
+        if has_nothing_to_do {
+            notes.push("There is nothing worth reclaiming, so nothing is changed. A member is defragmented if its database takes at least 100 MB and over 45% is free. A tenth is enough if you name the member, or if it has reached 80% of its quota.".to_owned());
+        }
+        if has_selection && view.quorum.voters < 3 && self.quota.members.is_empty() {
+            notes.push("With fewer than three voting members, the cluster serves nothing during each pause.".to_owned());
+        }
+        if has_selection && self.uses_etcdctl() {
+            notes.push("No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned());
+        }
+        if let Some(names) = selected_names(&|member| member.defrag_may_outlast_probe()) {
+            notes.push(format!(
                 "On a slow disk, the pause of {names} may outlast a liveness probe, and the kubelet would \
                  then restart it. In that case, stop the member and use `etcdutl defrag`, or replace it."
-            )),
-            selected_names(&|member| view.defrag_may_stop_k3s(member)).map(|names| format!(
+            ));
+        }
+        if let Some(names) = selected_names(&|member| view.defrag_may_stop_k3s(member)) {
+            notes.push(format!(
                 "On a slow disk, the pause of {names} may exceed ten seconds. k3s then loses its \
                  controllers' leases and exits together with its etcd. In that case, stop k3s and use \
                  `etcdutl defrag`."
-            )),
-            view.remaining_size_warning().filter(|_| has_nothing_to_do),
-            selected_names(&|member| self.selected(member).is_some_and(|member| member.space.free_bytes.is_none())).map(|names| format!(
+            ));
+        }
+        if has_nothing_to_do {
+            notes.extend(view.remaining_size_warning());
+        }
+        if let Some(names) = selected_names(&|member| self.free_bytes(member).is_none()) {
+            notes.push(format!(
                 "The free disk space of {names} was not checked, because that needs access to the node, \
                  as with `--ssh` or `--docker-host`. Each needs space for a second copy of its data."
-            )),
-        ];
-        notes.into_iter().flatten().collect()
+            ));
+        }
+        notes
     }
 
     /// Builds the final report, with each member's size before and after.
@@ -189,12 +206,10 @@ impl Defrag {
             let note = format!("Every voter already has a quota of {}.", format_size(bytes));
             return Vec::from_iter(has_requested_quota.then_some(note));
         }
-        let unknown_memory = self
-            .checked_changes
-            .iter()
-            .filter(|checked| checked.capacity.memory_available_bytes.is_none());
+        let changes = self.checked_changes.iter();
+        let unread = changes.filter(|checked| checked.capacity.memory_available_bytes.is_none());
         let unknown_memory =
-            labels(unknown_memory.filter_map(|checked| view.member(checked.change.member.id)));
+            labels(unread.filter_map(|checked| view.member(checked.change.member.id)));
         let learners = labels(view.members.iter().filter(|m| m.observed.is_learner()));
         let notes = [
             (view.quorum.voters < 3).then(|| "With fewer than three voting members, the cluster serves nothing during each pause or restart.".to_owned()),
@@ -224,9 +239,8 @@ impl Defrag {
         let (mut cleanups, mut has_drop_in) = (Vec::new(), false);
         for applied in &self.quota.changes {
             let name = &applied.member.target.name;
-            report
-                .facts
-                .push(("quota", format!("{name} in {}", applied.change.location())));
+            let location = format!("{name} in {}", applied.change.location());
+            report.facts.push(("quota", location));
             match &applied.change {
                 // The only file that a quota change creates is a systemd drop-in.
                 QuotaChange::File(edit) => has_drop_in |= edit.before.is_none(),
@@ -239,9 +253,8 @@ impl Defrag {
             persistence_advice += " Remove the new drop-in when you do, because etcd does not start if both a flag and a variable set the quota.";
         }
         let paragraph = |text: &str, commands: &[String]| {
-            commands
-                .iter()
-                .fold(text.to_owned(), |text, line| format!("{text}\n  $ {line}"))
+            let lines = commands.iter().map(|command| format!("\n  $ {command}"));
+            format!("{text}{}", String::from_iter(lines))
         };
         let next = view.after_raising_quota(self.contents.as_ref());
         report.next = vec![persistence_advice, paragraph(&next.text, &next.commands)];

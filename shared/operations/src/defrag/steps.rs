@@ -82,7 +82,7 @@ impl Step<Defrag> for TransferLeadership {
         }
         let view = defrag.view();
         let leader = self.0.from.and_then(|id| view.member(id));
-        if let Some((leader, successor)) = leader.zip(self.0.successor(defrag)) {
+        if let (Some(leader), Some(successor)) = (leader, self.0.successor(defrag)) {
             let client = MaintenanceClient::connect(&defrag.context, leader.endpoint()).await?;
             if let Err(error) = client.move_leader(successor.id()).await {
                 defrag.context.warn(&format!(
@@ -278,19 +278,16 @@ impl Step<Defrag> for Verify {
         // These prevent a new defragmentation, but do not mean that this one failed.
         let ignored = [RefusalId::DefragDefect, RefusalId::AnotherReplace];
         let mut blockers = candidate.view.defrag_blockers().into_iter();
-        let problem = match blockers.find(|blocker| !ignored.contains(&blocker.id)) {
-            Some(blocker) => Some(blocker.sentence),
-            None if hashes.differs() => Some(format!(
-                "the members hold different data: {}",
-                hashes.describe()
-            )),
-            None => candidate
-                .view
-                .has_nospace_alarm()
-                .then(|| "the NOSPACE alarm has returned".to_owned()),
-        };
-        if let Some(problem) = problem {
-            let hint = format!("Check the cluster:\n  {health}");
+        let hint = format!("Check the cluster:\n  {health}");
+        if let Some(blocker) = blockers.find(|blocker| !ignored.contains(&blocker.id)) {
+            return Err(Failure::failed_with_hint(blocker.sentence, hint));
+        }
+        if hashes.differs() {
+            let problem = format!("the members hold different data: {}", hashes.describe());
+            return Err(Failure::failed_with_hint(problem, hint));
+        }
+        if candidate.view.has_nospace_alarm() {
+            let problem = "the NOSPACE alarm has returned";
             return Err(Failure::failed_with_hint(problem, hint));
         }
         let missing = hashes

@@ -27,15 +27,13 @@ impl Recovery {
             return Ok(());
         };
         let report = self.check_backup(path, &self.unpacked_snapshot()).await?;
-        let problem = match (report.is_sound, report.has_checksum) {
-            (true, true) => {
-                self.snapshot_summary = Some(report);
-                return Ok(());
-            }
-            (true, false) => {
-                "has no checksum at its end, so it is truncated or was not made by `etcdctl snapshot save`"
-            }
-            (false, _) => "is truncated, corrupt or not an etcd snapshot",
+        let problem = if !report.is_sound {
+            "is truncated, corrupt or not an etcd snapshot"
+        } else if !report.has_checksum {
+            "has no checksum at its end, so it is truncated or was not made by `etcdctl snapshot save`"
+        } else {
+            self.snapshot_summary = Some(report);
+            return Ok(());
         };
         let path = path.to_string_lossy();
         let refusal = Refusal::new(
@@ -53,7 +51,7 @@ impl Recovery {
             let version = identity.storage_version.as_ref();
             version.or(identity.cluster_version.as_ref())?.parse().ok()
         });
-        let Some((snapshot, installed)) = written_by.zip(self.first_member().version) else {
+        let (Some(snapshot), Some(installed)) = (written_by, self.first_member().version) else {
             return Ok(());
         };
         if snapshot.minor_pair() <= installed.minor_pair() {
@@ -71,21 +69,21 @@ impl Recovery {
     /// Refuses if a member fails because of its node or settings, which a recovery does not change.
     pub(crate) fn check_members_can_start(&self) -> Result<(), Failure> {
         let view = ClusterView::new(&self.observation);
-        let start_refusal = |member: &Member| {
+        let mut refusals = Vec::new();
+        for member in self.members.iter().filter(|member| rejoins(member)) {
             let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
-            let node_refusal = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
-            let node_refusal = node_refusal.map(obstacle_refusal);
+            let obstacle = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
             let observed = view.member_of(&member.record.target);
-            let node_refusal = node_refusal.map(|refusal| match observed {
-                Some(observed) => view.with_repair_precaution(observed, refusal),
-                None => refusal,
+            refusals.extend(match (obstacle.map(obstacle_refusal), observed) {
+                (Some(refusal), Some(observed)) => {
+                    Some(view.with_repair_precaution(observed, refusal))
+                }
+                (Some(refusal), None) => Some(refusal),
+                // Once this run has stopped a member, etcd's output no longer shows why the member is down.
+                (None, Some(observed)) if !self.context.has_begun() => would_fail(&view, observed),
+                (None, _) => None,
             });
-            // Once this run has stopped a member, etcd's output no longer shows why the member is down.
-            node_refusal
-                .or_else(|| would_fail(&view, observed.filter(|_| !self.context.has_begun())?))
-        };
-        let members = self.members.iter().filter(|member| rejoins(member));
-        let refusals: Vec<_> = members.filter_map(start_refusal).collect();
+        }
         match refusals.is_empty() || self.context.options.overrides(RefusalId::WouldFail) {
             true => Ok(()),
             false => Err(Failure::Refused(refusals)),
@@ -115,10 +113,11 @@ impl Recovery {
         }
         // If systemd may manage a container, a new run also prints the command that overrides this.
         let is_about_systemd = |refusal: &&mut Refusal| refusal.id == RefusalId::HeldByAService;
-        if let Some(refusal) = refusals.iter_mut().find(is_about_systemd) {
+        if !self.is_resumed
+            && let Some(refusal) = refusals.iter_mut().find(is_about_systemd)
+        {
             let consent = self.rerun_command("recover --even-if-held", |_| {});
-            let consent = (!self.is_resumed).then_some(consent);
-            refusal.commands.extend(consent);
+            refusal.commands.push(consent);
         }
         Failure::check_refusals(refusals)
     }
@@ -151,12 +150,12 @@ impl Recovery {
         let database_bytes = databases.map(|report| report.file_bytes).max().unwrap_or(0);
         // A salvage replays at most one WAL. The first member's WAL serves as its size estimate.
         let salvage_log_owner = self.salvage.as_ref().map(|_| self.record.first);
-        let files = (source.log.or(salvage_log_owner).into_iter())
-            .flat_map(|member| &self.members[member].files.listing);
-        let log_bytes: u64 = files
-            .filter(|(name, _)| name.starts_with("wal/"))
-            .map(|(_, file)| file.metadata.size_bytes)
-            .sum();
+        let mut log_bytes: u64 = 0;
+        if let Some(owner) = source.log.or(salvage_log_owner) {
+            let files = self.members[owner].files.listing.iter();
+            let segments = files.filter(|(name, _)| name.starts_with("wal/"));
+            log_bytes = segments.map(|(_, file)| file.metadata.size_bytes).sum();
+        }
         let members = self.members.iter().enumerate();
         for (position, member) in members.filter(|(_, member)| rejoins(member)) {
             let view = &member.node_and_workspace()?.0.view;

@@ -15,13 +15,10 @@ use super::member::Member;
 use super::record::Choices;
 
 impl Recovery {
-    fn history_of<'h, 'v>(
-        &self,
-        histories: &'h [History<'v>],
-        member: &Member,
-    ) -> Option<&'h History<'v>> {
+    /// The position in `histories` of the one that `member` belongs to.
+    fn history_index(&self, histories: &[History<'_>], member: &Member) -> Option<usize> {
         let observed = member.find_in(&self.observation)?;
-        histories.iter().find(|history| {
+        histories.iter().position(|history| {
             let mut members = history.members().iter();
             members.any(|m| std::ptr::eq(m.observed, observed))
         })
@@ -31,12 +28,12 @@ impl Recovery {
     pub(super) fn members_differing_from(&self, member: &Member) -> Vec<usize> {
         let view = ClusterView::new(&self.observation);
         let histories = view.histories();
-        let own_history = self.history_of(&histories, member);
-        let differs = |other: &usize| {
-            let other_history = self.history_of(&histories, &self.members[*other]);
-            own_history
-                .zip(other_history)
-                .is_some_and(|(a, b)| !std::ptr::eq(a, b))
+        let Some(own) = self.history_index(&histories, member) else {
+            return Vec::new();
+        };
+        let differs = |position: &usize| {
+            let other = self.history_index(&histories, &self.members[*position]);
+            other.is_some_and(|other| other != own)
         };
         (0..self.members.len()).filter(differs).collect()
     }
@@ -49,22 +46,21 @@ impl Recovery {
     ) -> Option<i64> {
         let view = ClusterView::new(&self.observation);
         let histories = view.histories();
-        let own_history = self.history_of(&histories, member)?;
-        let source_history = self.history_of(&histories, &self.members[source])?;
-        (!std::ptr::eq(own_history, source_history)
-            && source_history.has_all_writes_of(own_history))
-        .then(|| own_history.revision())
+        let own = self.history_index(&histories, member)?;
+        let chosen = self.history_index(&histories, &self.members[source])?;
+        let is_contained = own != chosen && histories[chosen].has_all_writes_of(&histories[own]);
+        is_contained.then(|| histories[own].revision())
     }
 
     /// Stores each `shared_revision` for `resume`, which cannot get hashes from stopped members.
     pub(super) fn record_shared_revisions(&mut self) {
         for position in 0..self.members.len() {
             let member = &self.members[position];
-            let shared = self
-                .requested_source()
-                .and_then(|source| self.revision_shared_with_source(member, source));
-            self.members[position].record.shared_revision =
-                shared.or(member.record.shared_revision);
+            if let Some(source) = self.requested_source()
+                && let Some(revision) = self.revision_shared_with_source(member, source)
+            {
+                self.members[position].record.shared_revision = Some(revision);
+            }
         }
     }
 

@@ -22,13 +22,13 @@ impl Recovery {
         let mut nodes = self.reached_nodes();
         // A lock file outlasts a manual restore. Once the new cluster has started, only the data of its
         // voters counts, because a member that was still joining cannot run the cluster alone.
-        let is_in_place = nodes.any(|(position, node)| match self.has_new_cluster_started() {
-            true => {
-                let is_voter =
-                    position == self.record.first || self.members[position].record.has_joined;
-                is_voter && self.has_new_data(node)
+        let is_in_place = nodes.any(|(position, node)| {
+            if !self.has_new_cluster_started() {
+                return self.has_new_data(node) || self.has_locked(node);
             }
-            false => self.has_new_data(node) || self.has_locked(node),
+            let is_voter =
+                position == self.record.first || self.members[position].record.has_joined;
+            is_voter && self.has_new_data(node)
         });
         // Before the swap, a recovery can begin again, provided that it is still needed.
         let can_begin_again = self.record.step <= StepId::Lock
@@ -40,12 +40,15 @@ impl Recovery {
             true => "no voter of the new cluster is known to have its restored data",
             false => "no reachable node has its lock",
         };
-        let error = ShownError::refused(format!(
-            "this recovery cannot be continued, because {reason}"
-        ));
-        let data = self.record.data.iter().filter(|it| it.snapshot.exists());
-        let hints = data.map(|it| format!("The recovered data is in {}.", it.snapshot.display()));
-        Err(hints.fold(error, ShownError::with_hint))
+        let message = format!("this recovery cannot be continued, because {reason}");
+        let mut error = ShownError::refused(message);
+        if let Some(data) = &self.record.data
+            && data.snapshot.exists()
+        {
+            let path = data.snapshot.display();
+            error = error.with_hint(format!("The recovered data is in {path}."));
+        }
+        Err(error)
     }
 
     /// Fails if a member that is about to join has been unlocked, and may have other data by now.
@@ -69,7 +72,9 @@ impl Recovery {
 
     pub(crate) fn check_locks(&self) -> Result<(), Failure> {
         for (_, node) in self.reached_nodes() {
-            if let Some(lock) = node.view.lock.as_ref().filter(|_| !self.has_locked(node)) {
+            if let Some(lock) = &node.view.lock
+                && !self.has_locked(node)
+            {
                 return refuse(self.lock_refusal(lock, node));
             }
         }
@@ -88,11 +93,8 @@ impl Recovery {
         let can_roll_back = |local: &Run| {
             local.is_unfinished_with_name(run) && local.furthest < Some(StepId::Remove)
         };
-        if load_runs(&options.runs_dir)
-            .unwrap_or_default()
-            .iter()
-            .any(can_roll_back)
-        {
+        let local_runs = load_runs(&options.runs_dir).unwrap_or_default();
+        if local_runs.iter().any(can_roll_back) {
             return with_remedy("Roll that run back first, which may restore the quorum.")
                 .with_commands([options.rollback_command(run)]);
         }

@@ -74,12 +74,7 @@ impl Recovery {
         }
         let evidence = self.evidence()?;
         plan.candidates.clone_from(&evidence.candidates);
-        // The members' files can have different cluster ids. Prefer that of the member named by `--source`.
-        let (candidates, requested) = (evidence.candidates.iter(), &self.record.choices.source);
-        let requested = candidates
-            .clone()
-            .filter(|m| Some(&m.name) == requested.as_ref());
-        plan.cluster_id = requested.chain(candidates).find_map(|m| m.cluster_id);
+        plan.cluster_id = self.cluster_id_in(&evidence.candidates);
         self.check_locks()?;
         self.check_quorum_is_lost(Some(&evidence))?;
         self.check_members_can_start()?;
@@ -92,7 +87,10 @@ impl Recovery {
         // unsafe while etcd on such a node still responds, so report a responding member first.
         let source = match self.choose_source(&evidence) {
             Err(failure) if !is_about_unreached(&failure) => return Err(failure),
-            source => self.check_unreached_are_silent().await.and(source)?,
+            chosen => {
+                self.check_unreached_are_silent().await?;
+                chosen?
+            }
         };
         plan.source = Some(self.describe_source(source));
         let source_cluster = source.log.and_then(|it| evidence.candidates[it].cluster_id);
@@ -107,6 +105,13 @@ impl Recovery {
         let needs = self.replay_requirements(source, &evidence);
         self.programs = Programs::find(self.first_member(), &self.record.choices, needs).await?;
         Ok(())
+    }
+
+    /// The members' files can have different cluster ids. Prefers that of the member named by `--source`.
+    fn cluster_id_in(&self, candidates: &[Candidate]) -> Option<ClusterId> {
+        let source_name = self.record.choices.source.as_ref();
+        let requested = candidates.iter().filter(|m| Some(&m.name) == source_name);
+        requested.chain(candidates).find_map(|m| m.cluster_id)
     }
 
     fn names_in_start_order(&self) -> Vec<String> {
@@ -142,7 +147,6 @@ impl Recovery {
     /// Chooses and stores the data to restore, or returns the first reason to refuse.
     pub(crate) fn choose_source(&mut self, evidence: &Evidence) -> Result<Source, Failure> {
         self.check_recovery_is_needed(evidence)?;
-        let blocker = evidence.blocker(self.record.choices.accept_data_loss);
         if let Some(refusal) = self.choice_refusal(evidence) {
             return refuse(refusal);
         }
@@ -157,6 +161,7 @@ impl Recovery {
                 "add `--ssh USER@HOST`, or `--docker-host URL` for each node",
             ));
         }
+        let blocker = evidence.blocker(self.record.choices.accept_data_loss);
         let blocker = self.with_salvage_advice(blocker, evidence);
         let blocker = blocker.map(|refusal| self.with_consent_command(refusal));
         let foreign_snapshot = self.foreign_snapshot_refusal();
@@ -197,21 +202,16 @@ impl Recovery {
     /// Returns a refusal if a member's database belongs to another cluster than the WALs.
     fn foreign_database_refusal(&self) -> Option<Refusal> {
         let is_foreign = |database: &DatabaseSummary| {
+            let has_data = state_if_sound(database).is_some_and(|state| state.applied_index > 0);
             let identity = database.identity.as_ref();
-            identity.is_some_and(|identity| !self.is_of_this_cluster(identity))
+            has_data && identity.is_some_and(|identity| !self.is_of_this_cluster(identity))
         };
-        let member = self.members.iter().find(|member| {
-            member.files.database().is_some_and(|report| {
-                state_if_sound(report).is_some_and(|database| database.applied_index > 0)
-                    && is_foreign(report)
-            })
-        })?;
+        let mut members = self.members.iter();
+        let member = members.find(|member| member.files.database().is_some_and(is_foreign))?;
+        let name = member.name();
         Some(Refusal::new(
             RefusalId::ClustersDiffer,
-            format!(
-                "the database of {} belongs to another cluster than the logs",
-                member.name()
-            ),
+            format!("the database of {name} belongs to another cluster than the logs"),
             "if you do not need that database, stop etcd on its node and rename the file member/snap/db",
         ))
     }

@@ -59,7 +59,6 @@ pub(crate) fn exit_reason(output: io::Result<CommandOutput>) -> String {
     log_message(fatal_line(text.lines()).as_deref().unwrap_or(last))
 }
 
-/// The requirements of the replay on the node and its etcd.
 #[derive(Clone, Copy)]
 pub(crate) struct ReplayRequirements {
     /// False only if a snapshot is restored alone.
@@ -141,10 +140,14 @@ impl Programs {
         choices: &Choices,
         needs: ReplayRequirements,
     ) -> Result<Self, Failure> {
+        if !needs.replays {
+            let (restore, _) = find_restore_tool(member, choices).await?;
+            return Ok(Self {
+                restore,
+                ..Self::default()
+            });
+        }
         let for_replay = async {
-            if !needs.replays {
-                return Ok(Self::default());
-            }
             let (node, workspace) = member.node_and_workspace()?;
             let (etcd, can_inspect) = tokio::join!(
                 find_replay_etcd(member, choices, needs),
@@ -152,35 +155,33 @@ impl Programs {
             );
             let etcd = etcd?;
             let help = etcd.output_text(workspace, &["--help"]).await?;
-            Ok::<_, Failure>(Self {
-                etcd,
-                restore: Program::default(),
-                can_restore_on_node: can_inspect?,
-                etcd_flags: replay_flags(&help, &node.view.settings),
-            })
+            let flags = replay_flags(&help, &node.view.settings);
+            Ok::<_, Failure>((etcd, flags, can_inspect?))
         };
         let (restore, for_replay) = tokio::join!(find_restore_tool(member, choices), for_replay);
-        let ((restore, tool_can_bump), for_replay) = (restore?, for_replay?);
+        let (restore, tool_can_bump) = restore?;
+        let (etcd, etcd_flags, can_inspect) = for_replay?;
         Ok(Self {
+            etcd,
             restore,
-            can_restore_on_node: tool_can_bump && for_replay.can_restore_on_node,
-            ..for_replay
+            can_restore_on_node: tool_can_bump && can_inspect,
+            etcd_flags,
         })
     }
 }
 
 /// Returns the flags that let etcd 3.6 accept the WAL's learners and v2 data, if `help` lists them.
 fn replay_flags(help: &str, settings: &EtcdConfig) -> Vec<String> {
-    let flags = [
-        ("max-learners", Some("255")),
-        ("v2-deprecation", settings.get("v2-deprecation")),
-    ];
-    let known = flags
-        .into_iter()
-        .filter(|(flag, _)| help.contains(&format!("--{flag} ")));
-    known
-        .filter_map(|(flag, value)| Some(format!("--{flag}={}", value?)))
-        .collect()
+    let mut flags = Vec::new();
+    if help.contains("--max-learners ") {
+        flags.push("--max-learners=255".to_owned());
+    }
+    if help.contains("--v2-deprecation ")
+        && let Some(value) = settings.get("v2-deprecation")
+    {
+        flags.push(format!("--v2-deprecation={value}"));
+    }
+    flags
 }
 
 /// The version in the output of `etcd --version`, `etcdctl version` or `etcdutl version`.
@@ -203,9 +204,8 @@ fn can_bump(help: &str, tool: Option<Version>) -> bool {
 /// Finds an etcdutl or etcdctl that can restore, and returns whether it can also bump the revision.
 async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Program, bool), Failure> {
     let (node, workspace) = member.node_and_workspace()?;
-    for program in
-        candidate_programs(member, choices.etcdutl.as_deref(), &["etcdutl", "etcdctl"]).await?
-    {
+    let names = ["etcdutl", "etcdctl"];
+    for program in candidate_programs(member, choices.etcdutl.as_deref(), &names).await? {
         let help = program
             .output_text(workspace, &["snapshot", "restore", "--help"])
             .await?;
@@ -255,14 +255,16 @@ async fn find_replay_etcd(
         return refuse(refusal);
     }
     // The replay uses `--force-new-cluster`, with which some releases panic if the WAL adds a learner.
-    let release_with_learner_fix = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
-    let required_upgrade =
-        |version| release_with_learner_fix(version).filter(|_| needs.replays_a_learner);
+    let required_upgrade = |version| match needs.replays_a_learner {
+        true => FORCE_PANICS_ON_LEARNER.fixed_in(version),
+        false => None,
+    };
     for program in candidate_programs(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
-        let version = parse_version_output(&program.output_text(workspace, &["--version"]).await?);
-        if version.is_some_and(|v| {
-            v.minor_pair() == installed.minor_pair() && required_upgrade(v).is_none()
-        }) {
+        let output = program.output_text(workspace, &["--version"]).await?;
+        if let Some(version) = parse_version_output(&output)
+            && version.minor_pair() == installed.minor_pair()
+            && required_upgrade(version).is_none()
+        {
             return isolate(program, workspace, needs.peers_use_tls).await;
         }
     }
@@ -380,9 +382,8 @@ async fn from_image(
 ) -> io::Result<Option<Program>> {
     let machine = &workspace.machine;
     let ctr = async |words: [&str; 3]| {
-        machine
-            .run(&[["ctr", "--namespace=k8s.io", "images"], words].concat())
-            .await
+        let command = [["ctr", "--namespace=k8s.io", "images"], words].concat();
+        machine.run(&command).await
     };
     machine.run(&["mkdir", "-p", IMAGE_MOUNT]).await?;
     // A killed run may have left an image mounted.

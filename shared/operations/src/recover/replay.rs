@@ -174,14 +174,10 @@ impl Recovery {
         // etcd stores its name in the member list, from which a later recovery takes the members.
         let log_owner = self.source.and_then(|source| source.log);
         let name = log_owner.map(|owner| format!("--name={}", self.members[owner].name()));
-        let flags = self
-            .programs
-            .etcd_flags
-            .iter()
-            .chain(&name)
-            .map(String::as_str);
-        let arguments: Vec<_> =
-            (REPLAY_FLAGS.into_iter().chain([&*data_dir]).chain(flags)).collect();
+        let mut arguments: Vec<&str> = REPLAY_FLAGS.to_vec();
+        arguments.push(&data_dir);
+        arguments.extend(self.programs.etcd_flags.iter().map(String::as_str));
+        arguments.extend(name.as_deref());
         let work = async { use_client(self.replayed_client(workspace, last_index).await?).await };
         tokio::select! {
             output = self.programs.etcd.run(workspace, &workspace.scratch_dir, &arguments) => {
@@ -232,22 +228,23 @@ impl Recovery {
 
     /// Waits until the replay's socket closes, which happens when etcd's last thread has ended.
     async fn wait_for_exit(&self, workspace: &Workspace) -> Result<(), ShownError> {
-        let UnixSocket(machine, path) = UnixSocket::of_replay(workspace);
-        self.context
-            .wait_for(
-                "waiting for the replay to exit",
-                async || match with_io_timeout(machine.connect(Socket::Unix(&path))).await {
-                    Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
-                    Err(error) => Err(workspace.error("check the replay's socket", error)),
-                    Ok(_) => Err(ShownError::failed("its etcd is still running")),
-                },
-            )
-            .await
+        let UnixSocket { machine, path } = UnixSocket::of_replay(workspace);
+        let check_closed =
+            async || match with_io_timeout(machine.connect(Socket::Unix(&path))).await {
+                Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
+                Err(error) => Err(workspace.error("check the replay's socket", error)),
+                Ok(_) => Err(ShownError::failed("its etcd is still running")),
+            };
+        let activity = "waiting for the replay to exit";
+        self.context.wait_for(activity, check_closed).await
     }
 }
 
-/// The machine and path of the socket on which the replaying etcd serves clients.
-struct UnixSocket(Arc<dyn Machine>, String);
+/// The socket on which the replaying etcd serves clients.
+struct UnixSocket {
+    machine: Arc<dyn Machine>,
+    path: String,
+}
 
 impl UnixSocket {
     fn of_replay(workspace: &Workspace) -> Self {
@@ -257,14 +254,15 @@ impl UnixSocket {
             false => &workspace.scratch_dir,
         };
         let path = format!("{directory}/{REPLAY_SOCKET}");
-        Self(Arc::clone(&workspace.machine), path)
+        let machine = Arc::clone(&workspace.machine);
+        Self { machine, path }
     }
 }
 
 #[async_trait]
 impl StreamFactory for UnixSocket {
     async fn open(&self, _: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
-        let stream = self.0.connect(Socket::Unix(&self.1)).await;
-        stream.map_err(|error| EtcdError::from_io(&self.1, &error))
+        let stream = self.machine.connect(Socket::Unix(&self.path)).await;
+        stream.map_err(|error| EtcdError::from_io(&self.path, &error))
     }
 }

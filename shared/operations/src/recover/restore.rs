@@ -40,32 +40,31 @@ impl Recovery {
     ) -> Result<(PathBuf, i64), ShownError> {
         let base = self.evidence()?.base(source);
         let path = self.snapshot_path("");
-        match (source.log, source.base) {
-            (Some(_), _) => {
-                let last_index = self.stage_for_replay(source).await?;
-                let revision = self.replay_to_snapshot(last_index, &path).await?;
-                Ok((path, revision))
-            }
-            (None, BaseData::Member(member)) => {
-                let member = &self.members[member];
-                let (workspace, checked) = (member.workspace.as_ref().zip(member.files.database()))
-                    .ok_or_else(|| member.unreachable_error())?;
-                let copy = member.files.directory.join("snap/db");
-                if member.files.uses_local_copy {
-                    self.keep_as_snapshot(&copy, checked, &path).await?;
-                } else {
-                    let from = workspace.paths.database();
-                    self.save_database(workspace, &from, checked, &path).await?;
-                }
-                Ok((path, base.revision))
-            }
-            // Move the unpacked snapshot out of `copy_directory`, which is deleted at exit.
-            (/* log */ None, _) if self.unpacked_snapshot().exists() => {
-                fs::rename(self.unpacked_snapshot(), &path).map_err(local_error(&path))?;
-                Ok((path, base.revision))
-            }
-            (/* log */ None, _) => Ok((self.snapshot_file().unwrap_or(path), base.revision)),
+        if source.log.is_some() {
+            let last_index = self.stage_for_replay(source).await?;
+            let revision = self.replay_to_snapshot(last_index, &path).await?;
+            return Ok((path, revision));
         }
+        if let BaseData::Member(position) = source.base {
+            let member = &self.members[position];
+            let (Some(workspace), Some(checked)) = (&member.workspace, member.files.database())
+            else {
+                return Err(member.unreachable_error());
+            };
+            if member.files.uses_local_copy {
+                let copy = member.files.directory.join("snap/db");
+                self.keep_as_snapshot(&copy, checked, &path).await?;
+            } else {
+                let from = workspace.paths.database();
+                self.save_database(workspace, &from, checked, &path).await?;
+            }
+        } else if self.unpacked_snapshot().exists() {
+            // Move the unpacked snapshot out of `copy_directory`, which is deleted at exit.
+            fs::rename(self.unpacked_snapshot(), &path).map_err(local_error(&path))?;
+        } else if let Some(given_file) = self.snapshot_file() {
+            return Ok((given_file, base.revision));
+        }
+        Ok((path, base.revision))
     }
 
     /// Where this run keeps a snapshot on this machine.
@@ -276,14 +275,14 @@ impl Recovery {
 /// every Secret, so only the owner gets access, whatever the old modes were.
 async fn adopt_ownership(workspace: &Workspace) -> Result<(), ShownError> {
     let paths = &workspace.paths;
-    let existing =
-        async |path: String| Ok::<_, ShownError>(workspace.metadata(&path).await?.map(|_| path));
-    let old_directory = existing(paths.member_dir())
-        .await?
-        .unwrap_or_else(|| paths.data_dir.clone());
-    let old_file = existing(paths.database())
-        .await?
-        .unwrap_or_else(|| old_directory.clone());
+    let old_directory = match workspace.metadata(&paths.member_dir()).await? {
+        Some(_) => paths.member_dir(),
+        None => paths.data_dir.clone(),
+    };
+    let old_file = match workspace.metadata(&paths.database()).await? {
+        Some(_) => paths.database(),
+        None => old_directory.clone(),
+    };
     // The helper's `like A B` gives B the owner and label of A. The empty name is the member directory.
     for name in ["/snap", "/wal", ""] {
         let directory = workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}{name}"));

@@ -50,17 +50,18 @@ impl Recovery {
     /// Returns the copied files that share the source's history, and the `--snapshot` file. The
     /// result is empty if a salvage has nothing to gain.
     fn salvage_inputs(&self, evidence: &Evidence) -> Vec<PathBuf> {
-        let members = self.members.iter().zip(&evidence.candidates).enumerate();
+        if !evidence.may_gain_from_salvage() {
+            return Vec::new();
+        }
+        let members = self.members.iter().zip(&evidence.candidates);
         let requested = evidence.requested_source;
-        let members = members.filter(|(position, (member, candidate))| {
-            evidence.may_gain_from_salvage()
-                && member.files.summary.is_some()
-                && candidate.history != Lineage::Different
-                && requested.is_none_or(|only| only == *position)
-        });
         let mut paths = Vec::new();
-        for (_, (member, candidate)) in members {
+        for (position, (member, candidate)) in members.enumerate() {
             let files = &member.files;
+            let is_selected = requested.is_none_or(|only| only == position);
+            if !is_selected || files.summary.is_none() || candidate.history == Lineage::Different {
+                continue;
+            }
             // A CORRUPT alarm disqualifies a database whose pages look sound. Only its WAL is used then.
             let looks_sound = files.database().and_then(state_if_sound).is_some();
             let is_disqualified = looks_sound && candidate.database.is_none();
@@ -161,7 +162,7 @@ impl Recovery {
             (salvage, summary) = self.write_draft(salvage, &draft).await?;
         }
         evidence.salvage = Some(facts_of(&salvage, &summary));
-        if let Some(refusal) = evidence.lossy_salvage().filter(|_| !accepts_data_loss) {
+        if !accepts_data_loss && let Some(refusal) = evidence.lossy_salvage() {
             let claims = self.with_member_names(summary).claims().join(" ");
             let sentence = format!("{}. {claims}", refusal.sentence);
             return refuse(Refusal {
