@@ -55,20 +55,18 @@ pub fn kubectl_with(flags: &[String], words: &str) -> String {
 /// Returns the flags that `mapping` maps to another program's names, with their values.
 /// A value follows `=` or a space within the same element of `flags`, or is the next element.
 fn translate_flags<'k>(flags: &[String], mapping: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
-    let mut translated: Vec<(&str, String)> = Vec::new();
-    let mut awaits_value = false;
-    for word in flags {
-        if !word.starts_with("--") {
-            if let Some((_, value)) = translated.last_mut().filter(|_| awaits_value) {
-                value.clone_from(word);
+    let mut translated = Vec::new();
+    let mut words = flags.iter().peekable();
+    while let Some(word) = words.next() {
+        let (name, mut value) = word.split_once(['=', ' ']).unwrap_or((word, ""));
+        if let Some((_, theirs)) = mapping.iter().find(|(ours, _)| *ours == name) {
+            if value.is_empty()
+                && let Some(next) = words.next_if(|next| !next.starts_with("--"))
+            {
+                value = next.as_str();
             }
-            awaits_value = false;
-            continue;
+            translated.push((*theirs, value.to_owned()));
         }
-        let (name, value) = word.split_once(['=', ' ']).unwrap_or((word, ""));
-        let theirs = mapping.iter().find(|(ours, _)| *ours == name);
-        awaits_value = theirs.is_some() && value.is_empty();
-        translated.extend(theirs.map(|(_, theirs)| (*theirs, value.to_owned())));
     }
     translated
 }
@@ -96,9 +94,8 @@ impl Commands<'_> {
     /// the same check would not reveal why a member is down.
     pub(crate) fn next_health_command(&self) -> String {
         let sees_processes = self.0.members.iter().any(|member| member.process.is_some());
-        let uses_docker = !self.flags_for(&[("--docker-host", "-H")]).is_empty();
         match self.0.access.via {
-            Via::Api | Via::Endpoints if !sees_processes && !uses_docker => {
+            Via::Api | Via::Endpoints if !sees_processes && !self.has_flag("--docker-host") => {
                 self.over_ssh("kubectl etcd-health")
             }
             _ => self.health_command(),
@@ -361,7 +358,7 @@ impl Commands<'_> {
         };
         match command.strip_prefix("ssh ") {
             // Without a terminal on the node, the password would be shown as it is typed.
-            Some(rest) if !tty_flags.is_empty() => format!("ssh -t {rest}"),
+            Some(rest) if user.is_some() => format!("ssh -t {rest}"),
             _ => command,
         }
     }
@@ -398,19 +395,21 @@ impl Commands<'_> {
         };
         let file = local_path.file_name().unwrap_or_default().to_string_lossy();
         let output = quote(&local_path.to_string_lossy());
-        let folder = local_path
-            .parent()
-            .filter(|folder| !folder.as_os_str().is_empty());
-        let folder = folder.map(|folder| quote(&folder.to_string_lossy()));
-        let mut commands = Vec::from_iter(folder.map(|folder| format!("mkdir -p -m 700 {folder}")));
-        let has_certificate = !self.flags_for(&[("--cert", "--cert")]).is_empty();
-        match self.exec_target(member).filter(|_| !has_certificate) {
-            Some(process) => {
+        let mut commands = Vec::new();
+        if let Some(folder) = local_path.parent().map(Path::to_string_lossy)
+            && !folder.is_empty()
+        {
+            commands.push(format!("mkdir -p -m 700 {}", quote(&folder)));
+        }
+        match self.exec_target(member) {
+            Some(process) if !self.has_flag("--cert") => {
                 let remote_path = quote(&format!("{}/{file}", writable_directory(process)));
-                commands.push(self.save_command(member, &remote_path));
+                // Save as root, because etcd's user may only be able to write to its data.
+                let save = format!("snapshot save {remote_path}");
+                commands.push(self.etcdctl_with_exec_options(member, "--user 0 ", &save));
                 commands.extend(self.fetch_commands(member, process, &remote_path, &output));
             }
-            None => commands.push(self.local_etcdctl(member, &format!("snapshot save {output}"))),
+            _ => commands.push(self.local_etcdctl(member, &format!("snapshot save {output}"))),
         }
         commands.push(format!("kubectl etcd-health db {output}"));
         commands
@@ -451,11 +450,6 @@ impl Commands<'_> {
         vec![format!("(umask 077; {read} > {output})"), remove]
     }
 
-    /// Saves a snapshot as root, because etcd's user may only be able to write to its data.
-    fn save_command(&self, member: &MemberObservation, path: &str) -> String {
-        self.etcdctl_with_exec_options(member, "--user 0 ", &format!("snapshot save {path}"))
-    }
-
     /// Returns the commands that save this member's snapshot in the current directory.
     pub(crate) fn backup_commands(&self, member: &MemberObservation) -> Vec<String> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
@@ -481,6 +475,10 @@ impl Commands<'_> {
         translate_flags(&self.0.access.flags, mapping)
     }
 
+    fn has_flag(&self, flag: &str) -> bool {
+        !self.flags_for(&[(flag, flag)]).is_empty()
+    }
+
     fn docker(&self, process: &ProcessObservation, verb: &str) -> String {
         self.run_docker(process, &format!("{verb} {}", quote(&process.name)))
     }
@@ -495,9 +493,10 @@ impl Commands<'_> {
     /// Returns `docker` with its engine flag. It prefers a context, which also has certificates.
     fn docker_client(&self, process: &ProcessObservation) -> String {
         let context = self.flags_for(&[("--docker-context", "--context")]);
-        let has_hosts = !self.flags_for(&[("--docker-host", "-H")]).is_empty();
         match context.first() {
-            Some((flag, name)) if !has_hosts => format!("docker {flag} {name}"),
+            Some((flag, name)) if !self.has_flag("--docker-host") => {
+                format!("docker {flag} {name}")
+            }
             _ if process.seen_on.contains("://") => format!("docker -H {}", process.seen_on),
             _ => "docker".to_owned(),
         }

@@ -37,10 +37,8 @@ async fn is_heard(
     // A process that was read on its node already shows whether etcd runs. A pod's status can be stale.
     let is_seen_on_node = member.process.as_ref().is_some_and(|p| p.pod.is_none());
     let peers: Vec<_> = members.iter().filter(|peer| peer.answered()).collect();
-    if member.answered()
-        || is_seen_on_node
-        || !peers.iter().any(|peer| peer.reports_connection_to(id))
-    {
+    let seems_connected = peers.iter().any(|peer| peer.reports_connection_to(id));
+    if member.answered() || is_seen_on_node || !seems_connected {
         return None;
     }
     // A follower sends messages only to the leader, so the leader must be among the peers.
@@ -49,23 +47,23 @@ async fn is_heard(
         return None;
     }
     // The baseline samples predate the timeouts of this member's probes, so their age shortens the wait.
-    let earliest = peers.iter().map(|peer| earliest_sample(listeners, peer));
-    let earliest = earliest.collect::<Option<Vec<_>>>()?;
-    let bytes_before = Vec::from_iter(earliest.iter().map(|sample| received_bytes(sample, id)));
-    let times = earliest.iter().map(|sample| sample.taken_at);
-    let sampled_at = times.collect::<Option<Vec<_>>>()?.into_iter().max()?;
+    let mut bytes_before = Vec::new();
+    let mut sampled_at = Timestamp::MIN;
+    for peer in &peers {
+        let baseline = earliest_sample(listeners, peer)?;
+        bytes_before.push(received_bytes(&baseline, id));
+        sampled_at = sampled_at.max(baseline.taken_at?);
+    }
     let age = Duration::try_from(Timestamp::now().duration_since(sampled_at)).unwrap_or_default();
     let deadline = Instant::now() + TRAFFIC_WINDOW.saturating_sub(age);
     loop {
         // Checked before sampling, so that the last sample covers the whole window.
         let is_last = Instant::now() >= deadline;
-        let current = peers.iter().map(|peer| listeners.resample_metrics(peer));
-        let current: Option<Vec<_>> = join_all(current)
-            .await
-            .into_iter()
-            .map(|sample| Some(received_bytes(&sample?, id)))
-            .collect();
-        if current? != bytes_before {
+        let mut bytes_now = Vec::new();
+        for sample in join_all(peers.iter().map(|peer| listeners.resample_metrics(peer))).await {
+            bytes_now.push(received_bytes(&sample?, id));
+        }
+        if bytes_now != bytes_before {
             return Some(true);
         }
         if is_last {
@@ -87,7 +85,6 @@ fn earliest_sample(
     Some(early_sample.unwrap_or(probe_sample).clone())
 }
 
-/// Returns the number of bytes that a peer had received from a member.
 fn received_bytes(peer: &MetricSample, from: MemberId) -> f64 {
     let series = format!("etcd_network_peer_received_bytes_total{{From=\"{from}\"}}");
     peer.values.get(&series).copied().unwrap_or(0.0)

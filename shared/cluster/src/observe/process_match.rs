@@ -3,54 +3,32 @@
 //! Decides which etcd process (a container, pod or service) runs each member in the member list.
 
 use std::cell::OnceCell;
-use std::cmp::Reverse;
 
 use diagnosis::model::{ListedMember, MemberId, NodeObservation, ProcessObservation, ProcessState};
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
-/// A listed member with its endpoints and its Kubernetes node.
 pub struct MemberToMatch<'a> {
     pub member: &'a ListedMember,
     pub endpoints: &'a [Endpoint],
     pub node: Option<&'a NodeObservation>,
 }
 
-/// A process that has not been matched to a member yet.
 struct UnmatchedProcess {
     process: ProcessObservation,
     /// The member id in its log, which is parsed only if no URL matches.
     logged_member_id: OnceCell<Option<MemberId>>,
 }
 
-/// The tests that match a process to a member, most reliable first. etcd keeps only peer URLs unique,
-/// so two members can have the same name.
-const MATCHERS: &[fn(&UnmatchedProcess, &MemberToMatch<'_>) -> bool] = &[
-    |candidate, listed| candidate.advertises_peer_url(listed),
-    |candidate, listed| {
-        let clients = client_endpoints(&candidate.process);
-        clients.iter().any(|url| listed.endpoints.contains(url))
-    },
-    |candidate, listed| candidate.logged_member_id() == Some(listed.member.id),
-    |candidate, listed| {
-        let name = candidate.process.config.get("name");
-        listed.member.is_started() && name == Some(&listed.member.name)
-    },
-    // A new member that was started with a wrong URL or name still matches by host.
-    |candidate, listed| {
-        let peers = peer_endpoints(listed.member);
-        let is_same_host =
-            |configured: &Endpoint| peers.iter().any(|peer| peer.host == configured.host);
-        let clients = client_endpoints(&candidate.process);
-        !listed.member.is_started() && clients.iter().any(is_same_host)
-    },
-    // A pod whose settings are in a file on the node (RKE2) can only match by node.
-    |candidate, listed| {
-        let node = listed.node.map(|node| &node.name);
-        let is_same_node =
-            candidate.process.node.is_some() && candidate.process.node.as_ref() == node;
-        is_same_node && candidate.process.config.get("name").is_none()
-    },
-];
+/// What a process and a member can have in common.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MatchBy {
+    PeerUrl,
+    ClientUrl,
+    LoggedId,
+    Name,
+    Host,
+    Node,
+}
 
 /// Returns each member's process, and leaves unmatched or ambiguous ones in `processes`. A wrong match
 /// would cause the wrong member to be restarted or replaced.
@@ -58,6 +36,7 @@ pub fn take_member_processes(
     list: &[MemberToMatch<'_>],
     processes: &mut Vec<ProcessObservation>,
 ) -> Vec<Option<ProcessObservation>> {
+    use MatchBy::{ClientUrl, Host, LoggedId, Name, Node, PeerUrl};
     let mut matched: Vec<Option<ProcessObservation>> = list.iter().map(|_| None).collect();
     let mut unmatched: Vec<UnmatchedProcess> = std::mem::take(processes)
         .into_iter()
@@ -66,33 +45,12 @@ pub fn take_member_processes(
             logged_member_id: OnceCell::new(),
         })
         .collect();
-    for (rank, matches) in MATCHERS.iter().enumerate() {
-        let is_peer_url_test = rank == 0;
+    // The most reliable comes first. etcd keeps only peer URLs unique, so two members can share a name.
+    for by in [PeerUrl, ClientUrl, LoggedId, Name, Host, Node] {
         for (listed, slot) in list.iter().zip(&mut matched) {
-            if slot.is_some() {
-                continue;
-            }
-            let matches_only_this = |candidate: &UnmatchedProcess| {
-                matches(candidate, listed)
-                    && list.iter().filter(|other| matches(candidate, other)).count() == 1
-                    // A weaker test never overrides another member's peer URL.
-                    && (is_peer_url_test
-                        || !list.iter().any(|other| candidate.advertises_peer_url(other)))
-            };
-            let matching_indexes: Vec<usize> = (0..unmatched.len())
-                .filter(|index| unmatched.get(*index).is_some_and(matches_only_this))
-                .collect();
-            // Processes with the same peer URL are starts of one member, so the first live one
-            // wins. A tie in any other test is ambiguous and matches nothing.
-            let best = match matching_indexes.as_slice() {
-                [one] => Some(*one),
-                _ if is_peer_url_test => matching_indexes.iter().copied().max_by_key(|index| {
-                    let is_alive = unmatched.get(*index).map(UnmatchedProcess::is_alive);
-                    (is_alive, Reverse(*index))
-                }),
-                _ => None,
-            };
-            if let Some(index) = best {
+            if slot.is_none()
+                && let Some(index) = find_process(&unmatched, by, listed, list)
+            {
                 *slot = Some(unmatched.remove(index).process);
             }
         }
@@ -101,15 +59,58 @@ pub fn take_member_processes(
     matched
 }
 
+/// Returns the index of the process that matches `listed` and no other member of `list`.
+fn find_process(
+    unmatched: &[UnmatchedProcess],
+    by: MatchBy,
+    listed: &MemberToMatch<'_>,
+    list: &[MemberToMatch<'_>],
+) -> Option<usize> {
+    let mut indexes: Vec<usize> = Vec::new();
+    for (index, process) in unmatched.iter().enumerate() {
+        let count_members = |by| list.iter().filter(|it| process.matches(by, it)).count();
+        let matches_only_this = process.matches(by, listed) && count_members(by) == 1;
+        // A weaker match never overrides another member's peer URL.
+        if matches_only_this && (by == MatchBy::PeerUrl || count_members(MatchBy::PeerUrl) == 0) {
+            indexes.push(index);
+        }
+    }
+    // Processes with the same peer URL are starts of one member. Any other tie is ambiguous.
+    if indexes.len() > 1 && by != MatchBy::PeerUrl {
+        return None;
+    }
+    let first_alive = indexes.iter().find(|&&index| unmatched[index].is_alive());
+    first_alive.or(indexes.first()).copied()
+}
+
 impl UnmatchedProcess {
+    fn matches(&self, by: MatchBy, listed: &MemberToMatch<'_>) -> bool {
+        let (process, member) = (&self.process, listed.member);
+        let name = process.config.get("name");
+        let clients = || client_endpoints(process).into_iter();
+        match by {
+            MatchBy::PeerUrl => self.advertises_peer_url(listed),
+            MatchBy::ClientUrl => clients().any(|client| listed.endpoints.contains(&client)),
+            MatchBy::LoggedId => self.logged_member_id() == Some(member.id),
+            MatchBy::Name => member.is_started() && name == Some(member.name.as_str()),
+            // A new member that was started with a wrong URL or name still matches by host.
+            MatchBy::Host => {
+                let peers = peer_endpoints(member);
+                !member.is_started()
+                    && clients().any(|client| peers.iter().any(|peer| peer.host == client.host))
+            }
+            // A pod whose settings are in a file on the node (RKE2) can only match by node.
+            MatchBy::Node => match (&process.node, listed.node) {
+                (Some(node_name), Some(node)) => name.is_none() && *node_name == node.name,
+                _ => false,
+            },
+        }
+    }
+
     fn advertises_peer_url(&self, listed: &MemberToMatch<'_>) -> bool {
-        let configured = endpoints(&self.process, &["initial-advertise-peer-urls"]);
+        let mut advertised = endpoints(&self.process, &["initial-advertise-peer-urls"]).into_iter();
         let peers = peer_endpoints(listed.member);
-        configured.iter().any(|configured| {
-            peers
-                .iter()
-                .any(|peer| (&peer.host, peer.port) == (&configured.host, configured.port))
-        })
+        advertised.any(|a| peers.iter().any(|b| a.host == b.host && a.port == b.port))
     }
 
     fn logged_member_id(&self) -> Option<MemberId> {

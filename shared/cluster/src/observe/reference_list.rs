@@ -39,20 +39,17 @@ pub fn choose(
             clusters.entry(header.cluster_id).or_default().push(answer);
         }
     }
-    // Drop a cluster that a recovery has replaced. Also drop a one-member cluster whose member a rival lists,
-    // unless the one-member cluster is the result of recovering that rival.
-    let ineligible: Vec<ClusterId> = clusters
-        .iter()
-        .filter(|(cluster, candidate)| {
-            let mut rivals = clusters.iter().filter(|(other, _)| other != cluster);
-            rivals.any(|(_, others)| {
-                is_superseded(candidate, others)
-                    || (is_lone_former_member(candidate, others)
-                        && !is_superseded(others, candidate))
-            })
-        })
-        .map(|(cluster, _)| *cluster)
-        .collect();
+    let mut ineligible: Vec<ClusterId> = Vec::new();
+    for (id, cluster) in &clusters {
+        for (_, rival) in clusters.iter().filter(|(other, _)| *other != id) {
+            // A recovery also leaves one member alone, but its cluster then supersedes the rival.
+            let is_mistake =
+                is_lone_former_member(cluster, rival) && !is_superseded(rival, cluster);
+            if is_mistake || is_superseded(cluster, rival) {
+                ineligible.push(*id);
+            }
+        }
+    }
     clusters.retain(|cluster, _| !ineligible.contains(cluster));
     let best = clusters.into_iter().max_by_key(|(_, answers)| {
         let count_cached = |list: &[ListedMember]| {
@@ -168,20 +165,20 @@ pub(crate) fn replaced_cluster_note(
     expected: &ExpectedCluster,
 ) -> Option<String> {
     let cached = &expected.members;
+    let cluster_id = list.cluster_id?;
     let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
-    let is_still_listed =
-        |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);
-    let was_larger = list.cluster_id.is_some() && cached.len() > list.members.len();
+    let was_larger = cached.len() > list.members.len();
     let shares_address = urls.any(|url| cached.iter().any(|old| old.peer_urls.contains(url)));
     let headers = probes.iter().filter_map(EndpointProbes::header);
-    let cluster_headers = headers.filter(|header| Some(header.cluster_id) == list.cluster_id);
+    let cluster_headers = headers.filter(|header| header.cluster_id == cluster_id);
     let revision = cluster_headers.map(|header| header.revision).max();
     // The revision shows that this cluster was recovered from the cached one, so the change was intended.
     if revision.is_some_and(|revision| supersedes(revision, expected.revision)) {
         return None;
     }
-    let revision_decreased = revision < Some(expected.revision);
-    let is_same_cluster = cached.iter().any(is_still_listed) && !revision_decreased;
+    let is_still_listed = |old: &ListedMember| list.members.iter().any(|new| new.id == old.id);
+    let has_kept_revision = revision.is_some_and(|revision| revision >= expected.revision);
+    let is_same_cluster = cached.iter().any(is_still_listed) && has_kept_revision;
     if !was_larger || !shares_address || is_same_cluster {
         return None;
     }

@@ -13,19 +13,19 @@ const MAX_NAMES: usize = 3;
 
 /// Describes the check of a data directory, as sentences for a finding's evidence.
 pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
-    let mut sentences = report.database.as_ref().map(describe_database);
-    let wal = report.wal.iter().flat_map(|wal| &wal.faults);
-    let snapshots = report.raft_snapshots.iter().flat_map(|file| &file.fault);
-    let faults = describe_file_faults(wal.chain(snapshots).chain(&report.faults));
     if report.verdict == Verdict::Unknown {
         // The member restarted during the check, so the pages may be from different transactions.
         return Vec::new();
     }
-    // A sound database is not worth mentioning if another file is damaged.
-    if !faults.is_empty() && report.database.as_ref().is_some_and(is_sound) {
-        sentences = None;
+    let wal = report.wal.iter().flat_map(|wal| &wal.faults);
+    let snapshots = report.raft_snapshots.iter().flat_map(|file| &file.fault);
+    let faults = describe_file_faults(wal.chain(snapshots).chain(&report.faults));
+    match &report.database {
+        // A sound database is not worth mentioning if another file is damaged.
+        Some(database) if is_sound(database) && !faults.is_empty() => faults,
+        Some(database) => [describe_database(database), faults].concat(),
+        None => faults,
     }
-    sentences.into_iter().flatten().chain(faults).collect()
 }
 
 /// Describes a database's first faults and its lost objects, or says that it is sound.
@@ -52,13 +52,11 @@ pub(super) fn describe_file_faults<'a>(faults: impl Iterator<Item = &'a FileFaul
         .filter(|fault| fault.severity == Severity::Damage)
         .take(MAX_FAULTS)
         .map(|fault| {
-            let file = fault.file.iter().cloned();
-            let offset = fault.offset.map(|offset| format!("offset {offset}"));
-            let parts: Vec<String> = file.chain(offset).collect();
-            let prefix = if parts.is_empty() {
-                String::new()
-            } else {
-                format!("{}: ", parts.join(", "))
+            let prefix = match (&fault.file, fault.offset) {
+                (Some(file), Some(offset)) => format!("{file}, offset {offset}: "),
+                (Some(file), None) => format!("{file}: "),
+                (None, Some(offset)) => format!("offset {offset}: "),
+                (None, None) => String::new(),
             };
             printable(&format!("{prefix}{}", fault.words))
         })
@@ -73,16 +71,14 @@ fn describe_fault(fault: &Fault) -> String {
     if !fault.has_offset() {
         return fault.words.clone();
     }
-    let page = fault.page.map(|page| format!("page {page}, "));
-    let bucket = fault.place.bucket.as_ref();
-    let bucket = bucket.map(|name| format!(", bucket \"{name}\""));
-    format!(
-        "{}offset {}{}: {}",
-        page.unwrap_or_default(),
-        fault.offset,
-        bucket.unwrap_or_default(),
-        fault.words
-    )
+    let mut position = match fault.page {
+        Some(page) => format!("page {page}, offset {}", fault.offset),
+        None => format!("offset {}", fault.offset),
+    };
+    if let Some(bucket) = &fault.place.bucket {
+        position += &format!(", bucket \"{bucket}\"");
+    }
+    format!("{position}: {}", fault.words)
 }
 
 fn describe_loss(lost: &LostData) -> Option<String> {

@@ -28,59 +28,71 @@ pub struct Difference {
 pub fn diff(left: &InspectSource, right: &InspectSource) -> Vec<Difference> {
     let (before, after) = (comparable_fields(left), comparable_fields(right));
     let fields: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
-    fields
-        .into_iter()
-        .filter(|field| before.get(*field) != after.get(*field))
-        .map(|field| Difference {
+    let mut differences = Vec::new();
+    for field in fields {
+        let (old, new) = (before.get(field), after.get(field));
+        if old == new {
+            continue;
+        }
+        let common = match (old, new) {
+            (Some(Value::Array(old)), Some(Value::Array(new))) => common_ends(old, new),
+            _ => None,
+        };
+        let index = common.map_or_else(String::new, |ends| format!("[{}]", ends.prefix_len));
+        let old = describe(left, field, old, common);
+        let new = describe(right, field, new, common);
+        differences.push(Difference {
             field: field.clone(),
-            line: describe(
-                field,
-                [(left, before.get(field)), (right, after.get(field))],
-            ),
-        })
-        .collect()
+            line: format!("{}{index}: {old} -> {new}", visible(field)),
+        });
+    }
+    differences
 }
 
-/// Formats one difference. Lists show only the differing range, because etcd's command is long.
-fn describe(field: &str, sides: [(&InspectSource, Option<&Value>); 2]) -> String {
-    let common_lengths = match sides.map(|(_, value)| value?.as_array()) {
-        [Some(left), Some(right)] => common_prefix_and_suffix(left, right),
-        _ => None,
+/// Formats one side of a difference. A list omits its `common` ends, because etcd's command is long.
+fn describe(
+    source: &InspectSource,
+    field: &str,
+    value: Option<&Value>,
+    common: Option<CommonEnds>,
+) -> String {
+    let Some(value) = value else {
+        return "(absent)".to_owned();
     };
-    let [left, right] = sides
-        .map(|(source, value)| {
-            // Mask before slicing, because an earlier word can mark a later one as a secret.
-            let masked = match field {
-                "Config.Cmd" => mask_command(&source.container["Config"]["Entrypoint"], value?),
-                _ => mask_field(field.trim_end_matches(DUPLICATE_SUFFIX), value?),
-            };
-            let differing_items = common_lengths.and_then(|(prefix_len, suffix_len)| {
-                let items = list(&masked);
-                items.get(prefix_len..items.len().checked_sub(suffix_len)?)
-            });
-            let pretty = false;
-            match differing_items {
-                Some([]) => None,
-                Some([item]) => Some(visible_json(item, pretty)),
-                Some(several) => Some(visible_json(&Value::from(several), pretty)),
-                None => Some(visible_json(&masked, pretty)),
-            }
-        })
-        .map(|text| text.unwrap_or_else(|| "(absent)".to_owned()));
-    let index = common_lengths
-        .map(|(prefix_len, _)| format!("[{prefix_len}]"))
-        .unwrap_or_default();
-    format!("{}{index}: {left} -> {right}", visible(field))
+    // Mask before slicing, because an earlier word can mark a later one as a secret.
+    let masked = match field {
+        "Config.Cmd" => mask_command(&source.container["Config"]["Entrypoint"], value),
+        _ => mask_field(field.trim_end_matches(DUPLICATE_SUFFIX), value),
+    };
+    let items = list(&masked);
+    let differing_items = common
+        .and_then(|ends| items.get(ends.prefix_len..items.len().checked_sub(ends.suffix_len)?));
+    let pretty = false;
+    match differing_items {
+        Some([]) => "(absent)".to_owned(),
+        Some([item]) => visible_json(item, pretty),
+        Some(several) => visible_json(&Value::from(several), pretty),
+        None => visible_json(&masked, pretty),
+    }
 }
 
-/// Returns the lengths of the common prefix and suffix, which never overlap. `None` if both are 0.
-fn common_prefix_and_suffix(left: &[Value], right: &[Value]) -> Option<(usize, usize)> {
+/// How many items two lists share at their start and at their end. The two ranges never overlap.
+#[derive(Clone, Copy)]
+struct CommonEnds {
+    prefix_len: usize,
+    suffix_len: usize,
+}
+
+fn common_ends(left: &[Value], right: &[Value]) -> Option<CommonEnds> {
     let same = |(left, right): &(&Value, &Value)| left == right;
     let prefix_len = left.iter().zip(right).take_while(same).count();
     let max_suffix_len = left.len().min(right.len()) - prefix_len;
     let backwards = left.iter().rev().zip(right.iter().rev());
     let suffix_len = backwards.take(max_suffix_len).take_while(same).count();
-    (prefix_len + suffix_len > 0).then_some((prefix_len, suffix_len))
+    (prefix_len + suffix_len > 0).then_some(CommonEnds {
+        prefix_len,
+        suffix_len,
+    })
 }
 
 /// Maps field paths to values, omitting generated values such as the default host name.

@@ -9,7 +9,6 @@ use super::diff::diff;
 use super::json::text;
 use super::{CreateRequest, InspectError, InspectSource, mask_text};
 
-/// A container with the requested changes applied.
 pub struct EditedContainer {
     pub request: CreateRequest,
     pub source: InspectSource,
@@ -56,13 +55,10 @@ impl EditedContainer {
         let request = &self.request;
         // A new image or name is only in the request, so comparing the inspect data does not find it.
         let old = &original.container;
+        let (old_image, old_name) = (text(&old["Config"]["Image"]), text(&old["Name"]));
         for (field, from, to) in [
-            (
-                "Config.Image",
-                text(&old["Config"]["Image"]),
-                &request.image,
-            ),
-            ("Name", text(&old["Name"]), &request.name),
+            ("Config.Image", old_image, &request.image),
+            ("Name", old_name, &request.name),
         ] {
             let is_listed = differences
                 .iter()
@@ -71,12 +67,14 @@ impl EditedContainer {
                 lines.push(format!("{field}: {} -> {}", visible(from), visible(to)));
             }
         }
-        for volume in request.anonymous_volumes.iter().filter(|_| !fresh_volumes) {
-            lines.push(format!(
-                "Mounts[{}]: the same volume, now mounted by its name {}",
-                visible(&volume.destination),
-                volume.name
-            ));
+        if !fresh_volumes {
+            for volume in &request.anonymous_volumes {
+                lines.push(format!(
+                    "Mounts[{}]: the same volume, now mounted by its name {}",
+                    visible(&volume.destination),
+                    volume.name
+                ));
+            }
         }
         let spec = run_spec(request, &self.source.engine);
         for loss in spec.losses {

@@ -48,16 +48,14 @@ pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
     }
     let annotations = config.shift_remove("Annotations");
     let annotations = annotations.unwrap_or_else(|| map_get(host_config, "Annotations").clone());
-    let mut requested = pairs(&annotations);
-    requested.retain(|(key, _)| {
-        !INTERNAL_ANNOTATIONS
-            .iter()
-            .any(|prefix| key.starts_with(prefix))
-    });
-    let requested = requested
-        .into_iter()
-        .map(|(key, value)| (key, value.clone()));
-    host_config.insert("Annotations".to_owned(), requested.collect());
+    let mut requested = Map::new();
+    for (key, value) in pairs(&annotations) {
+        let mut prefixes = INTERNAL_ANNOTATIONS.iter();
+        if !prefixes.any(|prefix| key.starts_with(prefix)) {
+            requested.insert(key.to_owned(), value.clone());
+        }
+    }
+    host_config.insert("Annotations".to_owned(), Value::Object(requested));
     // Every user namespace is reported as "private". Only the annotation has the requested mode.
     if let Some(mode) = annotations.get("io.podman.annotations.userns") {
         host_config.insert("UsernsMode".to_owned(), mode.clone());

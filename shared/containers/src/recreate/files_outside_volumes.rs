@@ -10,60 +10,53 @@ use crate::inspect::json::list;
 /// Directories that hold no persistent data.
 const TRANSIENT_DIRECTORIES: [&str; 6] = ["/tmp", "/run", "/var/run", "/dev", "/proc", "/sys"];
 
+// The values of `Kind` in the engine's response. 0 means modified.
+const ADDED: u64 = 1;
+const REMOVED: u64 = 2;
+
 /// Lists the paths in `docker diff` that would be lost with the container, because they are outside
 /// its volumes. A new directory is listed without its contents.
 pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> {
-    // The values of `Kind` in the engine's response. 0 means modified.
-    const ADDED: u64 = 1;
-    const REMOVED: u64 = 2;
-    let kind = |change: &Value| change.get("Kind").and_then(Value::as_u64);
-    let path = |change: &Value| change.get("Path")?.as_str().map(str::to_owned);
-    let all_changes = || list(changes).iter();
-    let mount_points: Vec<&str> = list(&container["Mounts"])
-        .iter()
-        .filter_map(|mount| mount.get("Destination")?.as_str())
-        .collect();
-    let added: BTreeSet<String> = all_changes()
-        .filter(|change| kind(change) == Some(ADDED))
-        .filter_map(path)
-        .collect();
-    let changed_paths: BTreeSet<String> = all_changes().filter_map(path).collect();
-    let is_ancestor = |path: &str, descendant: &str| descendant.starts_with(&format!("{path}/"));
-    let is_transient = |path: &str| {
-        let mut directories = TRANSIENT_DIRECTORIES.iter();
-        directories.any(|dir| *dir == path || is_ancestor(dir, path))
-    };
-    let has_changed_child = |path: &str| {
-        // The set is sorted, so if there is a child, it is the first entry from `path/` on.
-        let child_prefix = format!("{path}/");
-        changed_paths
-            .range(child_prefix.clone()..)
-            .next()
-            .is_some_and(|next| next.starts_with(&child_prefix))
-    };
-    let is_mount_parent = |path: &str| mount_points.iter().any(|dir| is_ancestor(path, dir));
-    let has_added_ancestor = |path: &str| {
-        let mut parent = path;
-        while let Some((ancestor, _)) = parent.rsplit_once('/') {
+    let mounts = list(&container["Mounts"]).iter();
+    let mount_points = Vec::from_iter(mounts.filter_map(|mount| mount["Destination"].as_str()));
+    let is_mount_parent = |path: &str| mount_points.iter().any(|mount| is_inside(mount, path));
+    let mut changed_parents: BTreeSet<&str> = BTreeSet::new();
+    let mut added: BTreeSet<&str> = BTreeSet::new();
+    for change in list(changes) {
+        if let Some(path) = change["Path"].as_str() {
+            changed_parents.extend(ancestors(path));
             // The result omits a mount's parent directory, so its files must be listed themselves.
-            if added.contains(ancestor) && !is_mount_parent(ancestor) {
-                return true;
+            if change["Kind"] == ADDED && !is_mount_parent(path) {
+                added.insert(path);
             }
-            parent = ancestor;
         }
-        false
-    };
-    all_changes()
-        .filter(|change| kind(change) != Some(REMOVED))
-        .filter_map(|change| Some((kind(change)?, path(change)?)))
-        // A directory is reported as changed whenever its contents change.
-        .filter(|(kind, path)| *kind == ADDED || !has_changed_child(path))
-        .map(|(_, path)| path)
-        .filter(|path| !has_added_ancestor(path))
-        // The engine itself creates mount points and their parents.
-        .filter(|path| !mount_points.contains(&path.as_str()) && !is_mount_parent(path))
-        .filter(|path| !is_transient(path))
-        .collect()
+    }
+    let mut lost = Vec::new();
+    for change in list(changes) {
+        let (Some(kind), Some(path)) = (change["Kind"].as_u64(), change["Path"].as_str()) else {
+            continue;
+        };
+        // A directory is reported as modified whenever its contents change.
+        let is_written = kind == ADDED || (kind != REMOVED && !changed_parents.contains(path));
+        let is_in_new_directory = ancestors(path).any(|ancestor| added.contains(ancestor));
+        let is_created_by_engine = mount_points.contains(&path) || is_mount_parent(path);
+        let is_transient = TRANSIENT_DIRECTORIES
+            .iter()
+            .any(|directory| path == *directory || is_inside(path, directory));
+        if is_written && !is_in_new_directory && !is_created_by_engine && !is_transient {
+            lost.push(path.to_owned());
+        }
+    }
+    lost
+}
+
+/// For `/a/b/c`, returns the root as an empty string, `/a` and `/a/b`.
+fn ancestors(path: &str) -> impl Iterator<Item = &str> {
+    path.match_indices('/').map(move |(end, _)| &path[..end])
+}
+
+fn is_inside(path: &str, directory: &str) -> bool {
+    ancestors(path).any(|ancestor| ancestor == directory)
 }
 
 #[cfg(test)]

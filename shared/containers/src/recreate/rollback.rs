@@ -186,28 +186,20 @@ async fn restore_auto_removed(
 ) -> Result<(), EngineError> {
     let copy_name = temporary_old_name(record);
     let existing = if_exists(engine.inspect_named(&record.name).await)?;
-    // `existing` is the original, or comes from an earlier attempt at this rollback. If it has run, it is
-    // complete. If it never ran, it may lack networks from its request.
-    let has_run = existing
-        .as_ref()
-        .is_some_and(|container| run_state(container) != RunState::Unused);
-    let request = match original {
-        _ if has_run => None,
-        Some(original) => Some(original.clone()),
-        None => request_from_copy(engine, &copy_name).await?,
+    // `existing` is the original, or comes from an earlier attempt at this rollback.
+    let request = match (&existing, original) {
+        // A container that has run is complete. One that never ran may lack networks from its request.
+        (Some(existing), _) if run_state(existing) != RunState::Unused => None,
+        (_, Some(original)) => Some(original.clone()),
+        (_, None) => request_from_copy(engine, &copy_name).await?,
     };
-    // The original may be stopping, which removes it. If it disappears after the start below, this
-    // function fails with "not found", and the caller's retry creates the container again.
-    let is_preexisting = existing.is_some() && request.is_none();
-    let id = match (existing, request) {
-        (Some(existing), request) => {
-            let id = id_of(&existing).to_owned();
-            if let Some(request) = request {
-                connect_missing_networks(engine, &id, &request).await?;
-            }
-            id
+    let id = match (&existing, &request) {
+        (Some(existing), None) => id_of(existing).to_owned(),
+        (Some(existing), Some(request)) => {
+            connect_missing_networks(engine, id_of(existing), request).await?;
+            id_of(existing).to_owned()
         }
-        (None, Some(request)) => create_original(engine, &record.name, &request).await?,
+        (None, Some(request)) => create_original(engine, &record.name, request).await?,
         // Neither the container nor its copy exists, so an earlier rollback finished.
         (None, None) => return Ok(()),
     };
@@ -217,9 +209,11 @@ async fn restore_auto_removed(
         match engine.inspect_container(&id).await {
             // The copy is no longer needed.
             Ok(current) if run_state(&current) == RunState::Running => {}
-            // The restored container exited and removed itself, so the copy is kept.
-            Err(EngineError::NotFound { .. }) if !is_preexisting => return Ok(()),
-            other => return other.map(drop),
+            Ok(_) => return Ok(()),
+            // The container that was created from `request` exited and removed itself, so the copy is kept.
+            Err(EngineError::NotFound { .. }) if request.is_some() => return Ok(()),
+            // The original may have been stopping, which removes it. The caller's retry re-creates it.
+            Err(error) => return Err(error),
         }
     }
     // Do not force the removal, in case someone has started the copy.

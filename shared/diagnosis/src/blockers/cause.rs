@@ -30,7 +30,7 @@ struct Cause {
 pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Refusal> {
     let is_running = member.process_state() == ProcessState::Running;
     if let Some(refusal) = refusal_for_first_cause(view, member, is_running)
-        && !has_regained_access(member)
+        && !has_outdated_permission_error(member)
     {
         return Some(refusal);
     }
@@ -46,25 +46,27 @@ pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Ref
     Some(view.with_repair_precaution(member, refusal))
 }
 
-/// Whether a stopped member's logged permission error is outdated, because its user now has access.
-/// Only a start would update the log, and a start without a quorum is unsafe before a file check.
-fn has_regained_access(member: &MemberView<'_>) -> bool {
+/// Whether a stopped member's log says that access to its data directory was denied, although the
+/// permissions are now correct. Only a start would update the log, and without a quorum it is unsafe to
+/// start a member before its files have been checked.
+fn has_outdated_permission_error(member: &MemberView<'_>) -> bool {
     let cause = member.log().and_then(|log| log.diagnosis.cause.as_ref());
     let process = member.observed.process.as_ref();
-    let directory = process.and_then(|it| it.config.get("data-dir"));
+    let data_dir = process.and_then(|process| process.config.get("data-dir"));
     let ownership = member.storage().and_then(|it| it.ownership.as_ref());
-    let has_access =
-        ownership.is_some_and(|it| it.obstacle.is_none() && it.closed_parent.is_none());
-    let was_denied_permission = cause.zip(directory).is_some_and(|(cause, directory)| {
-        cause.id == "perm" && cause.last.text.contains(directory)
-    });
-    member.process_state() == ProcessState::Exited && has_access && was_denied_permission
+    let (Some(cause), Some(data_dir), Some(ownership)) = (cause, data_dir, ownership) else {
+        return false;
+    };
+    let was_denied = cause.id == "perm" && cause.last.text.contains(data_dir);
+    let has_access_now = ownership.obstacle.is_none() && ownership.closed_parent.is_none();
+    member.process_state() == ProcessState::Exited && was_denied && has_access_now
 }
 
 /// Like [`would_fail`], for a proposed or resumed replacement (`candidate`). It ignores file ownership.
 fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
-    // A resumed run has removed the old member, so a refusal would protect nothing, and the log is outdated.
-    if candidate.is_resumed && candidate.removes.is_none() {
+    // Once the old member is removed, a refusal would protect nothing, and its log is outdated.
+    let is_already_removed = candidate.is_resumed && candidate.removes.is_none();
+    if is_already_removed {
         return None;
     }
     let (view, member) = (&candidate.view, candidate.member()?);
@@ -75,9 +77,12 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     // A stopped member's log keeps its last error until the next start, so the start command goes first.
     let process = member.observed.process.as_ref()?;
     let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
-    let start = view.commands().start_command(process);
-    let start = start.filter(|_| is_stopped && view.may_start_members());
-    refusal.commands.splice(..0, start);
+    if is_stopped
+        && view.may_start_members()
+        && let Some(start) = view.commands().start_command(process)
+    {
+        refusal.commands.insert(0, start);
+    }
     Some(refusal)
 }
 
@@ -102,12 +107,12 @@ fn refusal_for_first_cause(
         member.label(),
         cause.description
     );
-    // A precaution exists if the member has no data, and could form an empty cluster if started.
-    let next_step = match view.repair_precaution(member) {
-        Some(_) => {
-            "Do not start it afterwards. If only the old error in its log remains, override this refusal."
-        }
-        None => "Then make sure that the member is started, and check it again.",
+    // Without a quorum, a member that has no data could form an empty cluster if it were started.
+    let must_stay_stopped = view.repair_precaution(member).is_some();
+    let next_step = if must_stay_stopped {
+        "Do not start it afterwards. If only the old error in its log remains, override this refusal."
+    } else {
+        "Then make sure that the member is started, and check it again."
     };
     let mut remedy = format!("{} {next_step}", cause.remedy);
     remedy.extend(view.unread_data_warning(member));
@@ -132,10 +137,8 @@ fn runtime_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Caus
 }
 
 fn moved_node_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
-    let moved = view
-        .address_change(member)
-        .filter(|it| it.has_old_settings)?;
-    Some(Cause {
+    let moved = view.address_change(member)?;
+    moved.has_old_settings.then(|| Cause {
         description: format!("its node no longer has the address {}", moved.old),
         remedy: "Give the node that address again, or follow the steps that the health check \
                  prints for the new one."
@@ -143,7 +146,7 @@ fn moved_node_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<C
     })
 }
 
-/// Returns the cause in the member's log, if it still applies and its fault lies at `origin`.
+/// Returns the cause in the member's log, if it still applies and the log catalogue blames `origin` for it.
 fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Option<Cause> {
     let log = member.log()?;
     let cause = log.diagnosis.cause.as_ref()?;
@@ -185,7 +188,9 @@ fn address_cause(
     process: &ProcessObservation,
     is_running: bool,
 ) -> Option<Cause> {
-    // The Kubernetes API keeps the pod of a lost node, and a failed tunnel says nothing about an address.
+    // Finding a pod does not show that its node was reached: the Kubernetes API keeps a lost node's pods.
+    let is_node_reached = process.pod.is_none();
+    // A probe that fails in a tunnel says nothing about the member's address.
     let is_tunnelled = matches!(
         view.observation.access.via,
         Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
@@ -195,7 +200,7 @@ fn address_cause(
     let advertised = process.config.urls("advertise-client-urls");
     let has_moved =
         !advertised.is_empty() && advertised.iter().all(|url| host(url) != Some(probed_host));
-    if process.pod.is_some() || is_tunnelled || has_moved {
+    if !is_node_reached || is_tunnelled || has_moved {
         return None;
     }
     let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
@@ -233,14 +238,17 @@ fn listens_elsewhere(
     let has_had_time = process.started_at.is_some_and(|started| {
         view.now().duration_since(started).as_secs() > LISTENS_WITHIN_SECONDS
     });
-    let state = member.log().map(|log| log.diagnosis.state);
+    let log_state = member.log().map(|log| log.diagnosis.state);
+    let may_have_exited = matches!(
+        log_state,
+        None | Some(MemberState::Crashed | MemberState::Stopped)
+    );
     // RKE2 and k3s keep running while their etcd does not.
     let distribution = view.observation.distribution();
-    has_had_time
-        && state.is_some_and(|state| !matches!(state, MemberState::Crashed | MemberState::Stopped))
-        && !distribution.is_some_and(Distribution::joins_automatically)
-        && matches!(member.health, MemberHealth::Unhealthy { .. })
-        && member
-            .no_response_error(&[ProbeErrorKind::Refused])
-            .is_some()
+    let is_rke2_or_k3s = distribution.is_some_and(Distribution::joins_automatically);
+    if !has_had_time || may_have_exited || is_rke2_or_k3s {
+        return false;
+    }
+    let refused = member.no_response_error(&[ProbeErrorKind::Refused]);
+    refused.is_some() && matches!(member.health, MemberHealth::Unhealthy { .. })
 }

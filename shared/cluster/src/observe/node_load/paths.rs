@@ -82,22 +82,21 @@ pub(super) fn block_device_directory(path: &str, mountinfo: &str) -> Option<Stri
 /// `/proc/PID/cgroup`, whose lines are `ID:CONTROLLERS:PATH`. The line for cgroup v2 has no controllers.
 pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
     let has_cpu = |list: &str| list.split(',').any(|controller| controller == "cpu");
-    let lines = || {
-        cgroups
-            .lines()
-            .filter_map(|line| line.split_once(':')?.1.split_once(':'))
-    };
-    let v1_entry = lines().find(|(controllers, _)| has_cpu(controllers));
-    let process_cgroup =
-        v1_entry.or_else(|| lines().find(|(controllers, _)| controllers.is_empty()));
+    let lines = cgroups.lines().filter_map(|line| line.split_once(':'));
+    let entries = Vec::from_iter(lines.filter_map(|(_id, rest)| rest.split_once(':')));
+    let v1_entry = entries.iter().find(|(list, _)| has_cpu(list));
+    let v2_entry = entries.iter().find(|(list, _)| list.is_empty());
     let mount = mounts(mountinfo).find(|mount| match v1_entry {
         Some(_) => mount.fs_type == "cgroup" && has_cpu(mount.options),
         None => mount.fs_type == "cgroup2",
     });
-    let process_cgroup = process_cgroup.map(|(_, name)| name.trim_end_matches('/'));
-    let names = std::iter::successors(process_cgroup, |&name| Some(name.rsplit_once('/')?.0));
+    let (Some((_, path)), Some(mount)) = (v1_entry.or(v2_entry), mount) else {
+        return Vec::new();
+    };
+    // For `/a/b`, the names are `/a/b`, `/a` and the root, which is empty.
+    let own_name = path.trim_end_matches('/');
+    let names = std::iter::successors(Some(own_name), |&name| Some(name.rsplit_once('/')?.0));
     let group = |name: &str| {
-        let mount = mount.as_ref()?;
         let below_root = strip_directory(name, mount.root)?;
         Some(Cgroup {
             name: name.to_owned(),

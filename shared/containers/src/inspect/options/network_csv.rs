@@ -52,7 +52,6 @@ fn add_first_endpoint(
     if needs_long_form && is_user_defined(network_mode) {
         if allows_long_form && let Some(value) = long_form(endpoint) {
             spec.add_option("--network", value, FIELD);
-            add_links(settings, spec);
         } else {
             spec.add_option("--network", network_mode, "HostConfig.NetworkMode");
             add_connect_command(endpoint, /* reconnect */ true, spec);
@@ -64,7 +63,9 @@ fn add_first_endpoint(
         for alias in texts(map_get(settings, "Aliases")) {
             spec.add_option("--network-alias", alias, FIELD);
         }
-        add_links(settings, spec);
+        for link in texts(map_get(settings, "Links")) {
+            spec.add_option("--link", link, FIELD);
+        }
     }
     for (option, address) in address_options(settings) {
         spec.add_option(option, address, FIELD);
@@ -91,12 +92,6 @@ fn address_options(settings: &Map<String, Value>) -> Vec<(&'static str, &str)> {
         options.push(("--link-local-ip", address));
     }
     options
-}
-
-fn add_links(settings: &Map<String, Value>, spec: &mut RunSpec) {
-    for link in texts(map_get(settings, "Links")) {
-        spec.add_option("--link", link, FIELD);
-    }
 }
 
 /// Returns `name=…,alias=…,ip=…`, unless the docker CLI would alter it. The CLI converts it to
