@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use base::error::ShownError;
 use clap::{CommandFactory as _, FromArgMatches as _};
+use cli::completion::requested_words;
 use cli::invocation::rewrite_examples;
 use cli::output::Printer;
 
@@ -22,8 +23,10 @@ pub fn command() -> clap::Command {
 pub fn run(argv: Vec<OsString>) -> ExitCode {
     net::install_crypto();
     let name = invoked_name(argv.first().map(OsString::as_os_str));
-    if let Some(words) = completion_words(&argv) {
-        return print_reply(&completion::complete(&words));
+    // Test the program's name alone, because `parse_call` handles an explicit `__complete`.
+    let is_kubectl_completion_helper = !argv.is_empty() && requested_words(&argv[..1]).is_some();
+    if is_kubectl_completion_helper {
+        return print_reply(&completion::complete(&argv[1..]));
     }
     let argv = match parse_call(argv) {
         PluginCall::Metadata => return print_reply(&metadata()),
@@ -85,13 +88,6 @@ async fn dispatch(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         Some(other) => diff::show(cli, other.as_deref(), sources, printer).await,
         None => print::print(cli, sources, printer),
     }
-}
-
-/// Returns the arguments if the binary was invoked as kubectl's completion helper.
-fn completion_words(argv: &[OsString]) -> Option<Vec<OsString>> {
-    // Test the program's name alone, because `parse_call` handles an explicit `__complete`.
-    let is_helper = cli::completion::requested_words(argv.get(..1)?).is_some();
-    cli::completion::requested_words(argv).filter(|_| is_helper)
 }
 
 /// Prints the reply to a request from docker, kubectl or a shell.

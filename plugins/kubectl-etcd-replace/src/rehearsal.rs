@@ -51,12 +51,6 @@ pub async fn run_and_clean_up(
         ending = rehearse(setup, &folder, &id, spec, options) => Some(ending),
         () = shutdown_signal() => None,
     };
-    let code = match &ending {
-        Some(Ok(Ending::Replaced(_))) => exit::DONE,
-        Some(Ok(Ending::Printed(code))) => *code,
-        Some(Err(error)) => exit::of_error(error.kind()),
-        None => exit::STOPPED,
-    };
     if setup.keep && matches!(ending, Some(Ok(_))) {
         folder.mark_kept()?;
         drop(folder); // This releases the directory's lock.
@@ -80,10 +74,11 @@ pub async fn run_and_clean_up(
         Some(Ok(Ending::Replaced(mut report))) => {
             report.kept = setup.keep;
             show::print_rehearsal(printer, setup.output, &report)?;
-            Ok(code)
+            Ok(exit::DONE)
         }
+        Some(Ok(Ending::Printed(code))) => Ok(code),
         Some(Err(error)) => Err(error),
-        _ => Ok(code),
+        None => Ok(exit::STOPPED),
     }
 }
 
@@ -106,19 +101,17 @@ async fn rehearse(
     let lost_quorum = options.lost_quorum;
     let rehearsal = Rehearsal::prepare(folder, id, docker, spec, options, printer).await?;
     if lost_quorum {
-        return Box::pin(recover(setup, &rehearsal))
-            .await
-            .map(Ending::Printed);
+        let code = Box::pin(recover(setup, &rehearsal)).await?;
+        return Ok(Ending::Printed(code));
     }
     let began = Instant::now();
     let mut replacement =
         Replacement::open(rehearsal.environment(printer), &rehearsal.target_member()).await?;
-    Ok(match run_operation(setup, &mut replacement).await {
-        Ok(_) => Ending::Replaced(Box::new(
-            rehearsal.report(&replacement.context.run(), began.elapsed())?,
-        )),
-        Err(code) => Ending::Printed(code),
-    })
+    if let Err(code) = run_operation(setup, &mut replacement).await {
+        return Ok(Ending::Printed(code));
+    }
+    let report = rehearsal.report(&replacement.context.run(), began.elapsed())?;
+    Ok(Ending::Replaced(Box::new(report)))
 }
 
 /// Recovers the cluster, checks that no acknowledged write was lost, and returns the exit code.
@@ -222,13 +215,12 @@ pub async fn remove(
     let rehearsals = leftovers(engine, root).await?;
     let mut removable = rehearsals.kept.iter().chain(&rehearsals.ended);
     if !removable.any(|known| known == id) {
-        let known: Vec<&str> = rehearsals.kept.iter().map(String::as_str).collect();
-        let error = ShownError::usage(format!("no rehearsal \"{id}\" of yours is kept here"));
-        return Err(if known.is_empty() {
-            error
-        } else {
-            error.with_hint(format!("kept are: {}", known.join(", ")))
-        });
+        let mut error = ShownError::usage(format!("no rehearsal \"{id}\" of yours is kept here"));
+        if !rehearsals.kept.is_empty() {
+            let kept: Vec<&str> = rehearsals.kept.iter().map(String::as_str).collect();
+            error = error.with_hint(format!("kept are: {}", kept.join(", ")));
+        }
+        return Err(error);
     }
     let folder = RehearsalDirectory::lock_existing(root, id)?;
     let removed = remove_all(engine, id).await?;

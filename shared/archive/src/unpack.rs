@@ -162,19 +162,17 @@ fn read_head(from: &mut impl Read) -> io::Result<Vec<u8>> {
 /// Returns the database size that the meta pages in `head` declare, if there are any. One may be
 /// damaged, so the smaller size counts.
 fn declared_bytes(head: &[u8]) -> Option<u64> {
-    // A meta page has the magic number at byte 16, the page size at 24 and the page count at 56.
-    let size_at = |page: usize| {
-        let word = |offset: usize| {
-            Some(u32::from_le_bytes(
-                *head.get(page + offset..)?.first_chunk()?,
-            ))
-        };
-        let pages = u64::from_le_bytes(*head.get(page + 56..)?.first_chunk()?);
-        (word(16)? == BBOLT_MAGIC).then_some(pages.saturating_mul(word(24)?.into()))
-    };
-    // The page size is unknown, so every power of two from 4 to 64 KiB is tried.
-    let second_page_offsets = (12..=16).map(|bits| 1 << bits);
-    second_page_offsets.chain([0]).filter_map(size_at).min()
+    // The second page starts at the page size, which is unknown, so every size from 4 to 64 KiB is tried.
+    let offsets_kib: [usize; 6] = [0, 4, 8, 16, 32, 64];
+    let pages = offsets_kib.iter().filter_map(|kib| head.get(kib * 1024..));
+    pages.filter_map(size_in_meta_page).min()
+}
+
+fn size_in_meta_page(page: &[u8]) -> Option<u64> {
+    let magic = u32::from_le_bytes(*page.get(16..)?.first_chunk()?);
+    let page_size = u32::from_le_bytes(*page.get(24..)?.first_chunk()?);
+    let page_count = u64::from_le_bytes(*page.get(56..)?.first_chunk()?);
+    (magic == BBOLT_MAGIC).then_some(page_count.saturating_mul(page_size.into()))
 }
 
 fn no_snapshot() -> io::Error {
@@ -184,13 +182,11 @@ fn no_snapshot() -> io::Error {
 }
 
 fn check_size_limit(bytes: u64) -> io::Result<()> {
-    match bytes > MAX_BYTES {
-        true => Err(io::Error::other(format!(
-            "the snapshot exceeds the limit of {} GiB",
-            MAX_BYTES >> 30
-        ))),
-        false => Ok(()),
+    if bytes > MAX_BYTES {
+        let why = format!("the snapshot exceeds the limit of {} GiB", MAX_BYTES >> 30);
+        return Err(io::Error::other(why));
     }
+    Ok(())
 }
 
 /// The bytes that are free in the directory that receives the snapshot, if the system reports them.

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use base::error::ShownError;
+use base::error::{Kind, ShownError};
 use cli::output::{Printer, Style};
 use cli::system::shutdown_signal;
 use diagnosis::model::Assessment;
@@ -36,19 +36,17 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
                 Ok(assessment) => {
                     code = exit_code(assessment.verdict, args.fail_on);
                     let current_facts = facts(assessment);
-                    let text = render(assessment, report_options(args, printer));
-                    let changes = previous_facts
-                        .as_ref()
-                        .map(|previous_facts| changes(previous_facts, &current_facts));
-                    previous_facts = Some(current_facts);
-                    match changes.filter(|_| shows_changes) {
-                        Some(changes) if !changes.is_empty() => format!("{text}\n{changes}"),
-                        _ => text,
+                    let mut text = render(assessment, report_options(args, printer));
+                    if shows_changes
+                        && let Some(previous) = &previous_facts
+                        && *previous != current_facts
+                    {
+                        text.push_str(&changes(previous, &current_facts));
                     }
+                    previous_facts = Some(current_facts);
+                    text
                 }
-                Err(error) if error.kind() == base::error::Kind::Usage => {
-                    return Err(error.clone());
-                }
+                Err(error) if error.kind() == Kind::Usage => return Err(error.clone()),
                 Err(error) => {
                     code = exit::UNKNOWN;
                     format!("{error}\n")
@@ -93,8 +91,5 @@ fn changes(previous: &BTreeSet<String>, current: &BTreeSet<String>) -> String {
         .chain(appeared)
         .map(|line| Style::Heading.paint(line))
         .collect();
-    if lines.is_empty() {
-        return String::new();
-    }
-    format!("changes since the last check:\n{}\n", lines.join("\n"))
+    format!("\nchanges since the last check:\n{}\n", lines.join("\n"))
 }

@@ -80,19 +80,18 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
                 .with_hint(format!("these items are set aside: {}", known.join(", "))),
         );
     }
-    let mut kept_count = 0;
+    let mut has_removed_any = false;
     for leftover in &leftovers {
         if args.confirm.contains(&leftover.name)
             || (args.confirm.is_empty() && confirm_removal(printer, leftover).await?)
         {
             replacement.node.remove_leftover(leftover).await?;
+            has_removed_any = true;
             printer.data(&format!("removed {}", leftover.name));
         } else {
-            kept_count += 1;
             printer.data(&format!("kept    {}", leftover.name));
         }
     }
-    let has_removed_any = kept_count < leftovers.len();
     if has_removed_any {
         return Ok(exit::DONE);
     }
@@ -118,9 +117,8 @@ fn earlier_aside_dir(replacement: &Replacement) -> Result<Option<String>, ShownE
 /// Refuses while a run still needs the old data. A recovery needs it until all members have joined.
 fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, ShownError> {
     let (options, node) = (&replacement.context.options, &replacement.state.node);
-    let mut runs = load_runs(&options.runs_dir)?
-        .into_iter()
-        .filter(Run::is_unfinished);
+    let mut runs = load_runs(&options.runs_dir)?;
+    runs.retain(Run::is_unfinished);
     let uses_this_node = |run: &Run| {
         // Opening the replacement adopts the id of the member's unfinished replacement, if there is one.
         let is_same_run = run.run == replacement.context.lock_holder.run;
@@ -128,18 +126,16 @@ fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, 
         let mut set_aside = node.data.set_aside.iter();
         is_same_run || set_aside.any(|path| path.ends_with(&run.stamp))
     };
-    // A run that another machine started shows only in its lock file.
-    let run = runs
-        .find(uses_this_node)
-        .or_else(|| node.lock.as_ref().map(|_| replacement.context.run()));
-    Ok(run.map(|run| {
-        Refusal::new(
-            RefusalId::Unfinished,
-            format!("{} is not finished", run.title()),
-            "Finish it first.",
-        )
-        .with_commands([options.resume_command(run.resume_name())])
-    }))
+    let run = match runs.into_iter().find(uses_this_node) {
+        Some(run) => run,
+        // A run that another machine started shows only in its lock file.
+        None if node.lock.is_some() => replacement.context.run(),
+        None => return Ok(None),
+    };
+    let reason = format!("{} is not finished", run.title());
+    let refusal = Refusal::new(RefusalId::Unfinished, reason, "Finish it first.");
+    let resume = options.resume_command(run.resume_name());
+    Ok(Some(refusal.with_commands([resume])))
 }
 
 /// Refuses while the member is not healthy, because its old data may still be needed. A member that

@@ -136,32 +136,33 @@ async fn rebuild<'a>(
             (salvage, summary) = write_draft(salvage, etcd, &draft, printer).await?;
         }
     }
-    let mut review_file = None;
-    if summary.keys_to_review > 0 {
-        let mut name = args.file.clone().into_os_string();
-        name.push(".review.txt");
-        salvage.write_review(review_file.insert(PathBuf::from(name)))?;
+    let mut report = Report {
+        schema: "kubectl-etcd/salvage-report/v1",
+        summary,
+        snapshot: None,
+        review_file: None,
+        unconfirmed_file: None,
+        needs_etcd: salvage.would_gain_from_replay(),
+        restore: None,
+        cluster_version: salvage.cluster_version(),
+    };
+    if report.summary.keys_to_review > 0 {
+        let mut review_file = args.file.clone();
+        review_file.as_mut_os_string().push(".review.txt");
+        salvage.write_review(&review_file)?;
+        if report.summary.unconfirmed_records > 0 {
+            report.unconfirmed_file = Some(unconfirmed_file(&review_file));
+        }
+        report.review_file = Some(review_file);
     }
-    if may_write(&summary) {
+    if may_write(&report.summary) {
         let renamed = std::fs::rename(&draft, &target).and_then(|()| sync_dir(parent));
         renamed.map_err(cannot_write(&args.file))?;
+        let distribution = args.directories.iter().find_map(|dir| distribution_of(dir));
+        report.snapshot = Some(args.file.as_path());
+        report.restore = Some(restore_snapshot(distribution, &target.to_string_lossy()));
     }
-    Ok(Report {
-        schema: "kubectl-etcd/salvage-report/v1",
-        snapshot: may_write(&summary).then_some(&args.file),
-        restore: may_write(&summary).then(|| {
-            let distribution = args.directories.iter().find_map(|dir| distribution_of(dir));
-            restore_snapshot(distribution, &target.to_string_lossy())
-        }),
-        unconfirmed_file: review_file
-            .as_deref()
-            .filter(|_| summary.unconfirmed_records > 0)
-            .map(unconfirmed_file),
-        needs_etcd: salvage.would_gain_from_replay(),
-        cluster_version: salvage.cluster_version(),
-        summary,
-        review_file,
-    })
+    Ok(report)
 }
 
 /// Reads the damaged files, and checks that `etcd` is recent enough if it must replay their log.
@@ -195,18 +196,15 @@ async fn read_files(
 /// Guesses the distribution from the data directory's original path, or else its current one. RKE2
 /// and k3s keep a `config` file in the directory, so even a copy names the original path.
 fn distribution_of(directory: &Path) -> Option<Distribution> {
-    let config = Some(directory.join("config")).filter(|path| path.is_file());
-    let config = config
-        .and_then(|path| std::fs::read_to_string(path).ok())
-        .unwrap_or_default();
-    let original = config
-        .lines()
-        .find_map(|line| line.strip_prefix("data-dir:"));
-    original
-        .and_then(Distribution::from_data_directory)
-        .or_else(|| {
-            Distribution::from_data_directory(std::path::absolute(directory).ok()?.to_str()?)
-        })
+    let config_file = directory.join("config");
+    if config_file.is_file()
+        && let Ok(config) = std::fs::read_to_string(config_file)
+        && let Some(original) = config.lines().find_map(|it| it.strip_prefix("data-dir:"))
+        && let Some(distribution) = Distribution::from_data_directory(original)
+    {
+        return Some(distribution);
+    }
+    Distribution::from_data_directory(std::path::absolute(directory).ok()?.to_str()?)
 }
 
 /// Replays the log, if there is an etcd, and writes the result to `draft`.
@@ -287,13 +285,15 @@ fn format_report(report: &Report<'_>) -> String {
         lines.push("There is no etcd in PATH, so the log was not replayed. `--etcd-binary` gives a better result.".to_owned());
     }
     lines.extend(report.summary.claims());
-    lines.extend((report.review_file.iter()).map(|path| report.summary.review_advice(path)));
-    lines.extend(report.snapshot.map(|path| {
-        format!(
+    if let Some(path) = &report.review_file {
+        lines.push(report.summary.review_advice(path));
+    }
+    if let Some(path) = report.snapshot {
+        lines.push(format!(
             "\nWrote {}, with a bumped and compacted revision. Keep the damaged files until the cluster works.",
             path.display()
-        )
-    }));
+        ));
+    }
     if let Some(restore) = &report.restore {
         lines.push(restore.text.clone());
         for command in &restore.commands {

@@ -27,18 +27,14 @@ pub async fn continue_run(
     let run = select_run(load_runs(&options.runs_dir)?, name)?;
     let environment = environment_of(run.as_ref(), options, access, printer)?;
     let options = environment.options.clone();
-    if let Some(Run {
-        run,
-        outcome: Some(outcome),
-        ..
-    }) = &run
+    if let Some(run) = &run
+        && let Some(outcome) = &run.outcome
     {
-        let error = ShownError::usage(format!(
-            "run {run} is closed, with the outcome \"{outcome}\""
-        ));
-        return Err(error.with_hint(format!(
+        let id = &run.run;
+        let why = format!("run {id} is closed, with the outcome \"{outcome}\"");
+        return Err(ShownError::usage(why).with_hint(format!(
             "If a node still has its lock, remove that:\n  {}",
-            options.abandon_command(run)
+            options.abandon_command(id)
         )));
     }
     let name = name
@@ -111,11 +107,10 @@ fn environment_of(
 
 /// Selects an unfinished run, or any run by its id. Returns `None` if it may be another machine's.
 fn select_run(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, ShownError> {
-    runs.retain(|run| {
-        name.map_or(run.is_unfinished(), |name| {
-            run.is_unfinished_with_name(name) || run.run == name
-        })
-    });
+    match name {
+        Some(name) => runs.retain(|run| run.is_unfinished_with_name(name) || run.run == name),
+        None => runs.retain(Run::is_unfinished),
+    }
     if runs.len() > 1 {
         let names: Vec<_> = runs
             .iter()

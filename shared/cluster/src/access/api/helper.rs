@@ -150,16 +150,19 @@ async fn complete_tls(
     files: &[[String; 3]],
     node: &str,
 ) -> Result<TlsMaterial, ShownError> {
-    let mut tls = given_tls.clone();
-    if tls.cert.is_none() {
-        let read = timeout(HELPER_TIMEOUT, read_certificates(machine, files, node)).await;
-        // A timeout or a lost connection is an error, but missing files are not.
-        let read = read.ok().filter(|_| machine.check_connection().is_ok());
+    if given_tls.cert.is_some() {
+        return Ok(given_tls.clone());
+    }
+    let read = timeout(HELPER_TIMEOUT, read_certificates(machine, files, node)).await;
+    // A timeout or a lost connection is an error, but missing files are not.
+    if read.is_err() || machine.check_connection().is_err() {
         let node = node.to_owned();
-        if let Some([ca, cert, key]) = read.ok_or(HelperPodError::NoResponse { node })? {
-            tls.ca = tls.ca.or(Some(ca));
-            (tls.cert, tls.key) = (Some(cert), Some(key));
-        }
+        return Err(HelperPodError::NoResponse { node }.into());
+    }
+    let mut tls = given_tls.clone();
+    if let Ok(Some([ca, cert, key])) = read {
+        tls.ca = tls.ca.or(Some(ca));
+        (tls.cert, tls.key) = (Some(cert), Some(key));
     }
     Ok(tls)
 }

@@ -43,7 +43,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         _ => InstallationSearch::Services,
     };
     let tls = settings.load_tls()?;
-    let inputs = MethodInputs {
+    let mut inputs = MethodInputs {
         forced: settings.via,
         endpoints: settings.endpoints_origin,
         docker: settings.docker_origin,
@@ -58,26 +58,27 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         Ok(Via::Endpoints | Via::Docker | Via::Ssh) => None,
         _ => LocalEtcd::find(&settings, search, &tls).await,
     };
-    // A user who cannot read the node's keys goes on to the API server, if there is one.
-    let local_tls_error = local.as_ref().and_then(|local| local.tls.clone().err());
-    let local_tls_error = local_tls_error.filter(|_| has_kubeconfig);
-    let via = choose(&MethodInputs {
-        has_local_etcd: local.is_some() && local_tls_error.is_none(),
-        ..inputs
-    });
-    let via = check_kubeconfig(via, kubeconfig_error, &settings)?;
-    let is_automatic = settings.via.is_none() && !settings.has_kube_flags;
-    let fallback_reason = local_tls_error.filter(|_| via == Via::Api && is_automatic);
-    let fallback_note = fallback_reason.map(|error| {
-        let why = error.message();
-        format!("{why}, so the Kubernetes API is used instead of this machine's files")
-    });
+    let mut local_tls_error = None;
+    if let Some(local) = &local {
+        match &local.tls {
+            // A user who cannot read the node's keys goes on to the API server, if there is one.
+            Err(error) if has_kubeconfig => local_tls_error = Some(error.message()),
+            _ => inputs.has_local_etcd = true,
+        }
+    }
+    let via = check_kubeconfig(choose(&inputs), kubeconfig_error, &settings)?;
+    let fell_back_to_api = via == Via::Api && settings.via.is_none() && !settings.has_kube_flags;
+    let mut notes = Vec::new();
+    if fell_back_to_api && let Some(why) = local_tls_error {
+        notes.push(format!(
+            "{why}, so the Kubernetes API is used instead of this machine's files"
+        ));
+    }
+    notes.extend(unused_targets_note(&settings, via));
     let kube_task = match has_kubeconfig {
         true => start_kubernetes(&settings, via)?,
         false => None,
     };
-    let mut notes = Vec::from_iter(fallback_note);
-    notes.extend(unused_targets_note(&settings, via));
     let opener = Opener {
         notes,
         named: NamedTargets::default(),

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Runs etcdctl in the etcd pods, for `--via api-exec` or when no client certificate can be read. Queries for
-//! several members are batched to save execs. `name` is always an endpoint's URL.
+//! several members are batched to save execs.
 
 mod protobuf;
 
@@ -188,10 +188,10 @@ impl PodEtcdctl {
         &self,
         endpoint: &Endpoint,
     ) -> (Probe<Status>, Probe<ReadProbe>, Probe<Vec<Alarm>>) {
-        let name = endpoint.to_string();
+        let url = endpoint.to_string();
         let began = Instant::now();
         // For a healthy member, the batch answers all three, because a status lists the alarms.
-        if let Some(status) = self.batched_status(&name).await
+        if let Some(status) = self.batched_status(&url).await
             && let Some(alarms) = alarms_from_status(&status)
         {
             let header = status.header;
@@ -202,7 +202,7 @@ impl PodEtcdctl {
                 Probe::answered(alarms, took),
             );
         }
-        let parse_status = |text: &str| json::parse_status(text, &name);
+        let parse_status = |text: &str| json::parse_status(text, &url);
         tokio::join!(
             self.query(endpoint, &["endpoint", "status"], parse_status),
             self.query(endpoint, &["get", "health"], json::parse_read),
@@ -212,11 +212,11 @@ impl PodEtcdctl {
 
     /// Returns the batched status if the member also passed `endpoint health`, a linearizable read.
     /// Later calls for the same endpoint return `None`, because the batch is stale by then.
-    async fn batched_status(&self, name: &str) -> Option<Status> {
+    async fn batched_status(&self, url: &str) -> Option<Status> {
         let endpoints = self.batch_endpoints();
         let already_probed = &self.batch.already_probed;
-        let is_first_probe = already_probed.lock().ok()?.insert(name.to_owned());
-        if !is_first_probe || !endpoints.iter().any(|endpoint| endpoint == name) {
+        let is_first_probe = already_probed.lock().ok()?.insert(url.to_owned());
+        if !is_first_probe || !endpoints.iter().any(|endpoint| endpoint == url) {
             return None;
         }
         let query = || {
@@ -226,17 +226,19 @@ impl PodEtcdctl {
             )
         };
         let (statuses, health) = self.batch.status_and_health.get_or_init(query).await;
-        let usable = json::is_healthy(health, name) && json::has_entry(statuses, name);
-        json::parse_status(statuses, name).ok().filter(|_| usable)
+        if !json::is_healthy(health, url) || !json::has_entry(statuses, url) {
+            return None;
+        }
+        json::parse_status(statuses, url).ok()
     }
 
-    /// Returns the batched hash of endpoint `name`. `None` if the batch has none at `revision`.
-    async fn batched_hash(&self, name: &str, revision: i64) -> Option<HashKv> {
+    /// Returns the batched hash of endpoint `url`. `None` if the batch has none at `revision`.
+    async fn batched_hash(&self, url: &str, revision: i64) -> Option<HashKv> {
         let (_, health) = self.batch.status_and_health.get()?;
         // The batch covers only the members that passed `endpoint health`.
         let mut endpoints = self.batch_endpoints();
         endpoints.retain(|endpoint| json::is_healthy(health, endpoint));
-        if !endpoints.iter().any(|endpoint| endpoint == name) {
+        if !endpoints.iter().any(|endpoint| endpoint == url) {
             return None;
         }
         let rev = format!("--rev={revision}");
@@ -245,10 +247,10 @@ impl PodEtcdctl {
             (revision, self.run_batch(&endpoints, &command).await)
         };
         let (batch_revision, hashes) = self.batch.hashes.get_or_init(query).await;
-        let usable = *batch_revision == revision && json::has_entry(hashes, name);
-        json::parse_hash_kv(hashes, name, revision)
-            .ok()
-            .filter(|_| usable)
+        if *batch_revision != revision || !json::has_entry(hashes, url) {
+            return None;
+        }
+        json::parse_hash_kv(hashes, url, revision).ok()
     }
 
     fn batch_endpoints(&self) -> Vec<String> {
@@ -273,14 +275,14 @@ impl PodEtcdctl {
 
     /// Queries the HashKV of one endpoint at a revision.
     pub async fn hash(&self, endpoint: &Endpoint, revision: i64) -> Probe<HashKv> {
-        let name = endpoint.to_string();
+        let url = endpoint.to_string();
         let began = Instant::now();
-        if let Some(hash) = self.batched_hash(&name, revision).await {
+        if let Some(hash) = self.batched_hash(&url, revision).await {
             return Probe::answered(hash, began.elapsed());
         }
         let rev = format!("--rev={revision}");
         self.query(endpoint, &["endpoint", "hashkv", &rev], |text| {
-            json::parse_hash_kv(text, &name, revision)
+            json::parse_hash_kv(text, &url, revision)
         })
         .await
     }
@@ -292,11 +294,11 @@ impl PodEtcdctl {
         command: &[&str],
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Probe<T> {
-        let name = endpoint.to_string();
+        let url = endpoint.to_string();
         let Some(pod) = self.pod_for(endpoint) else {
             return Probe::failed(
                 ProbeErrorKind::Other,
-                format!("cannot query {name} with etcdctl, because no etcd pod is running"),
+                format!("cannot query {url} with etcdctl, because no etcd pod is running"),
             );
         };
         let is_pod_endpoint = pod.hosts().contains(&endpoint.host);
@@ -304,7 +306,7 @@ impl PodEtcdctl {
             return Probe::failed(
                 ProbeErrorKind::Other,
                 format!(
-                    "the etcdctl in pod {}/{} is configured for {other} (ETCDCTL_ENDPOINTS), so it cannot query only {name}",
+                    "the etcdctl in pod {}/{} is configured for {other} (ETCDCTL_ENDPOINTS), so it cannot query only {url}",
                     pod.namespace, pod.name
                 ),
             );
@@ -318,7 +320,7 @@ impl PodEtcdctl {
             self.command_timeout.min(self.dial_timeout)
         };
         let etcdctl = Etcdctl::in_pod(pod, self.dial_timeout, command_timeout);
-        match self.run(pod, &etcdctl.command_line(&name, command)).await {
+        match self.run(pod, &etcdctl.command_line(&url, command)).await {
             // The node may be off, so the state of its member is unknown.
             Err(error) if is_kubelet_unreachable(&error) => {
                 Probe::failed(ProbeErrorKind::NoRoute, error.to_string())
@@ -331,7 +333,7 @@ impl PodEtcdctl {
                 }
             }
             Ok(output) => Probe::Failed {
-                error: failure(&name, &output),
+                error: failure(&url, &output),
             },
         }
     }

@@ -13,6 +13,7 @@ use docker_client::{
 };
 use etcd_api::Endpoint;
 use etcd_api::config::{endpoints_from_config, in_target_cluster, parse_config_file};
+use futures_util::future::join;
 use net::{Pem, TlsMaterial};
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -185,7 +186,6 @@ fn split_by_cluster(containers: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<S
     (target_containers, others)
 }
 
-/// Options for finding etcd containers.
 #[derive(Clone)]
 pub struct DiscoveryOptions {
     /// Whether to read client certificates from the containers.
@@ -215,52 +215,52 @@ pub fn spawn(
         let processes = processes.clone();
         tokio::spawn(async move {
             let source_url = target.engine.host().to_owned();
-            // A busy node gets the engine's full timeouts, because its log may show the cause of the
-            // failure. A silent node, whose etcd port cannot be reached, must not delay the report.
-            let began = Instant::now();
-            let listing = etcd_containers(&target.engine, options.label.as_deref());
-            // A firewall that rejects only etcd's port makes the host count as silent at once,
-            // although ssh may work. So the engine always gets at least the dial timeout.
-            let minimum_wait = tokio::time::sleep(options.dial_timeout);
-            let host_is_silent = async {
-                tokio::join!(
-                    options.silent_hosts.wait_until_silent(&source_url),
-                    minimum_wait
-                )
-            };
-            let containers = tokio::select! {
-                result = listing => result,
-                _ = host_is_silent => Err(EngineError::TimedOut {
-                    host: source_url.clone(),
-                    what: "the list of containers".to_owned(),
-                    seconds: began.elapsed().as_secs(),
-                }),
-            };
-            let containers = containers.map(|containers| match options.include_other_clusters {
-                true => (containers, Vec::new()),
-                false => split_by_cluster(containers, &options.ports),
-            });
-            let error = match containers {
-                Ok((containers, others)) if containers.is_empty() => {
-                    let mut why = format!("{source_url} has no etcd container");
-                    if !others.is_empty() {
-                        why += &format!(" except for another etcd cluster ({})", others.join(", "));
-                    }
-                    ShownError::unknown(why)
-                }
-                Ok((containers, _)) => {
+            match find_containers(&target.engine, &options).await {
+                Ok(containers) => {
                     for inspect in containers {
-                        let certificates = options.read_certificates;
-                        observe_container(&target, inspect, certificates, &configs, &processes)
-                            .await;
+                        observe_container(&target, inspect, &options, &configs, &processes).await;
                     }
-                    return;
                 }
-                Err(error) => ShownError::from(error),
-            };
-            let _ = processes.send(SourceResult::Missing { source_url, error });
+                Err(error) => {
+                    let _ = processes.send(SourceResult::Missing { source_url, error });
+                }
+            }
         });
     }
+}
+
+/// Returns the inspect data of the etcd containers that `options` selects. Fails if there are none.
+async fn find_containers(
+    engine: &Engine,
+    options: &DiscoveryOptions,
+) -> Result<Vec<Value>, ShownError> {
+    let (host, began) = (engine.host(), Instant::now());
+    // A busy node gets the engine's full timeouts, because its log may show the cause of the
+    // failure. A silent node, whose etcd port cannot be reached, must not delay the report.
+    let host_is_silent = options.silent_hosts.wait_until_silent(host);
+    // A firewall that rejects only etcd's port makes the host count as silent at once,
+    // although ssh may work. So the engine always gets at least the dial timeout.
+    let minimum_wait = tokio::time::sleep(options.dial_timeout);
+    let mut containers = tokio::select! {
+        result = etcd_containers(engine, options.label.as_deref()) => result?,
+        _ = join(host_is_silent, minimum_wait) => return Err(ShownError::from(EngineError::TimedOut {
+            host: host.to_owned(),
+            what: "the list of containers".to_owned(),
+            seconds: began.elapsed().as_secs(),
+        })),
+    };
+    let mut others = Vec::new();
+    if !options.include_other_clusters {
+        (containers, others) = split_by_cluster(containers, &options.ports);
+    }
+    if containers.is_empty() {
+        let mut why = format!("{host} has no etcd container");
+        if !others.is_empty() {
+            why += &format!(" except for another etcd cluster ({})", others.join(", "));
+        }
+        return Err(ShownError::unknown(why));
+    }
+    Ok(containers)
 }
 
 /// Collects the members' endpoints and chooses a client certificate, without waiting for every
@@ -285,20 +285,22 @@ pub async fn collect_endpoints(
             }
         }
         certificates.extend(container.tls);
-        // Set no deadline until a connection is possible. Wait only briefly if an endpoint needs no
-        // certificate, or if the CA is confirmed.
-        let wait = if seeds.is_empty() {
-            None
-        } else if seeds.iter().any(|seed| !seed.tls)
-            || client_certificate::is_confirmed(&certificates)
+        // Set no deadline until a connection is possible, which takes an endpoint and, with TLS, a certificate.
+        if seeds.is_empty() {
+            continue;
+        }
+        let has_plain_endpoint = seeds.iter().any(|seed| !seed.tls);
+        let new_deadline = if has_plain_endpoint || client_certificate::is_confirmed(&certificates)
         {
-            Some(LATE_ENGINE_WAIT)
+            Instant::now() + LATE_ENGINE_WAIT
+        } else if certificates.iter().any(TlsMaterial::has_valid_certificate) {
+            Instant::now() + confirm_timeout
         } else {
-            let is_usable = certificates.iter().any(TlsMaterial::has_valid_certificate);
-            is_usable.then_some(confirm_timeout)
+            continue;
         };
-        let limit = wait.map(|wait| Instant::now() + wait);
-        deadline = deadline.into_iter().chain(limit).min();
+        if deadline.is_none_or(|current| new_deadline < current) {
+            deadline = Some(new_deadline);
+        }
     }
     let best = client_certificate::best_index(&certificates);
     (seeds, best.map(|index| certificates.swap_remove(index)))
@@ -308,7 +310,7 @@ pub async fn collect_endpoints(
 async fn observe_container(
     target: &EngineTarget,
     inspect: Value,
-    read_certificates: bool,
+    options: &DiscoveryOptions,
     configs: &mpsc::UnboundedSender<ContainerConfig>,
     processes: &mpsc::UnboundedSender<SourceResult<ProcessObservation>>,
 ) {
@@ -320,7 +322,7 @@ async fn observe_container(
     // The members can be probed while the log is still being read.
     let send_config = async {
         let config = process.config.clone();
-        let tls = match read_certificates {
+        let tls = match options.read_certificates {
             true => read_client_certificate(&target.engine, &id, &inspect, &config).await,
             false => None,
         };

@@ -45,12 +45,11 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
     if installation.file.starts_with("/proc/") {
         return None;
     }
-    let (addresses, certificates, settings_files) = tokio::join!(
+    let (addresses, (certificates, empty_certificates), settings_files) = tokio::join!(
         machine.run(&["ip", "-oneline", "address", "show"]),
         certificates(machine, installation),
         settings_files(machine, installation),
     );
-    let (certificates, empty_certificates) = certificates;
     let addresses = addresses.unwrap_or_default().stdout;
     Some(HostFacts {
         addresses: parse_addresses(&String::from_utf8_lossy(&addresses)),
@@ -112,8 +111,31 @@ async fn certificates(
     machine: &dyn Machine,
     installation: &Installation,
 ) -> (Vec<CertificateFile>, Vec<String>) {
+    let api_server = api_server_flags(machine).await;
+    let to_load = configured_paths(installation, &api_server);
+    let files = join_all(to_load.iter().map(|paths| load_certificate(machine, paths))).await;
+    let mut empty_paths = Vec::new();
+    for (paths, file) in to_load.iter().zip(&files) {
+        let path = paths.path.to_owned();
+        if file.is_none()
+            && paths.role != CertificateRole::ApiServer
+            && !empty_paths.contains(&path)
+            && let Ok(text) = machine.read_text(&path).await
+            && !text.contains("-----END CERTIFICATE-----")
+        {
+            empty_paths.push(path);
+        }
+    }
+    (files.into_iter().flatten().collect(), empty_paths)
+}
+
+/// Lists the certificates of etcd, the API server and this tool, followed by etcd's CAs.
+fn configured_paths<'a>(
+    installation: &'a Installation,
+    api_server: &'a EtcdConfig,
+) -> Vec<CertificatePaths<'a>> {
     use CertificateRole::{ApiServer, Ca, Client, Peer, Server};
-    let (etcd, api_server) = (&installation.config, &api_server_flags(machine).await);
+    let etcd = &installation.config;
     let peer_flags = ["peer-cert-file", "peer-key-file", "peer-trusted-ca-file"];
     let client_flags = ["etcd-certfile", "etcd-keyfile", "etcd-cafile"];
     let serving_flags = ["tls-cert-file", "tls-private-key-file", "client-ca-file"];
@@ -123,29 +145,28 @@ async fn certificates(
         (api_server, Client, client_flags),
         (api_server, ApiServer, serving_flags),
     ];
-    let configured = configured.into_iter().filter_map(|(config, role, flags)| {
-        let [path, key, ca] = flags.map(|flag| config.get(flag));
-        Some(CertificatePaths {
-            role,
-            path: path?,
-            key,
-            ca,
-        })
-    });
-    let mut to_load: Vec<_> = configured.collect();
+    let mut to_load = Vec::new();
+    for (config, role, [cert_flag, key_flag, ca_flag]) in configured {
+        if let Some(path) = config.get(cert_flag) {
+            to_load.push(CertificatePaths {
+                role,
+                path,
+                key: config.get(key_flag),
+                ca: config.get(ca_flag),
+            });
+        }
+    }
     // The client certificate that this tool uses. On kubeadm it is that of the health check.
     if let Some([ca, path, key]) = &installation.certificates
         && to_load.iter().all(|known| known.path != path)
     {
-        let (key, ca) = (Some(key.as_str()), Some(ca.as_str()));
         to_load.push(CertificatePaths {
             role: Client,
             path,
-            key,
-            ca,
+            key: Some(key.as_str()),
+            ca: Some(ca.as_str()),
         });
     }
-    // Also load each CA of etcd's certificates, once.
     let etcd_certificates = to_load.iter().filter(|paths| paths.role != ApiServer);
     let mut authorities: Vec<_> = etcd_certificates.filter_map(|paths| paths.ca).collect();
     authorities.sort_unstable();
@@ -156,20 +177,7 @@ async fn certificates(
         key: None,
         ca: Some(path),
     }));
-    let files = join_all(to_load.iter().map(|paths| load_certificate(machine, paths))).await;
-    let mut empty_paths = Vec::new();
-    for (paths, file) in to_load.iter().zip(&files) {
-        let path = paths.path.to_owned();
-        if file.is_none()
-            && paths.role != ApiServer
-            && !empty_paths.contains(&path)
-            && let Ok(text) = machine.read_text(&path).await
-            && !text.contains("-----END CERTIFICATE-----")
-        {
-            empty_paths.push(path);
-        }
-    }
-    (files.into_iter().flatten().collect(), empty_paths)
+    to_load
 }
 
 /// Reads kube-apiserver's flags. `EtcdConfig` serves only as a flag parser here.
@@ -191,8 +199,11 @@ async fn load_certificate(
         Some(stem) => Some(format!("{stem}-key.pem")),
         None => Some(format!("{}.key", ca.strip_suffix(".crt")?)),
     });
-    let ca_key_metadata = async { machine.metadata(ca_key.as_ref()?).await.ok() };
-    let (text, ca_key_metadata) = tokio::join!(machine.read_text(paths.path), ca_key_metadata);
+    let existing_ca_key = async {
+        machine.metadata(ca_key.as_ref()?).await.ok()?;
+        ca_key
+    };
+    let (text, existing_ca_key) = tokio::join!(machine.read_text(paths.path), existing_ca_key);
     let text = text.ok()?;
     let chain = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok);
     let mut chain: Vec<_> = chain
@@ -205,23 +216,26 @@ async fn load_certificate(
     // Only a file with one PEM block can be issued again. The printed openssl command writes one
     // certificate, so a chain, a bundle or a key in the same file would be lost.
     let can_be_reissued = text.matches("-----BEGIN ").count() == 1;
-    let ca = paths.ca.filter(|_| can_be_reissued);
-    // Any node can make a signing `request`, but `signing` needs the CA's key on this node.
-    let signing = ca_key.filter(|_| ca_key_metadata.is_some()).zip(ca);
-    Some(CertificateFile {
-        role: paths.role,
-        path: paths.path.to_owned(),
-        facts: chain.into_iter().next()?,
-        request: ca.map(|ca| RequestFiles {
+    let (mut request, mut signing) = (None, None);
+    if can_be_reissued && let Some(ca) = paths.ca {
+        // Any node can make a signing `request`, but `signing` needs the CA's key on this node.
+        request = Some(RequestFiles {
             key: paths.key.map(str::to_owned),
             ca: ca.to_owned(),
-        }),
-        signing: signing.map(|(ca_key, ca)| SigningFiles {
+        });
+        signing = existing_ca_key.map(|ca_key| SigningFiles {
             // A CA's entry has no `key`, because its key is `ca_key`.
             key: paths.key.map_or_else(|| ca_key.clone(), str::to_owned),
             ca: ca.to_owned(),
             ca_key,
-        }),
+        });
+    }
+    Some(CertificateFile {
+        role: paths.role,
+        path: paths.path.to_owned(),
+        facts: chain.into_iter().next()?,
+        request,
+        signing,
     })
 }
 

@@ -3,6 +3,7 @@
 //! Reads why the kubelet restarts etcd's static pod. It uses the node, as the API server is often down too.
 
 use diagnosis::model::{CgroupDriver, KubeletFacts, Version};
+use k8s_openapi::api::core::v1::{Container, Probe};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kubernetes::pod_from_yaml;
 use machine::{Machine, cri};
@@ -25,18 +26,21 @@ pub(super) async fn read(machine: &dyn Machine, pod: &str, manifest: &str) -> Op
         machine.read_text("/var/lib/kubelet/kubeadm-flags.env"),
     );
     let runtime = runtime?;
-    let configured_driver = config
+    let mut kubelet_driver = config
         .ok()
         .and_then(|text| configured_cgroup_driver(&text, &flags.unwrap_or_default()));
-    let drivers_differ = configured_driver.is_some() && configured_driver != runtime.cgroup_driver;
-    // A mismatch is harmless if the kubelet ignores its own setting and asks the runtime.
-    let uses_runtime_driver = drivers_differ
+    // A mismatch is harmless, and is not reported, if the kubelet ignores its setting and asks the runtime.
+    if kubelet_driver.is_some()
+        && kubelet_driver != runtime.cgroup_driver
         && runtime.reports_driver
-        && !kubelet_is_older_than(machine, DRIVER_FROM_RUNTIME_SINCE).await;
+        && !kubelet_is_older_than(machine, DRIVER_FROM_RUNTIME_SINCE).await
+    {
+        kubelet_driver = None;
+    }
     Some(KubeletFacts {
         last_termination: runtime.last_termination,
         has_kept_sandbox: runtime.is_sandbox_running,
-        kubelet_driver: configured_driver.filter(|_| !uses_runtime_driver),
+        kubelet_driver,
         runtime_driver: runtime.cgroup_driver,
         probe_ports: probe_ports(&manifest_text.unwrap_or_default()),
     })
@@ -66,21 +70,25 @@ fn configured_cgroup_driver(config: &str, flags: &str) -> Option<CgroupDriver> {
 fn probe_ports(manifest: &str) -> Vec<u16> {
     let spec = pod_from_yaml(manifest).and_then(|pod| pod.spec);
     let containers = spec.iter().flat_map(|spec| &spec.containers);
-    let ports = containers
-        .filter(|container| container.name == "etcd")
-        .flat_map(|container| {
-            let probes = [&container.liveness_probe, &container.startup_probe];
-            let probes = probes.into_iter().flatten();
-            probes.filter_map(|probe| match &probe.http_get.as_ref()?.port {
-                IntOrString::Int(number) => Some(*number),
-                IntOrString::String(name) => {
-                    let mut ports = container.ports.iter().flatten();
-                    let port = ports.find(|port| port.name.as_ref() == Some(name))?;
-                    Some(port.container_port)
-                }
-            })
-        });
-    ports.filter_map(|port| port.try_into().ok()).collect()
+    let mut ports = Vec::new();
+    for container in containers.filter(|container| container.name == "etcd") {
+        let probes = [&container.liveness_probe, &container.startup_probe];
+        for probe in probes.into_iter().flatten() {
+            ports.extend(http_port(probe, container));
+        }
+    }
+    ports
+}
+
+fn http_port(probe: &Probe, container: &Container) -> Option<u16> {
+    match &probe.http_get.as_ref()?.port {
+        IntOrString::Int(number) => u16::try_from(*number).ok(),
+        IntOrString::String(name) => {
+            let mut ports = container.ports.iter().flatten();
+            let port = ports.find(|port| port.name.as_ref() == Some(name))?;
+            u16::try_from(port.container_port).ok()
+        }
+    }
 }
 
 #[cfg(test)]

@@ -30,14 +30,11 @@ pub async fn pod_logs(machine: &dyn Machine) -> Vec<PodLog> {
     let mut pods = Vec::new();
     for name in machine.list("/var/log/pods").await.unwrap_or_default() {
         // Skip the etcd pods of hosted control planes, which are in other namespaces, and those for events.
-        let pod = name
-            .strip_prefix("kube-system_")
-            .and_then(|rest| rest.rsplit_once('_'));
-        let Some((pod, _)) =
-            pod.filter(|(pod, _)| pod.contains("etcd") && !pod.starts_with("etcd-events"))
-        else {
+        let pod_and_uid = name.strip_prefix("kube-system_").unwrap_or_default();
+        let (pod, _uid) = pod_and_uid.rsplit_once('_').unwrap_or_default();
+        if !pod.contains("etcd") || pod.starts_with("etcd-events") {
             continue;
-        };
+        }
         let directory = format!("/var/log/pods/{name}/etcd");
         let mut logs = Vec::new();
         for file in machine.list(&directory).await.unwrap_or_default() {
@@ -45,12 +42,11 @@ pub async fn pod_logs(machine: &dyn Machine) -> Vec<PodLog> {
             if let Some(Ok(restarts)) = file.strip_suffix(".log").map(str::parse)
                 && let Ok(metadata) = machine.metadata(&path).await
             {
-                let (pod, modified) = (format!("kube-system/{pod}"), metadata.modified());
                 logs.push(PodLog {
-                    pod,
+                    pod: format!("kube-system/{pod}"),
                     restarts,
                     path,
-                    modified,
+                    modified: metadata.modified(),
                 });
             }
         }

@@ -160,13 +160,11 @@ async fn container_context(
     let is_non_root_id = |text: &str| text.parse::<u32>().is_ok_and(|id| id != 0);
     let is_remapped =
         directories.any(|name| name.contains('.') && name.split('.').all(is_non_root_id));
-    let user = container["Config"]["User"]
-        .as_str()
-        .and_then(|user| user.split(':').next());
+    let user_and_group = container["Config"]["User"].as_str().unwrap_or_default();
+    let user = user_and_group.split(':').next().unwrap_or_default();
+    let is_valid_on_node = is_non_root_id(user) && !is_remapped;
     Some(ProcessContext {
-        user: user
-            .filter(|user| is_non_root_id(user) && !is_remapped)
-            .map(str::to_owned),
+        user: is_valid_on_node.then(|| user.to_owned()),
         mounts: Some(mounts(&container).into_iter().cloned().collect()),
     })
 }
@@ -211,14 +209,11 @@ async fn ownership(
     // These are values of `-maxdepth`. Two levels reach from `member` to `snap/db`.
     let (path_only, two_levels) = ("0", "2");
     let data_dir = [data_dir.to_owned()];
-    let inaccessible_data_dir =
-        find_inaccessible(machine, &data_dir, path_only, &user, OWNER_LACKS_ACCESS).await?;
-    let inaccessible_file =
-        find_inaccessible(machine, &etcd_dirs, two_levels, &user, OWNER_LACKS_ACCESS).await?;
+    let bad_data_dir = find_first(machine, &data_dir, path_only, &user, OWNER_LACKS_ACCESS).await?;
+    let bad_file = find_first(machine, &etcd_dirs, two_levels, &user, OWNER_LACKS_ACCESS).await?;
     Some(Ownership {
-        obstacle: inaccessible_data_dir.or(inaccessible_file),
-        closed_parent: find_inaccessible(machine, parents, path_only, &user, OTHERS_CANNOT_ENTER)
-            .await?,
+        obstacle: bad_data_dir.or(bad_file),
+        closed_parent: find_first(machine, parents, path_only, &user, OTHERS_CANNOT_ENTER).await?,
         user,
         trees: etcd_dirs,
     })
@@ -226,7 +221,7 @@ async fn ownership(
 
 /// Runs `find`, and returns the first file that matches `! -user USER CONDITION`. The outer `None`
 /// means that the search failed.
-async fn find_inaccessible(
+async fn find_first(
     machine: &dyn Machine,
     paths: &[String],
     depth: &str,
