@@ -105,13 +105,16 @@ fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
     let is_shell = |word: &&String| SHELLS.contains(&file_name(word));
     let shell = words.iter().position(is_shell)?;
     let arguments = &words[shell + 1..];
-    let is_option = |word: &str| word.starts_with('-') && !word.starts_with("--");
-    let option_count = arguments.iter().position(|word| !is_option(word))?;
-    let (options, script) = (&arguments[..option_count], arguments[option_count]);
     // `-c` can be combined with other options, as in `-ec`.
-    let is_script = options.iter().any(|word| word.ends_with('c'));
+    let is_script_option =
+        |word: &str| word.starts_with('-') && !word.starts_with("--") && word.ends_with('c');
+    let rest = arguments.iter().skip_while(|word| !is_script_option(word));
+    let mut rest = rest.skip_while(|word| is_flag(word));
+    let script = *rest.next()?;
+    // The word after the script becomes `$0`, so without one the first added flag would be lost.
+    let has_program_name = rest.next().is_some();
     let forwards_arguments = script.contains("$@") || script.contains("$*");
-    (is_script && !forwards_arguments).then_some(script)
+    (!forwards_arguments || !has_program_name).then_some(script)
 }
 
 /// Whether `settings` already make etcd join the existing cluster, with the members in `join`.
@@ -233,6 +236,9 @@ mod tests {
         assert!(!is_editable(&behind_init));
         let forwarding = ["sh", "-c", "exec etcd \"$@\"", "etcd", "--name=a"];
         assert!(is_editable(&forwarding));
+        assert!(!is_editable(&forwarding[..3]));
+        assert!(!is_editable(&["bash", "-o", "pipefail", "-c", "exec etcd"]));
+        assert!(!is_editable(&["bash", "--login", "-c", "exec etcd"]));
         assert!(is_editable(&["sh", "/start-etcd", "--name=a"]));
     }
 
