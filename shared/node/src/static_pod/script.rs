@@ -16,7 +16,8 @@ use crate::transport::lock_holders;
 /// A manifest with the old settings requires the old data in `required_dir`. Without that, etcd would
 /// create a new cluster and the node's API server would serve it.
 pub fn rescue_script(file: &str, manifest: &str, required_dir: Option<&str>) -> String {
-    let target = names::active_manifest_path(file);
+    let target = quote(&names::active_manifest_path(file));
+    let draft = quote(&format!("{}/{file}.by-hand", names::BACKUP_DIR));
     let check = required_dir.map_or_else(String::new, |folder| {
         format!(
             "[ -d {} ] || {{ echo 'the data of this member was set aside: without it etcd would begin a \
@@ -33,10 +34,10 @@ pub fn rescue_script(file: &str, manifest: &str, required_dir: Option<&str>) -> 
          pkill -f '^({holders}) lock ' || true\n\
          umask 077\n\
          mkdir -p {backup_dir}\n\
-         cat > {backup_dir}/{file}.by-hand <<'END_OF_MANIFEST'\n\
+         cat > {draft} <<'END_OF_MANIFEST'\n\
          {manifest}\n\
          END_OF_MANIFEST\n\
-         mv {backup_dir}/{file}.by-hand {target}\n",
+         mv {draft} {target}\n",
         backup_dir = names::BACKUP_DIR,
         holders = lock_holders::PROCESS_NAMES.join("|"),
         manifest = manifest.trim_end_matches('\n'),
