@@ -100,9 +100,14 @@ fn hide_secret_values(text: &str) -> String {
         let Some((before_value, value)) = before_value.zip(text.get(value_start..)) else {
             break;
         };
-        let length = value
-            .find(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | ',' | '&' | ')'))
-            .unwrap_or(value.len());
+        let end = match before_value.chars().next_back() {
+            // A quoted secret can contain spaces and commas.
+            Some(quote @ ('"' | '\'')) if !before_value.ends_with("\"\"") => value.find(quote),
+            _ => {
+                value.find(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | ',' | '&' | ')'))
+            }
+        };
+        let length = end.unwrap_or(value.len());
         out.push_str(before_value);
         if length > 0 {
             out.push_str("[removed]");
@@ -173,6 +178,7 @@ mod tests {
             sanitize("Authorization: Bearer hunter2"),
             "Authorization: Bearer [removed]"
         );
+        assert_eq!(sanitize("password='a b,c' d"), "password='[removed]' d");
         assert_eq!(sanitize("a\u{1b}[31mred\u{7}"), "a\u{fffd}[31mred\u{fffd}");
         assert_eq!(
             sanitize("key -----BEGIN EC PRIVATE KEY----- abc"),
