@@ -20,7 +20,8 @@ use crate::tree::{MAX_DEPTH, Tree};
 
 /// The roots that are tried in one file. Each commit frees one, but bbolt soon reuses those pages.
 const MAX_ROOTS: usize = 64;
-/// Any inner branch but the leftmost has more leaves than this before it, as branches stay a quarter full.
+/// A lower bound on the leaves below a real inner branch, as bbolt keeps branches a quarter full. So a
+/// branch with fewer leaves before it has no left sibling. Also sizes the rival in `candidate_roots`.
 const MIN_SIBLING_LEAVES: usize = 16;
 
 /// What the verified trees of one file show.
@@ -88,9 +89,11 @@ impl RootVerifier<'_> {
         let roots = self.candidate_roots(&mut evidence_by_page);
         let evidence = roots.iter().map(|(_, evidence)| *evidence);
         let total = evidence.fold(SubtreeEvidence::default(), SubtreeEvidence::add);
+        // Three estimates of the compact revision, in rising order. The first is what the lists record.
         let stored_compaction = self.stored_compaction(&roots);
+        // A revision that a leaf skips was compacted too. This estimate is the one returned.
         let proven_compaction = stored_compaction.max(total.highest_skipped);
-        // Trees are judged by the highest possible compaction, even if it is not proven.
+        // Trees are judged by the worst case, which adds the WAL's requests that may have been applied.
         let compaction = self
             .possible_compactions(total.highest_put)
             .fold(proven_compaction, i64::max);
@@ -157,9 +160,10 @@ impl RootVerifier<'_> {
         requested.filter(move |revision| *revision <= reached && !self.is_sound)
     }
 
-    /// Extends the revisions that the tree's last leaf covers to the end of its last transaction,
-    /// as a commit holds only whole ones. A compaction can remove the newest records, so it also
-    /// covers its list's compact revision, unless that list may be outdated.
+    /// Extends the revisions covered by the tree's last run (consecutive readable records of one leaf)
+    /// to the end of the last transaction, as a commit holds only whole ones. Applies only if a list
+    /// names the root and the run ends the rightmost leaf (`has_end`). A compaction can remove the newest
+    /// records, so the run also covers the list's compact revision, unless the list may be outdated.
     fn extend_last_run(&self, tree: &mut Tree, stored_compaction: i64) {
         let lists = self.lists_with_root(tree.root);
         let listed_compaction = lists.map(|list| list.compact_revision).max();
@@ -175,16 +179,17 @@ impl RootVerifier<'_> {
         }
     }
 
-    /// Marks the records that `tree` vouches for, and extends `highest_revision` over consecutive ones.
+    /// Sets `is_linked` for all records of the best tree, or for those of another `tree` that can fill
+    /// the best one's gaps. Also extends `highest_revision` over consecutive revisions.
     fn mark_linked_records(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
         let (records, best) = (&self.pages.records, &verified.tree);
-        let (is_best, intact) = (tree.root == best.root, best.intact_until());
+        let (is_best, best_intact_until) = (tree.root == best.root, best.intact_until());
         for position in tree.records() {
             let revision = records[position].revision;
             // No record above the compact revision was ever removed, so every version of the tree is
-            // right about it.
+            // right about it. Before `best_intact_until`, the best tree has no gap to fill.
             verified.is_linked[position] |=
-                is_best || (revision.main > compaction && revision >= intact);
+                is_best || (revision.main > compaction && revision >= best_intact_until);
             if revision.main == verified.highest_revision + 1 {
                 verified.highest_revision += 1;
             }
@@ -244,7 +249,8 @@ impl RootVerifier<'_> {
         let newest_list = self.lists.first();
         let current_list = newest_list.filter(|list| list.trust == Trust::CurrentMeta);
         let current_root = current_list.and_then(|list| list.key_root);
-        // Where the real branches are lost, an imitated one must not win for lack of a rival.
+        // Where the real branches are lost, an imitated one must not win for lack of a rival. So assume
+        // a rival the size of a minimal inner branch, or of half the nodes in a small file.
         let min_rival_leaves = (self.pages.nodes.len() / 2).min(MIN_SIBLING_LEAVES);
         let most_leaves = most_leaves.max(min_rival_leaves as u64);
         // Keep a root that has at least half as many logged puts or leaves as the best one, holds
@@ -321,7 +327,9 @@ impl RootVerifier<'_> {
         positions.clone().all(|r| is_logged(r) || is_deletion(r)) && positions.any(is_logged)
     }
 
-    /// Returns the highest stored compact revision that a meta page, its tree or the WAL supports.
+    /// Returns the highest compact revision in a credible list: one that a meta page leads to or, in a
+    /// damaged file, one that names a page in `roots`. The latter counts only if the records below that
+    /// page reach its compact revision, or a WAL requests that compaction.
     fn stored_compaction(&self, roots: &[(u64, SubtreeEvidence)]) -> i64 {
         let lists = self.lists.iter();
         let meta_lists = lists.filter(|list| list.trust >= Trust::PreviousMeta);
@@ -338,9 +346,12 @@ impl RootVerifier<'_> {
             .fold(0, i64::max)
     }
 
-    /// Returns the first revision of `tree`, or `None` if its top page may be just an inner branch, which an
-    /// outdated list can name too. A real root has no current records before it. `live_puts` has the oldest
-    /// such record of each leaf.
+    /// Returns the first revision of `tree`, or `None` if its top page may be just an inner page, which an
+    /// outdated list can name too. `live_puts` has each leaf's oldest put that is not known to be
+    /// replaced or deleted. The page counts as a root in any of these cases:
+    /// - A list names it, and it is a branch with too few `live_puts` before it to have a left sibling.
+    /// - A list of the same commit names it, and everything below it is readable (`!has_gap`).
+    /// - No live put comes before it, and no branch starts earlier.
     fn first_revision_if_root(
         &self,
         tree: &Tree,
@@ -359,10 +370,11 @@ impl RootVerifier<'_> {
             let mut ranges = branches.map(|branch| self.pages.revision_range(branch));
             ranges.all(|range| range.is_some_and(|(start, _)| start >= first))
         };
+        // If the top page is a leaf that starts unreadably (`follows_gap`), its first revision is lost.
         let first_record = self.pages.records_of(node).first();
-        let has_start = first_record.is_none_or(|record| !record.follows_gap);
+        let is_start_readable = first_record.is_none_or(|record| !record.follows_gap);
         let is_root = is_listed_as_root || (earlier_leaves == 0 && no_branch_starts_earlier());
-        (has_start && is_root).then_some(first)
+        (is_start_readable && is_root).then_some(first)
     }
 
     /// Whether `list` belongs to the commit of the tree with this `evidence`. It does if its consistent index

@@ -17,8 +17,8 @@ use crate::abandon::lock_file_refusal;
 use crate::member::refusals::certificate::validity_problem;
 use crate::nodes::{self, ReachedNode};
 
-/// An obstacle is something on a node that blocks a replacement. These only prevent moving the
-/// data, which a quota change does not do.
+/// An obstacle is something on a node that blocks a replacement. A quota change ignores the two
+/// listed here, because they only prevent moving the data, which it does not do.
 const DATA_MOVE_OBSTACLES: [RefusalId; 2] = [RefusalId::DataSymlink, RefusalId::DataMountPoint];
 /// Obstacles that stop this tool, but allow a change and a restart by hand.
 const MANUAL_CHANGE_OBSTACLES: [RefusalId; 5] = [
@@ -40,6 +40,7 @@ impl Defrag {
     pub(super) async fn open_voter_node(&self, voter: &Voter) -> Result<ReachedNode, Failure> {
         let name = &voter.target.name;
         // Without a quorum, there may be no member list, so the process is also looked up by name.
+        // With `is_node`, `find` takes `name` for a known node: no match is an empty result, not an error.
         let is_node = true;
         let by_name = || target::find(&self.observation, name, is_node).ok()?.process;
         let listed_process = self
@@ -198,6 +199,8 @@ impl Defrag {
         })
     }
 
+    /// Returns the refusals for too little disk space or memory for the new quota. Any that the user
+    /// overrode with a flag stay in the list, marked so that `Failure::check_refusals` skips them.
     pub(super) fn capacity_refusals(&self, checked: &CheckedChange) -> Vec<Refusal> {
         let view = self.view();
         let member = view.member(checked.change.member.id);
