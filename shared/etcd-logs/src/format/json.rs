@@ -11,13 +11,31 @@ pub(crate) fn split_string(text: &str) -> Option<(&str, &str)> {
     let bytes = text.as_bytes();
     let mut offset = 0;
     loop {
-        offset += memchr::memchr2(b'"', b'\\', bytes.get(offset..)?)?;
+        offset += find_quote_or_backslash(bytes.get(offset..)?)?;
         if bytes.get(offset) == Some(&b'"') {
             return Some((text.get(..offset)?, text.get(offset + 1..)?));
         }
         // Skip the backslash and the character that it escapes.
         offset += 2;
     }
+}
+
+/// Tests eight bytes at a time. Most strings are so short that a call to `memchr2` would take longer.
+#[inline(always)]
+fn find_quote_or_backslash(bytes: &[u8]) -> Option<usize> {
+    let repeated = |byte: u8| u64::from_le_bytes([byte; 8]);
+    // The lowest bit that this sets is in the first byte of `word` that is zero.
+    let zeros = |word: u64| word.wrapping_sub(repeated(1)) & !word & repeated(0x80);
+    let mut offset = 0;
+    while let Some(chunk) = bytes[offset..].first_chunk() {
+        let word = u64::from_le_bytes(*chunk);
+        let found = zeros(word ^ repeated(b'"')) | zeros(word ^ repeated(b'\\'));
+        if found != 0 {
+            return Some(offset + found.trailing_zeros() as usize / 8);
+        }
+        offset += 8;
+    }
+    Some(offset + memchr::memchr2(b'"', b'\\', &bytes[offset..])?)
 }
 
 /// Resolves the escapes of a JSON or Go string. An incomplete escape is dropped.
@@ -92,5 +110,24 @@ fn split_unquoted(text: &str) -> Option<(&str, &str)> {
             _ => {}
         }
         offset += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::split_string;
+
+    #[test]
+    fn a_string_ends_at_its_first_unescaped_quote_at_any_offset() {
+        for length in 0..20 {
+            for escape in ["", "\\\"", "\\\\", "é#]"] {
+                let content = "x".repeat(length) + escape;
+                for rest in ["", "#,\"next\":\"value\""] {
+                    let text = format!("{content}\"{rest}");
+                    assert_eq!(split_string(&text), Some((content.as_str(), rest)));
+                }
+                assert_eq!(split_string(&content), None);
+            }
+        }
     }
 }

@@ -94,14 +94,18 @@ impl<'l> Record<'l> {
 
     fn read_fields(&mut self, text: &'l str) {
         self.fields.reserve_exact(USUAL_FIELDS);
-        let complete = for_each_field(text, |name, value| match name {
-            "msg" => self.message = unescape(value),
-            "caller" => self.source = Some(value),
-            // A stack trace contains function names that read like errors.
-            "stacktrace" => {}
-            _ if self.fields.len() < MAX_FIELDS => self.fields.push((name, value)),
-            _ => {}
-        });
+        let complete = for_each_field(
+            text,
+            #[inline(always)]
+            |name, value| match name {
+                "msg" => self.message = unescape(value),
+                "caller" => self.source = Some(value),
+                // A stack trace contains function names that read like errors.
+                "stacktrace" => {}
+                _ if self.fields.len() < MAX_FIELDS => self.fields.push((name, value)),
+                _ => {}
+            },
+        );
         self.truncated = complete.is_none();
     }
 

@@ -10,8 +10,6 @@ use aho_corasick::packed::Searcher;
 
 const SAMPLE_BYTES: usize = 8;
 const STRIDE: usize = 4;
-/// A key of this length contains a whole sample, wherever it starts.
-const MIN_LONG_KEY_BYTES: usize = SAMPLE_BYTES + STRIDE - 1;
 const HASH_BITS: u32 = 16;
 
 #[derive(Debug)]
@@ -40,16 +38,22 @@ impl Prefilter {
     /// Indexes `STRIDE` consecutive samples of each long key, so that a search meets one of them.
     pub(crate) fn new(keys: &[&str]) -> Self {
         let (mut samples, mut short_keys) = (Vec::new(), Vec::new());
+        // Words that many keys share are also common in logs, so each key's rarest part is sampled.
+        let mut counts = vec![0_u8; 1 << HASH_BITS];
+        for sample in keys.iter().flat_map(|key| samples_of(key)) {
+            counts[hash(sample)] = counts[hash(sample)].saturating_add(1);
+        }
+        let frequency =
+            |part: &[u64]| -> u32 { part.iter().map(|it| u32::from(counts[hash(*it)])).sum() };
         for (key_index, key) in keys.iter().enumerate() {
-            // Many keys start with the same words, so their ends are sampled.
-            let Some(tail_start) = key.len().checked_sub(MIN_LONG_KEY_BYTES) else {
+            let key_samples = Vec::from_iter(samples_of(key));
+            let parts = key_samples.windows(STRIDE).enumerate();
+            let Some((start, part)) = parts.min_by_key(|(_, part)| frequency(part)) else {
                 short_keys.push(key_index);
                 continue;
             };
-            for offset in tail_start..tail_start + STRIDE {
-                if let Some(sample) = sample(&key.as_bytes()[offset..]) {
-                    samples.push((sample, key_index, offset));
-                }
+            for (offset, sample) in (start..).zip(part) {
+                samples.push((*sample, key_index, offset));
             }
         }
         samples.sort_unstable_by_key(|(sample, ..)| hash(*sample));
@@ -73,11 +77,22 @@ impl Prefilter {
         let mut rest = text;
         // With a known length, the loop needs no bounds check.
         let bucket_ends = &self.bucket_ends[..1 << HASH_BITS];
-        while let Some(sample) = sample(rest) {
-            if bucket_ends[hash(sample)] > 0 {
-                self.check_sample(text, text.len() - rest.len(), sample, &mut occurrences);
+        let mut look_up = |sample: Option<u64>, start: usize| {
+            if let Some(sample) = sample
+                && bucket_ends[hash(sample)] > 0
+            {
+                self.check_sample(text, start, sample, &mut occurrences);
             }
-            rest = &rest[STRIDE..];
+        };
+        // Four samples in each round share the cost of the loop.
+        while let Some(chunk) = rest.first_chunk::<{ 3 * STRIDE + SAMPLE_BYTES }>() {
+            for offset in [0, STRIDE, 2 * STRIDE, 3 * STRIDE] {
+                look_up(sample(&chunk[offset..]), text.len() - rest.len() + offset);
+            }
+            rest = &rest[4 * STRIDE..];
+        }
+        for start in (text.len() - rest.len()..text.len()).step_by(STRIDE) {
+            look_up(sample(&text[start..]), start);
         }
         let mut from = 0;
         while let Some(start) = self.next_short_key(text, from) {
@@ -97,7 +112,7 @@ impl Prefilter {
     }
 
     /// Adds the long keys that contain `sample` and occur around `sample_start` in `text`.
-    #[cold]
+    #[inline(never)]
     fn check_sample(
         &self,
         text: &[u8],
@@ -123,6 +138,10 @@ impl Prefilter {
             key,
         })
     }
+}
+
+fn samples_of(key: &str) -> impl Iterator<Item = u64> {
+    key.as_bytes().windows(SAMPLE_BYTES).filter_map(sample)
 }
 
 #[inline(always)]

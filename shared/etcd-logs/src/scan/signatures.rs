@@ -58,7 +58,13 @@ impl Scanner<'_> {
                 self.run.continued_after_failure |= record.header.format.is_structured();
             }
             let mut peer = facts.peer.map(Cow::Owned);
-            if peer.is_none() && record.header.format.is_zap() {
+            // Most lines name no peer, which one pass over their fields shows.
+            if peer.is_none()
+                && record
+                    .fields
+                    .iter()
+                    .any(|(name, _)| PEER_FIELDS.contains(name))
+            {
                 peer = PEER_FIELDS.iter().find_map(|name| record.field(name));
             }
             self.count_matches(line, record, &matches, peer.as_deref());
