@@ -32,9 +32,8 @@ fn the_leadership_moves_only_to_a_healthy_voter() {
     user.expect(&move_to(&ids[0]), 0, &[]);
     user.expect(&user.replace("status"), 0, &["no run"]);
     assert_eq!(user.count("overtaken"), 1);
-    // Without this file, the run was killed before its request.
-    std::fs::remove_file(reopen_last_run(&user).folder.join("transfer.json")).unwrap();
-    user.expect(&move_to(""), 0, &["nothing was moved"]);
+    reopen_last_run(&user);
+    user.expect(&move_to(""), 0, &["moved nothing"]);
     cluster.kill(1);
     let refusal = user.expect(&move_to(&ids[1]), 3, &["(no-successor)"]);
     assert_eq!(id(&cluster, 0, "/leader"), ids[0]);

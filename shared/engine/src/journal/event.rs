@@ -142,7 +142,7 @@ pub enum Outcome {
     RolledBack,
     /// The run was closed without reaching its goal, and the previous state could not be restored.
     Withdrawn,
-    /// The run was closed as obsolete: the new member already votes, or something else moves the leader.
+    /// The run was closed as obsolete: the new member already votes, or the leadership has since moved.
     Overtaken,
     /// The user closed the run without undoing anything.
     Abandoned,

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::model::{MemberId, Refusal, RefusalId};
-use diagnosis::view::MemberView;
+use diagnosis::view::{ClusterView, MemberView};
 use engine::journal::Run;
 use engine::{Failure, Step, StepId, StepText};
 use serde::{Deserialize, Serialize};
@@ -79,6 +79,7 @@ impl Step<LeaderMove> for HandOver {
             true => None,
             false => {
                 record_cluster(operation)?;
+                operation.has_requested = true;
                 request_transfer(operation, self.to).await?
             }
         };
@@ -160,19 +161,32 @@ impl HandOver {
     }
 }
 
-/// Refuses if voters have left since the run began. A member that was wiped or started with
-/// `--force-new-cluster` can lead a cluster of its own, which would look like a finished transfer.
+/// Says which voters have left since the run with `record` began, if any have.
+pub(super) fn describe_lost_voters(
+    view: &ClusterView<'_>,
+    record: Option<&TransferRecord>,
+) -> Option<String> {
+    let recorded = record.iter().flat_map(|it| &it.healthy_voters);
+    let gone = recorded.filter(|id| view.voters().all(|voter| voter.id() != **id));
+    let gone = Vec::from_iter(gone.map(MemberId::to_string));
+    let which = match (gone.is_empty(), view.quorum.voters) {
+        (_, 0) => return None,
+        (false, _) => gone.join(", "),
+        // A run never begins with a single voter.
+        (true, 1) => "all but one".to_owned(),
+        (true, _) => return None,
+    };
+    Some(format!(
+        "voters have left the cluster since the transfer began ({which})"
+    ))
+}
+
+/// A member that was wiped or started with `--force-new-cluster` can lead a cluster of its own, which
+/// would look like a finished transfer.
 fn check_voters_remain(operation: &LeaderMove) -> Result<(), Failure> {
-    let view = operation.view();
-    let mut recorded = operation.record.iter().flat_map(|it| &it.healthy_voters);
-    let is_voter = |id: &MemberId| view.voters().any(|voter| voter.id() == *id);
-    // A run never begins with a single voter.
-    if view.quorum.voters > 1 && recorded.all(is_voter) {
+    let Some(sentence) = describe_lost_voters(&operation.view(), operation.record.as_ref()) else {
         return Ok(());
-    }
-    let voters = Vec::from_iter(view.voters().map(MemberView::label)).join(", ");
-    let sentence =
-        format!("voters have left the cluster since this run began, and it now lists {voters}");
+    };
     let remedy = "Unless you removed them, a member was started with other data or with \
                   `--force-new-cluster`. Check the cluster.";
     let health = operation.context.options.health_command();

@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use node::view::LockHolder;
 use serde_json::json;
 
-use super::hand_over::{HandOver, TransferRecord};
+use super::hand_over::{HandOver, TransferRecord, describe_lost_voters};
 use crate::steps::{ClusterOperation, Lock, Observe};
 
 /// The time between the two samples from which the disks are compared.
@@ -31,6 +31,8 @@ const RESUME_WITHIN: Duration = Duration::from_secs(60);
 pub struct LeaderMove {
     pub(super) context: Context,
     pub(super) record: Option<TransferRecord>,
+    /// Whether this process requested the transfer. What an interrupted one achieved is unknown.
+    pub(super) has_requested: bool,
     observation: Observation,
     /// The leader when this process began.
     previous_leader: Option<String>,
@@ -107,8 +109,18 @@ impl LeaderMove {
             Some(_) => None,
             None => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
         };
+        for unfinished in unfinished_transfers(&context)? {
+            let record = TransferRecord::load(&unfinished)?;
+            if let Some(sentence) = describe_lost_voters(&view, record.as_ref()) {
+                context.warn(&format!(
+                    "run {} was interrupted, and {sentence}",
+                    unfinished.run
+                ));
+            }
+        }
         Ok(Self {
             record: TransferRecord::load(&run)?,
+            has_requested: false,
             previous_leader: leader.map(|leader| leader.label().to_owned()),
             has_work: context.has_begun() || leader.map(MemberView::id) != run.old_id,
             foreign_lock: lock.filter(|holder| holder.run != run.run),
@@ -132,6 +144,7 @@ impl LeaderMove {
         if !self.has_work {
             let why = match view.fastest_successor(|_| true) {
                 Some(other) if view.is_slower_than_leader(other) => " and has the fastest disk",
+                None if view.quorum.voters == 1 => " and is the only voting member",
                 _ => "",
             };
             return Some(format!("{name} already leads{why}, so nothing is changed."));
@@ -157,6 +170,14 @@ impl LeaderMove {
     pub(super) fn successor_name(&self) -> &str {
         self.successor().map_or("", |member| member.label())
     }
+}
+
+fn unfinished_transfers(context: &Context) -> Result<Vec<Run>, ShownError> {
+    let (mut runs, cluster) = (load_runs(&context.options.runs_dir)?, context.run().cluster);
+    runs.retain(|it| {
+        it.operation == Kind::MoveLeader && it.cluster == cluster && it.is_unfinished()
+    });
+    Ok(runs)
 }
 
 /// Samples the metrics twice, because a disk may have become slow only recently. Also compares the data.
@@ -253,13 +274,8 @@ impl Operation for LeaderMove {
             return Ok(());
         }
         let (runs_dir, run) = (&self.context.options.runs_dir, self.context.run());
-        for other in load_runs(runs_dir)? {
-            let is_same_job = other.operation == run.operation && other.cluster == run.cluster;
-            if is_same_job
-                && other.is_unfinished()
-                && other.run != run.run
-                && !is_in_use(runs_dir, &other.run)?
-            {
+        for other in unfinished_transfers(&self.context)? {
+            if other.run != run.run && !is_in_use(runs_dir, &other.run)? {
                 let outcome = Outcome::Overtaken;
                 Journal::open(runs_dir, &other.run)?.write(Event::Finished { outcome })?;
             }
@@ -306,17 +322,16 @@ impl Operation for LeaderMove {
         let next =
             "A later election can move it again, so also correct the cause if a member is slow.";
         let schema = "kubectl-etcd/move-leader-report/v1";
-        // The record is written just before the request, so a run without one has moved nothing.
-        let (outcome, subject, result) = match self.record {
-            Some(_) => (
+        let (outcome, subject, result) = match self.has_requested {
+            true => (
                 Outcome::Moved,
                 format!("the leadership{from} to \"{name}\""),
                 "every healthy voter follows it".to_owned(),
             ),
-            None => (
+            false => (
                 Outcome::Overtaken,
                 "the run".to_owned(),
-                format!("\"{name}\" already leads, so nothing was moved"),
+                format!("\"{name}\" already leads, so this command moved nothing"),
             ),
         };
         Ok(Report {
