@@ -28,7 +28,7 @@ pub(crate) const FAMILY: Family = Family {
 
 pub(crate) const PEER_DISCONNECTED: Rule = Rule {
     id: "peer-disconnected",
-    title: "two healthy members have no connection to each other",
+    title: "there is no connection to a healthy peer",
     severity: Severity::Warning,
     rank: rank::INDEPENDENT + 1,
     condition: "etcd_network_active_peers is 0 for a member that is healthy (from 3.4)",
