@@ -11,9 +11,7 @@ use node::MemberManager;
 use node::view::RuntimeState;
 
 use super::state::ReplacementState;
-use crate::member_files::divergence::{
-    DivergedFileSummary, read_file_summary, unreplicated_writes,
-};
+use crate::member_files::divergence::{DivergedFileSummary, compare_logs, read_file_summary};
 
 impl ReplacementState {
     /// Looks for writes that only this member has, before its data is set aside. The refusals read the
@@ -48,17 +46,16 @@ impl ReplacementState {
         }
         if !is_separate && (is_removed || may_have_rejoined || has_logged_writes) {
             let node = Rc::clone(node);
-            match unreplicated_writes(context, observation, &resolved, identity.member, node).await
-            {
-                Some(count) => self.unreplicated_writes = count,
-                None => is_compared = false,
-            }
+            let logs = compare_logs(context, observation, &resolved, identity.member, node).await;
+            let logs = logs.unwrap_or_default();
+            self.unreplicated_writes = logs.own_writes;
+            // A difference in the data can stem from any part of the history.
+            is_compared &= logs.covers_history || (logs.covers_log && !may_have_rejoined);
         }
-        if !is_compared {
-            let note = "Its files could not be compared with the cluster's. If it ran alone, or a member \
-                        was restored or forced, its old data may hold writes that the cluster lacks.";
-            self.node.notes.push(note.to_owned());
-        }
+        self.comparison_note = (!is_compared).then_some(
+            "Its files could not be fully compared with the cluster's. If it ran alone, or a member was \
+             restored or forced, its old data may hold writes that the cluster lacks.",
+        );
     }
 
     /// Whether the member has its listed id, and only its files can show that its data differs.

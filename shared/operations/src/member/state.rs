@@ -36,6 +36,8 @@ pub struct ReplacementState {
     pub foreign_lock: Option<LockHolder>,
     /// How many writes only this member has, according to the WALs.
     pub unreplicated_writes: usize,
+    /// A note for the plan, if it is unknown whether the member has such writes.
+    pub(crate) comparison_note: Option<&'static str>,
     /// A summary of the target's files before the run, if they may differ from the cluster's data.
     pub(crate) file_summary: Option<crate::member_files::divergence::DivergedFileSummary>,
     /// `None` until the run has begun.
@@ -107,6 +109,7 @@ impl ReplacementState {
             foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
             ca_verifier: cluster.ca_verifier(),
             unreplicated_writes: 0,
+            comparison_note: None,
             file_summary: None,
             unfinished_run: None,
             observation,

@@ -78,34 +78,51 @@ pub async fn read_file_summary(
     })
 }
 
+/// The result of comparing a member's WAL with those of the healthy voters.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LogComparison {
+    /// The number of writes that only the member has.
+    pub own_writes: usize,
+    /// Whether a voter's WAL reaches back as far as the member's. etcd purges old segments.
+    pub covers_log: bool,
+    /// Whether both WALs also begin with the cluster's first entry.
+    pub covers_history: bool,
+}
+
 /// Counts the writes that only the member `id` has, because it ran alone or another member started with
-/// `--force-new-cluster`. Returns `None` if the WALs could not be read.
-pub async fn unreplicated_writes(
+/// `--force-new-cluster`. Returns `None` if its WAL could not be read.
+pub async fn compare_logs(
     context: &Context,
     observation: &Observation,
     resolved: &ResolvedTarget,
     id: MemberId,
     manager: Rc<dyn MemberManager>,
-) -> Option<usize> {
+) -> Option<LogComparison> {
     let copies =
         CopyDirectory::create(&context.options.snapshot_dir(), &context.lock_holder.token).ok()?;
     let machine = nodes::open_request(context, observation, resolved).discovered_node();
     let machine = machine.and_then(|node| node.machine.ok());
     let target_log = read_log(context, ReachedNode { manager, machine }, &copies).await?;
-    let mut lost_writes = None;
+    let mut result = LogComparison::default();
     let may_use_pod = false;
     let view = ClusterView::new(observation);
     // Read every healthy voter: the removal may only be in the WAL of the one that was forced.
-    for member in view.voters().filter(|member| member.health.is_healthy()) {
+    for member in view
+        .voters()
+        .filter(|it| it.health.is_healthy() && it.id() != id)
+    {
         let resolved = nodes::resolve_member(member);
         let request = nodes::open_request(context, observation, &resolved);
         if let Ok(Some(node)) = nodes::try_open(context, &request, may_use_pod).await
             && let Some(log) = read_log(context, node, &copies).await
         {
-            lost_writes = lost_writes.max(Some(count_unreplicated_writes(&target_log, &log, id)));
+            let count = count_unreplicated_writes(&target_log, &log, id);
+            result.own_writes = result.own_writes.max(count);
+            result.covers_log |= log.offset() <= target_log.offset();
+            result.covers_history |= log.offset() == 0 && target_log.offset() == 0;
         }
     }
-    lost_writes
+    Some(result)
 }
 
 async fn read_log(

@@ -20,11 +20,15 @@ impl Removal {
         let healthy = candidate.survivors().count();
         let voters = candidate.other_voters().count();
         let (now, after) = (candidate.view.quorum.tolerance, tolerance(healthy, voters));
-        let status = member.map_or("it is not in the member list", |m| {
-            m.health.reason().unwrap_or("it is healthy")
-        });
+        let status = match member {
+            None => "it is not in the member list",
+            Some(it) if candidate.view.has_wrong_data(it.id()) => {
+                "its data is corrupt or differs from the other members'"
+            }
+            Some(it) => it.health.reason().unwrap_or("it is healthy"),
+        };
         let mut facts = vec![("state", status.to_owned())];
-        let mut notes = Vec::new();
+        let mut notes = Vec::from_iter(self.state.comparison_note.map(str::to_owned));
         if self.machine == MachineAccess::Reached {
             facts.push(("process", format!("{}: {}", node.place, node.runtime_text)));
         } else if run.old_id.is_none() {

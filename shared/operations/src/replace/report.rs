@@ -50,6 +50,7 @@ impl Replacement {
             facts.push(("loses", loss));
         }
         let mut notes = node.notes.clone();
+        notes.extend(self.state.comparison_note.map(str::to_owned));
         if state.observation.has_cluster_api() {
             notes.push(CLUSTER_API_WARNING.to_owned());
         }

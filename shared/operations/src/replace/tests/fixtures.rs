@@ -179,6 +179,7 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
         },
         foreign_lock: None,
         unreplicated_writes: 0,
+        comparison_note: None,
         file_summary: None,
         ca_verifier: None,
         unfinished_run: None,
