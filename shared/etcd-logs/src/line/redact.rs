@@ -19,6 +19,8 @@ const SECRET_NAMES: &[&str] = &[
     "secret-key",
     // etcd 3.4 logs the token that it rejects.
     "auth token",
+    // etcdctl accepts `--user NAME:PASSWORD`.
+    "--user",
     // A token of k3s or RKE2, as a flag or in the form `K10HASH::server:PASSWORD`.
     "--token",
     "--agent-token",
@@ -102,7 +104,9 @@ fn hide_secret_values(text: &str) -> String {
         };
         let end = match before_value.chars().next_back() {
             // A quoted secret can contain spaces and commas.
-            Some(quote @ ('"' | '\'')) if !before_value.ends_with("\"\"") => value.find(quote),
+            Some(quote @ ('"' | '\'')) if !before_value.ends_with("\"\"") => {
+                closing_quote(value, quote)
+            }
             _ => {
                 value.find(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | ',' | '&' | ')'))
             }
@@ -116,6 +120,11 @@ fn hide_secret_values(text: &str) -> String {
     }
     out.push_str(text.get(processed_bytes..).unwrap_or_default());
     out
+}
+
+fn closing_quote(value: &str, quote: char) -> Option<usize> {
+    let mut offsets = value.match_indices(quote).map(|(offset, _)| offset);
+    offsets.find(|offset| !value[..*offset].ends_with('\\'))
 }
 
 /// Returns the offset at which the value of the next secret begins. The search starts at `from`.
@@ -179,6 +188,7 @@ mod tests {
             "Authorization: Bearer [removed]"
         );
         assert_eq!(sanitize("password='a b,c' d"), "password='[removed]' d");
+        assert_eq!(sanitize(r"--user 'root:a\' b' d"), "--user '[removed]' d");
         assert_eq!(sanitize("a\u{1b}[31mred\u{7}"), "a\u{fffd}[31mred\u{fffd}");
         assert_eq!(
             sanitize("key -----BEGIN EC PRIVATE KEY----- abc"),
