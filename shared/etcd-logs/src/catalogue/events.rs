@@ -40,6 +40,8 @@ pub(crate) enum EventKind {
     Consistent,
     /// k3s or RKE2 accepted its etcd member.
     Datastore,
+    /// `--force-new-cluster` removed entries from the end of the WAL.
+    EntriesDiscarded,
     /// The process received a signal to stop.
     Shutdown,
     /// systemd saw the process fail.

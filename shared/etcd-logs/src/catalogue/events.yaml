@@ -100,6 +100,10 @@
     # A member that starts without data has none of the alarms of its predecessor.
     - { text: "starting local member", kind: zap-msg }
     - { text: "starting member {member:hex} in cluster {cluster:hex}", kind: capnslog, whole: true }
+- event: entries-discarded
+  texts:
+    - { text: "discarding uncommitted WAL entries", kind: zap-msg }
+    - { text: "discarding {count:int} uncommitted WAL entries", kind: capnslog }
 - event: shutdown
   texts:
     - { text: "received {signal:word} signal, shutting down", kind: capnslog }

@@ -125,7 +125,7 @@ impl Catalogue {
             .partition(|problem| is_symptom(problem));
 
         let mut verdict = state::verdict(scan).max(verdict(cause.as_ref(), current));
-        if scan.identity.was_wiped() {
+        if scan.identity.was_wiped() || scan.identity.has_discarded_entries {
             verdict = verdict.max(Verdict::Unknown);
         }
         let mut earlier = to_findings(&hits.resolved);

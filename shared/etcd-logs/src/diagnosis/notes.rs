@@ -24,6 +24,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
         incomplete_log_note(scan),
         unknown_state_note(scan, verdict),
         wiped_note(scan),
+        forced_note(scan),
         stopped_note(scan),
         unknown_error_note(scan, verdict),
         salvage_note(scan, cause),
@@ -77,6 +78,12 @@ fn unknown_state_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
 fn wiped_note(scan: &Scan) -> Option<Note> {
     let text = "This member started with an empty data directory under an ID that it had used before, so it may lack data. Keep the other members' data directories, and compare the members:";
     (scan.identity.was_wiped() && !has_crashed(scan))
+        .then(|| note(text, check_cluster_command(scan)))
+}
+
+fn forced_note(scan: &Scan) -> Option<Note> {
+    let text = "This member was started with --force-new-cluster, which discarded entries of its log. Writes may be missing, or exist on only some members. Keep the other members' data directories, and compare the members:";
+    (scan.identity.has_discarded_entries && !has_crashed(scan))
         .then(|| note(text, check_cluster_command(scan)))
 }
 

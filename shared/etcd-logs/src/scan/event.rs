@@ -193,7 +193,12 @@ impl Scanner<'_> {
                     .resolve(catalogue, ResolvingEvent::Peer, peer, time);
             }
             EventKind::Disarmed => self.resolve(ResolvingEvent::Disarm),
+            // k3s and RKE2 force a temporary copy of the data at every start.
+            EventKind::EntriesDiscarded if !self.has_rancher_starts => {
+                self.identity.has_discarded_entries = true;
+            }
             EventKind::Shutdown if self.run.summary.signal.is_none() => {
+                self.forget_unfinished_election();
                 let signal = values.get("signal").map_or("unknown", String::as_str);
                 self.run.summary.signal = Some(sanitize(signal));
                 self.run.summary.served_seconds = time
@@ -217,6 +222,20 @@ impl Scanner<'_> {
             self.identity.wiped_member_id = Some(sanitize(id));
         }
         self.identity.empty_start_id = Some(sanitize(id));
+        self.identity.has_discarded_entries = false;
+    }
+
+    /// A leader that stops hands over its role. If this member is stopped during that election, nothing
+    /// shows that it lacked a quorum.
+    fn forget_unfinished_election(&mut self) {
+        let (active, no_quorum) = (&mut self.run.active.0, self.catalogue.no_quorum_index);
+        if let Some(since) = active.get(&no_quorum).and_then(Tally::first_time)
+            && let Some(now) = self.time
+            && self.run.leadership.leader_seen_at.is_some()
+            && now.duration_since(since).as_secs() < JITTER_SECONDS
+        {
+            active.remove(&no_quorum);
+        }
     }
 
     fn update_identity(&mut self, values: &BTreeMap<&str, String>) {

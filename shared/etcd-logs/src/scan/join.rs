@@ -105,6 +105,8 @@ impl Scanner<'_> {
 
     fn merge_identity(&mut self, newer: Identity) {
         let identity = &mut self.identity;
+        identity.has_discarded_entries &= newer.empty_start_id.is_none();
+        identity.has_discarded_entries |= newer.has_discarded_entries;
         for (slot, value) in [
             (&mut identity.name, newer.name),
             (&mut identity.member_id, newer.member_id),

@@ -148,6 +148,10 @@ impl Tally {
         self.recent.back().copied()
     }
 
+    pub(super) fn first_time(&self) -> Option<Timestamp> {
+        self.first.time
+    }
+
     fn merge(&mut self, mut later: Self) {
         // Parts of a log can overlap in time. The tally that ends last supplies the latest samples.
         if later.last_time().is_some() && later.last_time() < self.last_time() {

@@ -147,6 +147,9 @@ pub struct Identity {
     /// The member ID of a start without data, if an earlier run had used that ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wiped_member_id: Option<String>,
+    /// Whether a forced start discarded WAL entries, and the member has kept its data since.
+    #[serde(skip)]
+    pub has_discarded_entries: bool,
 }
 
 impl Identity {

@@ -55,6 +55,28 @@ fn dial(error: &str) -> String {
 }
 
 #[test]
+fn a_forced_start_that_discarded_entries_is_not_sound() {
+    let forced = start(0, "a", "3.5.19") + &info(0, "discarding uncommitted WAL entries");
+    let member = read(forced + &election(1) + &ready(3)).unwrap().remove(0);
+    assert_eq!(member.diagnosis.verdict, Verdict::Unknown);
+    assert!(
+        member.diagnosis.notes[0]
+            .text
+            .contains("--force-new-cluster")
+    );
+}
+
+#[test]
+fn an_election_that_a_stop_interrupts_is_not_a_lost_quorum() {
+    let lost = |second| info(second, "5e1f is starting a new election at term 7").repeat(4);
+    for (began, has_no_quorum) in [(60, false), (50, true)] {
+        let log = run(0, "3.5.19") + &lost(began) + &lost(60) + &stop(60);
+        let diagnosis = read(log).unwrap().remove(0).diagnosis;
+        assert_eq!(diagnosis.no_leader_finding().is_some(), has_no_quorum);
+    }
+}
+
+#[test]
 fn routine_operation_is_sound() {
     let canceled = dial("dial tcp 127.0.0.1:2379: operation was canceled")
         + &dial("transport: authentication handshake failed: context canceled");
