@@ -7,3 +7,4 @@ pub mod completion;
 pub mod observe;
 pub mod postmortem;
 pub mod top;
+pub mod wal_identity;

@@ -6,6 +6,7 @@
 //! *definition* (container or manifest) by renaming them with a *stamp*, which is a timestamp. The
 //! *helper* is this tool's binary on the node, which may see other paths from a container.
 
+pub use diagnosis::model::WalIdentity;
 use diagnosis::model::{
     CertificateFacts, ClusterId, EtcdConfig, MemberId, Refusal, RefusalId, Version,
 };
@@ -162,12 +163,6 @@ pub struct OwnCertificate {
     pub facts: CertificateFacts,
     /// The certificate and its intermediates, DER-encoded.
     pub chain: Vec<Vec<u8>>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WalIdentity {
-    pub member: MemberId,
-    pub cluster: ClusterId,
 }
 
 /// Identifies one `member` directory. It stays the same while etcd runs and when the directory is

@@ -54,7 +54,7 @@ pub use probe::{Probe, ProbeError, ProbeErrorKind};
 pub use process::{LogTail, ProcessKind, ProcessObservation, ProcessState};
 pub use refusal::Refusal;
 pub use refusal_id::RefusalId;
-pub use storage::{DiskEntry, FileAccess, FileSystem, Ownership, StorageFacts};
+pub use storage::{DiskEntry, FileAccess, FileSystem, Ownership, StorageFacts, WalIdentity};
 pub use tls::{CertificateFacts, TlsObservation};
 pub use verdict::{Assessment, QuorumFacts, REPORT_SCHEMA, SkippedChecks, Verdict};
 pub use version::Version;

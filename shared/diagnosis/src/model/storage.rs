@@ -4,6 +4,15 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{ClusterId, MemberId};
+
+/// The member and the cluster that a write-ahead log belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WalIdentity {
+    pub member: MemberId,
+    pub cluster: ClusterId,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageFacts {
     /// The path on the node, which can differ from the one in a container.

@@ -7,7 +7,7 @@ use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::layout::{AsideDir, DataPaths};
-use super::{aside_dir, certificates, identity, names, run_files, tls_files};
+use super::{aside_dir, certificates, names, run_files, tls_files};
 use crate::transport::{HelperRunner, find_stat};
 use crate::view::{DataFingerprint, DataView, LockHolder, Obstacle};
 use crate::{NodeError, RunRecord};
@@ -78,7 +78,7 @@ pub async fn inspect(
     if view.member_present || view.wal_present {
         let wal = paths.wal();
         let head = node_helper::read_content(&lines, &wal);
-        view.identity = head.as_deref().and_then(identity::parse);
+        view.identity = head.as_deref().and_then(cluster::wal_identity::parse);
         if view.identity.is_some() {
             view.fingerprint = fingerprint(&lines, paths);
         } else {

@@ -13,7 +13,6 @@ mod aside;
 mod aside_dir;
 mod certificates;
 mod db_lock;
-mod identity;
 mod inspect;
 mod layout;
 mod manual_commands;

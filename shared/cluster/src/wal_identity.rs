@@ -6,10 +6,8 @@
 //! a `walpb.Record`. The metadata record (type 1) holds `etcdserverpb.Metadata`
 //! (server/storage/wal/encoder.go, decoder.go; server/etcdserver/raft.go).
 
-use diagnosis::model::{ClusterId, MemberId};
+use diagnosis::model::{ClusterId, MemberId, WalIdentity};
 use prost::Message as _;
-
-use crate::view::WalIdentity;
 
 const METADATA_KIND: i64 = 1;
 /// In an intact segment, the metadata is one of the first records.
