@@ -20,6 +20,8 @@ pub struct StorageFacts {
     pub wal_dir: Option<String>,
     /// Whether the database and the write-ahead log are both known to be absent.
     pub is_empty: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<WalIdentity>,
     /// Only read if etcd runs as a known user other than root.
     pub ownership: Option<Ownership>,
     /// Only read if the log reports a full disk.

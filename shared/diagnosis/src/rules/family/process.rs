@@ -13,7 +13,7 @@ pub(crate) const FAMILY: Family = Family {
     name: "process",
     rules: &[
         PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, DB_LOCKED, UNLISTED, AMBIGUOUS,
-        DISPLACED,
+        DISPLACED, COPIED,
     ],
     check,
 };
@@ -104,6 +104,18 @@ const DISPLACED: Rule = Rule {
     remedy: "Do not restart it. Save a snapshot, and then replace one member at a time.",
     reference: "docs/reference/maintenance.md",
 };
+const COPIED: Rule = Rule {
+    id: "data-of-other-member",
+    title: "the data directory belongs to another member",
+    severity: Severity::Degraded,
+    rank: rank::ROOT,
+    condition: "a member is down, and its write-ahead log has the id of another, healthy member",
+    authority: "kubectl-etcd",
+    meaning: "etcd takes its id from its data, so two processes would act as one member.",
+    remedy: "Do not start it. If its --data-dir is wrong, correct that. If the data is a copy, stop \
+             etcd on this node and rename `member` in its data directory. Then check again.",
+    reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
+};
 const RESTARTED: Rule = Rule {
     id: "process-restarts",
     title: "etcd restarted repeatedly",
@@ -151,7 +163,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             findings.extend(unclear.or_else(|| unlisted_process(view, member, process)));
             continue;
         }
-        findings.extend(state_finding(view, member, process));
+        let copied = data_of_other_member(view, member);
+        findings.extend(copied.or_else(|| state_finding(view, member, process)));
         findings.extend(out_of_memory(view, member, process));
         findings.extend(frequent_restarts(view, member, process));
         findings.extend(displaced_data(view, member, process));
@@ -204,6 +217,25 @@ fn displaced_data(
     remedy.text.insert_str(0, urgent_advice);
     prepend_commands(remedy, &[view.commands().snapshot_command()]);
     Some(finding)
+}
+
+fn data_of_other_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let storage = member.storage()?;
+    let owner = view.member(storage.identity?.member)?;
+    // Unless the owner works without this data, it may only have moved to this node.
+    if owner.id() == member.id() || !owner.health.is_healthy() || member.health.is_healthy() {
+        return None;
+    }
+    let cause = format!("it would start as a second {}", owner.label());
+    let evidence = format!(
+        "the log in {:?} has the id {}",
+        storage.data_dir,
+        owner.id()
+    );
+    let finding = COPIED
+        .finding(member.subject(), cause)
+        .with_evidence("node", evidence);
+    Some(finding.with_command(view.commands().health_command()))
 }
 
 /// Reports a process that is paused, restarting, exited or never started, with the next step.

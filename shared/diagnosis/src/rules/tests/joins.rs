@@ -178,3 +178,22 @@ fn a_node_that_a_recovery_left_out_can_join_again() {
     set_flag(&mut observation, 3, "initial-cluster", other_cluster);
     assert_eq!(advice(observation), [""; 0]);
 }
+
+#[test]
+fn a_member_with_a_copy_of_another_members_data_is_not_started() {
+    for (owner, id) in [(1, "data-of-other-member"), (3, "process-exited")] {
+        let mut observation = with_stopped_member(false);
+        let identity = crate::model::WalIdentity {
+            member: listed(owner).id,
+            cluster: observation.cluster_id.unwrap(),
+        };
+        let host = nodes::host(&mut observation, 3);
+        host.storage.as_mut().unwrap().identity = Some(identity);
+        let finding = findings(observation).remove(0);
+        assert_eq!(finding.id, id);
+        assert_eq!(
+            finding.remedy.commands.concat().contains("start"),
+            owner == 3
+        );
+    }
+}

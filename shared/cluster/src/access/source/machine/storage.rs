@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 
 use diagnosis::model::{
-    FileAccess, Ownership, ProcessKind, ProcessObservation, ProcessState, StorageFacts,
+    FileAccess, Ownership, ProcessKind, ProcessObservation, ProcessState, StorageFacts, WalIdentity,
 };
 use kubernetes::pod_from_yaml;
 use machine::Machine;
@@ -86,6 +86,7 @@ pub(super) async fn read(
     let mut facts = StorageFacts {
         is_empty: is_absent(machine, &format!("{member_dir}/snap/db")).await
             && is_absent(machine, wal_dir.as_ref().unwrap_or(&default_wal_dir)).await,
+        identity: read_identity(machine, wal_dir.as_ref().unwrap_or(&default_wal_dir)).await,
         data_dir,
         wal_dir,
         ..StorageFacts::default()
@@ -122,6 +123,15 @@ pub(super) async fn recovery_run(
     let run = lock["run"].as_str()?;
     // Other operations write the same lock file, so accept only a recovery's run id.
     base::stamp::of_recovery(run).map(|_| run.to_owned())
+}
+
+async fn read_identity(machine: &dyn Machine, wal_dir: &str) -> Option<WalIdentity> {
+    // The ids are in the first two records. Reading more would fetch keys and values.
+    const HEAD_BYTES: u64 = 96;
+    let names = machine.list(wal_dir).await.ok()?;
+    let segment = names.iter().find(|name| name.ends_with(".wal"))?;
+    let path = format!("{wal_dir}/{segment}");
+    crate::wal_identity::parse(&machine.read_range(&path, 0, HEAD_BYTES).await.ok()?)
 }
 
 async fn is_absent(machine: &dyn Machine, path: &str) -> bool {
