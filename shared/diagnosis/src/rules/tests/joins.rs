@@ -167,7 +167,7 @@ fn a_node_that_a_recovery_left_out_can_join_again() {
     let mut observation = with_stopped_member(false);
     member_mut(&mut observation, 3).listed = None;
     for member in &mut observation.members {
-        if let Probe::Answered { value, .. } = &mut member.status {
+        if let Probe::Answered { value, .. } = &mut member.linearizable_read {
             value.header.revision += crate::view::REVISION_BUMP;
         }
     }
