@@ -23,6 +23,8 @@ const SYMPTOM_RANKS: std::ops::RangeInclusive<u8> = 50..=59;
 pub struct LogReading {
     pub source: String,
     pub diagnosis: LogDiagnosis,
+    /// The number of voters in the last configuration that raft logged, or 0 if there is none.
+    pub(crate) voter_count: usize,
 }
 
 impl LogReading {
@@ -35,6 +37,7 @@ impl LogReading {
         Some(Self {
             source: tail.source.clone(),
             diagnosis: catalogue.diagnose(&scan),
+            voter_count: scan.voters.len(),
         })
     }
 

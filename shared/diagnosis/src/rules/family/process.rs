@@ -53,7 +53,8 @@ const EXITED: Rule = Rule {
     condition: "the runtime reports that the process has exited",
     authority: "container runtime",
     meaning: "The process was stopped, or it exited and was not restarted.",
-    remedy: "Check its log to see why it stopped, then start it.",
+    remedy: "Check its log to see why it stopped, then start it. If its data was restored or used \
+             with --force-new-cluster, replace the member instead.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const CREATED: Rule = Rule {
@@ -342,6 +343,16 @@ fn advise_start(
                 " Remove force-new-cluster from its configuration before any start.";
         }
         return view.advise_replacement(finding, member);
+    }
+    // A forced member tells its former peers that they were removed, and they then exit.
+    if is_down
+        && view.quorum_holds()
+        && view.quorum.voters > 1
+        && let Some(log) = member.log().filter(|log| log.voter_count == 1)
+    {
+        let remedy = "Do not start it: after --force-new-cluster, it would make the other members exit. Replace it instead.";
+        let finding = finding.with_evidence(&log.source, "it last ran as the only voter");
+        return view.advise_replacement(finding.with_remedy(remedy), member);
     }
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));

@@ -197,3 +197,14 @@ fn a_member_with_a_copy_of_another_members_data_is_not_started() {
         );
     }
 }
+
+#[test]
+fn a_member_that_last_ran_alone_is_replaced_and_not_started() {
+    for (voters, is_replaced) in [("3", true), ("1 2 3", false)] {
+        let mut observation = with_stopped_member(false);
+        let line =
+            format!("raft2026/11/22 07:59:58 INFO: 3 switched to configuration voters=({voters})");
+        set_log(member_mut(&mut observation, 3), &[&line]);
+        assert_eq!(advice(observation) == [REPLACE_COMMAND], is_replaced);
+    }
+}
