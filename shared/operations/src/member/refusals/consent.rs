@@ -18,7 +18,7 @@ pub(super) fn check_unreplicated_writes(state: &ReplacementState) -> Option<Refu
     let sentence = match state.unreplicated_writes {
         0 => describe_diverged_data(state)?,
         count => format!(
-            "the log of {} has {} that the running cluster lacks, so a member was wiped, restored or started with `--force-new-cluster`",
+            "the log of {} has at least {} that the running cluster lacks, so a member was wiped, restored or started with `--force-new-cluster`",
             state.target.name,
             pluralize(count as u64, "write")
         ),
@@ -86,7 +86,7 @@ fn describe_separate_writes(
             "{name} has data of a separate cluster ({cluster}), and nothing shows that the running cluster has all of it"
         )),
         Some(count) => Some(format!(
-            "the log of {name} has {} from a separate cluster ({cluster}), which the running cluster may lack",
+            "{name} ran apart from this cluster and its log has {}; it is unknown whether the running cluster lacks any",
             pluralize(count as u64, "write")
         )),
     }
