@@ -7,4 +7,3 @@ pub mod completion;
 pub mod observe;
 pub mod postmortem;
 pub mod top;
-pub mod wal_identity;

@@ -43,7 +43,7 @@ pub use fault::{
 pub use file::{check_file, check_streamed};
 pub use files::{InspectOptions, database_file_size, inspect};
 pub use history::compare_with_log;
-pub use identity::{Alarm, AlarmKind, ConfState, Identity, Member};
+pub use identity::{Alarm, AlarmKind, ConfState, Identity, Member, read_removed_members};
 pub use layout::{Meta, MetaFault};
 pub use mvcc::{HashKv, HashOptions, HashOutcome, KeyContent, PrefixUse, Resource};
 pub use progress::{CheckPhase, Progress};
@@ -59,5 +59,5 @@ pub use v2::{V2Content, V2Error, read_v2_content};
 pub use wal::{
     BOOTSTRAP_TERM, ChangeKind, EntryKind, EntryPosition, HardState, LogEntry, MemberChange,
     ReplayStart, SegmentReport, WalHistory, WalIdentity, WalIdentityError, WalReplay, WalReport,
-    WalScan, check_wal, parse_segment_name, parse_wal_identity, wal_identity,
+    WalScan, WalTail, check_wal, parse_segment_name, parse_wal_identity, wal_identity,
 };

@@ -77,10 +77,8 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     // A stopped member's log keeps its last error until the next start, so the start command goes first.
     let process = member.observed.process.as_ref()?;
     let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
-    if is_stopped
-        && view.may_start_members()
-        && let Some(start) = view.commands().start_command(process)
-    {
+    if is_stopped && let Some(start) = view.member_start_command(member) {
+        refusal.remedy.extend(member.unchecked_start_warning());
         refusal.commands.insert(0, start);
     }
     Some(refusal)
@@ -108,7 +106,8 @@ fn refusal_for_first_cause(
         cause.description
     );
     // Without a quorum, a member that has no data could form an empty cluster if it were started.
-    let must_stay_stopped = view.repair_precaution(member).is_some();
+    let must_stay_stopped =
+        view.repair_precaution(member).is_some() || view.unsafe_start(member).is_some();
     let next_step = if must_stay_stopped {
         "Do not start it afterwards. If only the old error in its log remains, override this refusal."
     } else {

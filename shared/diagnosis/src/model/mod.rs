@@ -54,7 +54,10 @@ pub use probe::{Probe, ProbeError, ProbeErrorKind};
 pub use process::{LogTail, ProcessKind, ProcessObservation, ProcessState};
 pub use refusal::Refusal;
 pub use refusal_id::RefusalId;
-pub use storage::{DiskEntry, FileAccess, FileSystem, Ownership, StorageFacts, WalIdentity};
+pub use storage::{
+    DiskEntry, FileAccess, FileSystem, LogContent, Ownership, StorageFacts, StoredRaftState,
+    WalIdentity,
+};
 pub use tls::{CertificateFacts, TlsObservation};
 pub use verdict::{Assessment, QuorumFacts, REPORT_SCHEMA, SkippedChecks, Verdict};
 pub use version::Version;

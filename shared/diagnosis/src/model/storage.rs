@@ -13,6 +13,40 @@ pub struct WalIdentity {
     pub cluster: ClusterId,
 }
 
+impl WalIdentity {
+    /// Reads the ids from the first bytes of a segment.
+    pub fn parse(segment: &[u8]) -> Option<Self> {
+        let identity = etcd_files::parse_wal_identity(segment).ok()?;
+        Some(Self {
+            member: MemberId(identity.member_id),
+            cluster: ClusterId(identity.cluster_id),
+        })
+    }
+}
+
+/// The raft state in a member's files. The numbers are lower bounds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredRaftState {
+    pub log: LogContent,
+    pub commit_index: u64,
+    /// The term of the last entry.
+    pub entry_term: u64,
+    pub removed_members: Vec<MemberId>,
+    /// If false, `removed_members` has only the removals at the end of the log.
+    pub is_database_read: bool,
+}
+
+/// What a member's write-ahead log holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LogContent {
+    #[default]
+    Absent,
+    /// Only what a restore or a first start writes. No leader has added an entry.
+    New,
+    Used,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageFacts {
     /// The path on the node, which can differ from the one in a container.
@@ -22,6 +56,8 @@ pub struct StorageFacts {
     pub is_empty: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<WalIdentity>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raft: Option<StoredRaftState>,
     /// Only read if etcd runs as a known user other than root.
     pub ownership: Option<Ownership>,
     /// Only read if the log reports a full disk.

@@ -204,7 +204,10 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn restart_service(&self, member: &MemberView<'_>) -> Option<Vec<String>> {
         let unit = quote(member.host()?.unit.as_ref()?);
         let mut commands = vec!["systemctl daemon-reload".to_owned()];
-        if self.quorum_holds() || self.quorum.voters == 1 {
+        if self.unsafe_start(member).is_some() {
+            // The member's own finding says how to replace it.
+            commands.push(format!("systemctl stop {unit}"));
+        } else if self.quorum_holds() || self.quorum.voters == 1 {
             commands.push(format!("systemctl restart {unit}"));
         } else {
             // `restart` would hang, because etcd reports that it is ready only once it has a quorum.

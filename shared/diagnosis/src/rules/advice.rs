@@ -78,7 +78,10 @@ impl<'a> ClusterView<'a> {
         let blockers = candidate.blockers();
         let blocked_by = |id| blockers.iter().find(|blocker| blocker.id == id);
         // The member's data may be what the operator wants to keep: a restored backup, or newer writes.
-        if self.may_be_restored(member) || blocked_by(RefusalId::MoreDataThanHere).is_some() {
+        if self.may_be_restored(member)
+            || self.may_store_wanted_data(member)
+            || blocked_by(RefusalId::MoreDataThanHere).is_some()
+        {
             finding = self.offer_recovery_from_member(finding, member);
         }
         if let Some(blocker) = blocked_by(RefusalId::VoterBesideOne) {
@@ -224,7 +227,11 @@ impl<'a> ClusterView<'a> {
         Some((text, commands))
     }
 
-    fn replace_command(&self, member: &MemberView<'_>, also_remove: &[String]) -> String {
+    pub(super) fn replace_command(
+        &self,
+        member: &MemberView<'_>,
+        also_remove: &[String],
+    ) -> String {
         let mut command = format!("kubectl etcd-replace node {}", quote(&member.cli_name()));
         for name in also_remove {
             command += &format!(" --also-remove {}", quote(name));

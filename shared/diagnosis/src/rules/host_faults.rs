@@ -160,10 +160,7 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     finding.evidence.rotate_left(log_evidence_count);
 
     // Without a quorum, only the next check can tell whether a start is safe.
-    let start = match &member.observed.process {
-        Some(process) if view.may_start_members() => view.commands().start_command(process),
-        _ => None,
-    };
+    let start = view.member_start_command(member);
     finding.with_command(start.unwrap_or_else(|| view.commands().health_command()))
 }
 

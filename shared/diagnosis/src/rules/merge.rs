@@ -80,6 +80,7 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     merge_consequences(&mut findings);
     merge_node_findings(view, &mut findings);
     sort(&mut findings);
+    super::starts::warn_against_unsafe_starts(view, &mut findings);
     super::host_faults::correct_owners_first(view, &mut findings);
     super::host_faults::keep_empty_members_stopped(view, &mut findings);
     attach_complaints(view, &mut findings);

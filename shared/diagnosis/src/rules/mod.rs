@@ -21,6 +21,7 @@ pub mod recheck;
 mod rule;
 pub mod signs;
 mod skipped;
+mod starts;
 mod summary;
 #[cfg(test)]
 mod tests;

@@ -29,8 +29,8 @@ impl ClusterView<'_> {
             || self.has_diverged()
     }
 
-    /// Whether a stopped member can be started without a look at its files. While others have a
-    /// quorum, it cannot outvote them, even if it was wiped. A slow cluster still has its quorum.
+    /// Whether the running members have a quorum, so that a stopped one cannot outvote them. A slow
+    /// cluster still has its quorum. `unsafe_start` checks the stopped member's own files.
     pub(crate) fn may_start_members(&self) -> bool {
         self.quorum_holds() || self.is_slow()
     }

@@ -4,9 +4,11 @@
 
 mod alarm;
 mod metadata;
+mod removed;
 mod small_bucket;
 
 pub use alarm::{Alarm, AlarmKind};
 pub(crate) use metadata::read_identity;
 pub use metadata::{ConfState, Identity, Member};
+pub use removed::read_removed_members;
 pub(crate) use small_bucket::{SmallBucket, SmallBucketSink};

@@ -15,6 +15,7 @@ mod report;
 mod requests;
 mod scan;
 mod segment;
+mod tail;
 
 pub(crate) use checker::WalChecker;
 pub use directory::check_wal;
@@ -28,3 +29,4 @@ pub(crate) use requests::{Request, Write, read_requests};
 pub use scan::{ConfChange, ENTRY_CONF_CHANGE, WalScan};
 pub(crate) use segment::parse_hex;
 pub use segment::parse_segment_name;
+pub use tail::WalTail;

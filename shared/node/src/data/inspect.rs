@@ -78,7 +78,9 @@ pub async fn inspect(
     if view.member_present || view.wal_present {
         let wal = paths.wal();
         let head = node_helper::read_content(&lines, &wal);
-        view.identity = head.as_deref().and_then(cluster::wal_identity::parse);
+        view.identity = head
+            .as_deref()
+            .and_then(diagnosis::model::WalIdentity::parse);
         if view.identity.is_some() {
             view.fingerprint = fingerprint(&lines, paths);
         } else {

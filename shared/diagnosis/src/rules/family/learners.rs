@@ -57,10 +57,8 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
         let removal = view
             .remove_command(member)
             .filter(|_| finding.id == STALLED.id);
-        let startable_process = member.observed.process.as_ref().filter(|it| {
-            it.state == ProcessState::Exited && view.may_start_members() && !member.has_no_data()
-        });
-        let start = startable_process.and_then(|it| view.commands().start_command(it));
+        let is_startable = member.process_state() == ProcessState::Exited && !member.has_no_data();
+        let start = view.member_start_command(member).filter(|_| is_startable);
         return match (start, removal) {
             (Some(start), Some(remove)) => finding.with_choices([
                 Choice::new("Start it, so that it can catch up.", [start]),

@@ -53,8 +53,7 @@ const EXITED: Rule = Rule {
     condition: "the runtime reports that the process has exited",
     authority: "container runtime",
     meaning: "The process was stopped, or it exited and was not restarted.",
-    remedy: "Check its log to see why it stopped, then start it. If its data was restored or used \
-             with --force-new-cluster, replace the member instead.",
+    remedy: "Check its log to see why it stopped. Then start it, and check again.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const CREATED: Rule = Rule {
@@ -105,7 +104,7 @@ const DISPLACED: Rule = Rule {
     remedy: "Do not restart it. Save a snapshot, and then replace one member at a time.",
     reference: "docs/reference/maintenance.md",
 };
-const COPIED: Rule = Rule {
+pub(crate) const COPIED: Rule = Rule {
     id: "data-of-other-member",
     title: "the data directory belongs to another member",
     severity: Severity::Degraded,
@@ -294,7 +293,7 @@ fn state_finding(
 }
 
 /// Adds `command`, which starts or unpauses the process or shows its log. If a start would be
-/// unsafe, warns against it instead.
+/// unsafe, warns against it instead. The `starts` module later does the same for hazards in its files.
 fn advise_start(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -328,31 +327,6 @@ fn advise_start(
         let plan = format!("kubectl etcd-replace plan {}", quote(&member.cli_name()));
         let plan = view.commands().with_access_flags(&plan);
         return finding.with_remedy(text).with_command(plan);
-    }
-    // A member publishes its client URLs when it first joins, so one that has them once had data.
-    let has_served = member
-        .listed()
-        .is_some_and(|entry| !entry.client_urls.is_empty());
-    let empty_storage = member.storage().filter(|it| it.is_empty);
-    if let Some(storage) = empty_storage.filter(|_| is_down && has_served && view.quorum_holds()) {
-        let evidence = format!("{:?} holds no database and no log", storage.data_dir);
-        let remedy = "Do not start it without its data. Check that the data volume is mounted. If the data is gone, replace the member.";
-        let mut finding = finding.with_evidence("node", evidence).with_remedy(remedy);
-        if process.config.is_true("force-new-cluster") {
-            finding.remedy.text +=
-                " Remove force-new-cluster from its configuration before any start.";
-        }
-        return view.advise_replacement(finding, member);
-    }
-    // A forced member tells its former peers that they were removed, and they then exit.
-    if is_down
-        && view.quorum_holds()
-        && view.quorum.voters > 1
-        && let Some(log) = member.log().filter(|log| log.voter_count == 1)
-    {
-        let remedy = "Do not start it: after --force-new-cluster, it would make the other members exit. Replace it instead.";
-        let finding = finding.with_evidence(&log.source, "it last ran as the only voter");
-        return view.advise_replacement(finding.with_remedy(remedy), member);
     }
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));

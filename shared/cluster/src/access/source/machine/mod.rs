@@ -11,6 +11,7 @@ pub mod manifest_folder;
 mod open_database;
 mod process;
 mod process_state;
+mod raft_state;
 mod storage;
 mod survey;
 #[cfg(test)]

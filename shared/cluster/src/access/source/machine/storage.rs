@@ -83,10 +83,11 @@ pub(super) async fn read(
     };
     let member_dir = format!("{data_dir}/member");
     let default_wal_dir = format!("{member_dir}/wal");
+    let log_dir = wal_dir.as_ref().unwrap_or(&default_wal_dir);
     let mut facts = StorageFacts {
         is_empty: is_absent(machine, &format!("{member_dir}/snap/db")).await
-            && is_absent(machine, wal_dir.as_ref().unwrap_or(&default_wal_dir)).await,
-        identity: read_identity(machine, wal_dir.as_ref().unwrap_or(&default_wal_dir)).await,
+            && is_absent(machine, log_dir).await,
+        identity: read_identity(machine, log_dir).await,
         data_dir,
         wal_dir,
         ..StorageFacts::default()
@@ -131,7 +132,7 @@ async fn read_identity(machine: &dyn Machine, wal_dir: &str) -> Option<WalIdenti
     let names = machine.list(wal_dir).await.ok()?;
     let segment = names.iter().find(|name| name.ends_with(".wal"))?;
     let path = format!("{wal_dir}/{segment}");
-    crate::wal_identity::parse(&machine.read_range(&path, 0, HEAD_BYTES).await.ok()?)
+    WalIdentity::parse(&machine.read_range(&path, 0, HEAD_BYTES).await.ok()?)
 }
 
 async fn is_absent(machine: &dyn Machine, path: &str) -> bool {

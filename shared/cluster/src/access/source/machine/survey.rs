@@ -60,7 +60,11 @@ pub async fn survey(
     }
     let reads = survey.processes.iter_mut().map(async |process| {
         let read = storage::read(machine, installation, process);
-        if let Ok(Some(storage_facts)) = tokio::time::timeout(call_timeout, read).await {
+        if let Ok(Some(mut storage_facts)) = tokio::time::timeout(call_timeout, read).await {
+            let read = Box::pin(super::raft_state::read(machine.as_ref(), &storage_facts));
+            storage_facts.raft = tokio::time::timeout(call_timeout, read)
+                .await
+                .unwrap_or_default();
             process.host.get_or_insert_default().storage = Some(storage_facts);
         }
         let read = storage::recovery_run(machine, process);

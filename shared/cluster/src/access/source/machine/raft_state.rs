@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads the raft state with which a stopped member would start. It transfers about 300 KB.
+
+use std::io::ErrorKind;
+
+use diagnosis::model::{LogContent, MemberId, StorageFacts, StoredRaftState};
+use etcd_files::{BOOTSTRAP_TERM, WalTail, parse_segment_name, read_removed_members};
+use machine::Machine;
+
+/// Returns `None` if the write-ahead log cannot be read.
+pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Option<StoredRaftState> {
+    let default_wal_dir = format!("{}/member/wal", storage.data_dir);
+    let wal_dir = storage.wal_dir.as_ref().unwrap_or(&default_wal_dir);
+    let names = match machine.list(wal_dir).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        names => names.ok()?,
+    };
+    let mut segments = names.iter().rev();
+    let newest = segments.find_map(|name| Some((name, parse_segment_name(name)?)));
+    let Some((name, (sequence, _))) = newest else {
+        return Some(StoredRaftState::default());
+    };
+    let segment = format!("{wal_dir}/{name}");
+    let database = format!("{}/member/snap/db", storage.data_dir);
+    let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
+    let (tail, removed_in_database) = tokio::join!(
+        WalTail::read(segment_bytes, |offset, bytes| read_range(
+            machine, &segment, offset, bytes
+        )),
+        read_removed_members(|offset, bytes| read_range(machine, &database, offset, bytes)),
+    );
+    let tail = tail?;
+    // If a forced start was interrupted, its removals are only in the log.
+    let mut removed_members = Vec::from_iter(tail.removed_members.into_iter().map(MemberId));
+    let ids = removed_in_database.iter().flatten();
+    removed_members.extend(ids.filter_map(|id| id.parse::<MemberId>().ok()));
+    let is_new = sequence == 0 && tail.is_whole_segment && tail.entry_term <= BOOTSTRAP_TERM;
+    Some(StoredRaftState {
+        log: if is_new {
+            LogContent::New
+        } else {
+            LogContent::Used
+        },
+        commit_index: tail.commit_index,
+        entry_term: tail.entry_term,
+        removed_members,
+        is_database_read: removed_in_database.is_some(),
+    })
+}
+
+async fn read_range(machine: &dyn Machine, path: &str, offset: u64, bytes: u64) -> Option<Vec<u8>> {
+    machine.read_range(path, offset, bytes).await.ok()
+}

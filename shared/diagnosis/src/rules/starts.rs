@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decides whether a member that is down may be started while the others have a quorum. Its data may have
+//! been wiped, restored or forced. Without a quorum, the dry run of `recover` decides instead.
+
+use super::family::process::COPIED;
+use super::host_faults::prepend_commands;
+use super::rank;
+use crate::model::{Evidence, Finding, LogContent, ProcessState, StorageFacts};
+use crate::view::{ClusterView, MemberView, labels};
+
+/// Why a member must not be started with the data that it has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Hazard {
+    NoData,
+    /// The member would tell its former peers that they were removed, and they would exit.
+    Forced,
+    OtherIdentity,
+    /// The member would apply the leader's entries to a database that may already have them.
+    NewLog,
+    /// The majority has gone back to older data.
+    Ahead,
+}
+
+impl Hazard {
+    fn warning(self) -> &'static str {
+        match self {
+            Self::NoData => {
+                "Do not start it without its data. Check that the data volume is mounted."
+            }
+            Self::Forced => {
+                "Do not start it: after --force-new-cluster, it would make the other members exit."
+            }
+            Self::OtherIdentity => "Do not start it: its data is not that of the listed member.",
+            Self::NewLog => {
+                "Do not start it: its data was restored or created again, so it would crash or serve different data."
+            }
+            Self::Ahead => {
+                "Do not start it: it has entries that the running members lack, so they may have lost writes."
+            }
+        }
+    }
+}
+
+pub(crate) struct UnsafeStart {
+    hazard: Hazard,
+    evidence: Evidence,
+}
+
+impl UnsafeStart {
+    fn new(hazard: Hazard, source: &str, text: String) -> Self {
+        let source = source.to_owned();
+        Self {
+            hazard,
+            evidence: Evidence { source, text },
+        }
+    }
+}
+
+impl ClusterView<'_> {
+    /// Returns the command that starts the member, unless that is known to be unsafe.
+    pub(crate) fn member_start_command(&self, member: &MemberView<'_>) -> Option<String> {
+        let command = self
+            .commands()
+            .start_command(member.observed.process.as_ref()?);
+        command.filter(|_| self.may_start_members() && self.unsafe_start(member).is_none())
+    }
+
+    /// Returns evidence that a listed member must not be started. `None` does not mean that its files were read.
+    pub(crate) fn unsafe_start(&self, member: &MemberView<'_>) -> Option<UnsafeStart> {
+        member.listed()?;
+        if !member.is_down() || member.observed.answered() || !self.may_start_members() {
+            return None;
+        }
+        let in_files = member
+            .storage()
+            .and_then(|it| self.hazard_in_files(member, it));
+        if in_files.is_some() || member.has_checked_files() {
+            return in_files;
+        }
+        let log = member
+            .log()
+            .filter(|log| log.voter_count == 1 && self.quorum.voters > 1)?;
+        let text = "it last ran as the only voter".to_owned();
+        Some(UnsafeStart::new(Hazard::Forced, &log.source, text))
+    }
+
+    fn hazard_in_files(
+        &self,
+        member: &MemberView<'_>,
+        storage: &StorageFacts,
+    ) -> Option<UnsafeStart> {
+        let found = |hazard, fact: &str| {
+            Some(UnsafeStart::new(
+                hazard,
+                "node",
+                format!("{:?} {fact}", storage.data_dir),
+            ))
+        };
+        // A member publishes its client URLs when it first joins, so one that has them once had data.
+        let has_served = !member.listed()?.client_urls.is_empty();
+        if storage.is_empty && has_served {
+            return found(Hazard::NoData, "holds no database and no log");
+        }
+        if let Some((stored, cluster)) = storage.identity.zip(self.observation.cluster_id)
+            && (stored.member, stored.cluster) != (member.id(), cluster)
+        {
+            let fact = format!(
+                "belongs to member {} of cluster {}",
+                stored.member, stored.cluster
+            );
+            return found(Hazard::OtherIdentity, &fact);
+        }
+        let raft = storage.raft.as_ref()?;
+        let listed = self.listed().map(|(_, peer)| peer);
+        let removed = labels(listed.filter(|peer| raft.removed_members.contains(&peer.id())));
+        if !removed.is_empty() {
+            return found(Hazard::Forced, &format!("records the removal of {removed}"));
+        }
+        match raft.log {
+            LogContent::Absent if has_served => found(Hazard::NoData, "has no write-ahead log"),
+            LogContent::New if has_served => found(
+                Hazard::NewLog,
+                "has a new write-ahead log, with no entry from a leader",
+            ),
+            // A restarting member may have received entries after the leader reported its status.
+            LogContent::Used if member.process_state() != ProcessState::Restarting => {
+                let leader = self.leader()?.observed.status.value()?;
+                let fact = format!(
+                    "is at raft index {} and term {}, and the leader at index {} and term {}",
+                    raft.commit_index, raft.entry_term, leader.raft_index, leader.raft_term
+                );
+                let is_ahead =
+                    raft.commit_index > leader.raft_index || raft.entry_term > leader.raft_term;
+                found(Hazard::Ahead, &fact).filter(|_| is_ahead)
+            }
+            _ => None,
+        }
+    }
+
+    /// Advises a replacement in place of a start. If the member's data may be wanted, offers to keep it.
+    fn advise_instead_of_start(
+        &self,
+        mut finding: Finding,
+        member: &MemberView<'_>,
+        hazard: Hazard,
+    ) -> Finding {
+        finding.remedy.commands.clear();
+        let finding = finding.with_remedy(match hazard {
+            Hazard::NoData => "If the data is gone, replace the member.",
+            _ => "Replace it instead.",
+        });
+        self.advise_replacement(finding, member)
+    }
+
+    /// Whether the operator may prefer a stopped member's data to that of the running cluster.
+    pub(super) fn may_store_wanted_data(&self, member: &MemberView<'_>) -> bool {
+        self.unsafe_start(member)
+            .is_some_and(|it| it.hazard == Hazard::Ahead)
+    }
+}
+
+impl MemberView<'_> {
+    fn has_checked_files(&self) -> bool {
+        self.storage().is_some_and(|storage| {
+            let has_database = storage.raft.as_ref().is_some_and(|it| it.is_database_read);
+            storage.is_empty || (has_database && storage.identity.is_some())
+        })
+    }
+
+    /// The sentences to add to any advice to start the member, if its files could not be checked.
+    pub(crate) fn unchecked_start_warning(&self) -> Option<&'static str> {
+        (!self.has_checked_files()).then_some(
+            " Its files were not checked. If its data was wiped, restored or used with --force-new-cluster, \
+             replace the member instead, because a start could stop the others.",
+        )
+    }
+}
+
+/// Corrects the main finding of each member that must not be started. It runs after the findings are merged, so
+/// that a second fault cannot hide the warning.
+pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut [Finding]) {
+    for member in &view.members {
+        let is_main =
+            |it: &&mut Finding| it.subject == member.subject() && it.rank >= rank::SYMPTOM;
+        let Some(finding) = findings.iter_mut().find(is_main) else {
+            continue;
+        };
+        if let Some(unsafe_start) = view.unsafe_start(member) {
+            forbid_start(view, member, finding, unsafe_start);
+        } else if let Some(start) = view.member_start_command(member)
+            && finding
+                .remedy
+                .all_commands()
+                .any(|command| *command == start)
+        {
+            finding.remedy.text.extend(member.unchecked_start_warning());
+        }
+    }
+}
+
+fn forbid_start(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    finding: &mut Finding,
+    UnsafeStart { hazard, evidence }: UnsafeStart,
+) {
+    let is_repair = |command: &String| command.starts_with("kubectl etcd-replace ");
+    // These findings are already about the member's data.
+    if finding.id == COPIED.id
+        || member.has_lost_its_data()
+        || finding.remedy.all_commands().any(is_repair)
+    {
+        return;
+    }
+    finding.evidence.insert(0, evidence);
+    let mut warning = format!("{} ", hazard.warning());
+    if member.has_force_new_cluster() {
+        warning += "Remove force-new-cluster from its configuration. ";
+    }
+    let only_reports_state = finding.rank < rank::CAUSE;
+    if only_reports_state {
+        *finding = view.advise_instead_of_start(finding.clone(), member, hazard);
+    } else {
+        let health = view.commands().health_command();
+        let remedy = &mut finding.remedy;
+        remedy.commands.retain(|command| *command != health);
+        remedy.commands.push(view.replace_command(member, &[]));
+        remedy.text += " Afterwards, replace the member instead of starting it.";
+    }
+    let process = member.observed.process.as_ref();
+    if let Some(process) = process.filter(|it| it.state == ProcessState::Restarting) {
+        let stop = view.commands().stop_command(process);
+        warning += match stop {
+            Some(_) => "Stop it first, because it restarts by itself. ",
+            None => "Keep the kubelet from starting it before you correct any other fault. ",
+        };
+        prepend_commands(&mut finding.remedy, stop.as_slice());
+    }
+    finding.remedy.text.insert_str(0, &warning);
+}

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads which members a database on another machine has removed. It fetches only a few pages.
+
+use super::SmallBucket;
+use crate::layout::{BranchElement, BucketHeader, LeafElement, PageHeader, PageKind};
+use crate::meta_pages::read_metas;
+
+/// Includes both meta pages at the largest page size.
+const HEAD_BYTES: u64 = 65 << 10;
+/// Far more than a member list needs. The limit ends the walk of a damaged tree.
+const MAX_PAGES: u64 = 32;
+
+/// Returns the ids of the removed members, in hex. Calls `read` with offsets and lengths in the database.
+/// Returns `None` if a read fails or a page is damaged.
+pub async fn read_removed_members<F>(read: impl Fn(u64, u64) -> F) -> Option<Vec<String>>
+where
+    F: Future<Output = Option<Vec<u8>>>,
+{
+    let metas = read_metas(&read(0, HEAD_BYTES).await?.as_slice());
+    let meta = metas.into_iter().flatten().max_by_key(|meta| meta.txid)?;
+    let pages = Pages {
+        read,
+        page_bytes: meta.page_size.into(),
+    };
+    let buckets = pages.tree(meta.root.root).await?;
+    let members = pages.bucket(&buckets, "members").await?;
+    let removed = pages.bucket(&buckets, "members_removed").await?;
+    // A restore on etcd 3.4 keeps old removals, and can give their ids to members again.
+    let ids = removed.into_keys().filter(|id| !members.contains_key(id));
+    ids.map(|id| String::from_utf8(id).ok()).collect()
+}
+
+struct Pages<R> {
+    read: R,
+    page_bytes: u64,
+}
+
+impl<R: Fn(u64, u64) -> F, F: Future<Output = Option<Vec<u8>>>> Pages<R> {
+    async fn bucket(&self, buckets: &SmallBucket, name: &str) -> Option<SmallBucket> {
+        let value = buckets.get(name.as_bytes())?;
+        match BucketHeader::parse(value)?.root {
+            0 => leaf_records(value.get(BucketHeader::BYTES..)?),
+            root => self.tree(root).await,
+        }
+    }
+
+    async fn tree(&self, root: u64) -> Option<SmallBucket> {
+        let (mut records, mut pending) = (SmallBucket::new(), vec![root]);
+        let mut pages_left = MAX_PAGES;
+        while let Some(id) = pending.pop() {
+            let offset = id.checked_mul(self.page_bytes)?;
+            let mut page = (self.read)(offset, self.page_bytes).await?;
+            let header = PageHeader::parse(&page).filter(|header| header.id == id)?;
+            let page_count = u64::from(header.overflow) + 1;
+            pages_left = pages_left.checked_sub(page_count)?;
+            if page_count > 1 {
+                page = (self.read)(offset, page_count * self.page_bytes).await?;
+            }
+            if header.kind() == PageKind::Branch {
+                for index in 0..header.count {
+                    pending.push(BranchElement::parse(&page, index)?.child);
+                }
+            } else {
+                records.extend(leaf_records(&page)?);
+            }
+        }
+        Some(records)
+    }
+}
+
+fn leaf_records(page: &[u8]) -> Option<SmallBucket> {
+    let header = PageHeader::parse(page).filter(|header| header.kind() == PageKind::Leaf)?;
+    let mut bytes_left = page.len();
+    let record = |index| {
+        let element = LeafElement::parse(page, index)?;
+        let (key, record) = (element.key(page)?, element.record(page)?);
+        // Overlapping records would let a small page use a lot of memory.
+        bytes_left = bytes_left.checked_sub(record.len())?;
+        Some((key.to_vec(), record.get(key.len()..)?.to_vec()))
+    };
+    (0..header.count).map(record).collect()
+}
