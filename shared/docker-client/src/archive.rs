@@ -3,23 +3,21 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use bollard::query_parameters::{
-    DownloadFromContainerOptionsBuilder, UploadToContainerOptionsBuilder,
-};
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _};
-use http::Method;
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
+use http::{HeaderValue, Method, header};
+use http_body_util::{BodyExt as _, Either, StreamBody};
+use hyper::body::Frame;
 use serde_json::Value;
 
-use super::engine::{escape_segment, query};
+use super::engine::container_path;
 use super::tar_entries::{self, ArchiveEntry};
 use super::{Engine, EngineError};
 
 impl Engine {
     /// Returns the size in bytes of `path` in a running or stopped container.
     pub async fn file_size(&self, container: &str, path: &str) -> Result<u64, EngineError> {
-        let query = query([("path", path)]);
-        let url = format!("/containers/{}/archive{query}", escape_segment(container));
+        let url = container_path(container, "archive", &[("path", path)]);
         let response = self.http.headers(Method::HEAD, &url, self.call_timeout);
         let headers = match response.await {
             // A HEAD response has no body, so the engine's message is unavailable.
@@ -49,15 +47,14 @@ impl Engine {
         container: &str,
         path: &str,
     ) -> Result<impl Stream<Item = Result<Bytes, EngineError>> + use<>, EngineError> {
-        let docker = self.bollard(self.call_timeout).await?;
-        let options = DownloadFromContainerOptionsBuilder::default()
-            .path(path)
-            .build();
-        let engine = self.clone();
-        let container = escape_segment(container);
-        Ok(docker
-            .download_from_container(&container, Some(options))
-            .map(move |chunk| chunk.map_err(|error| engine.bollard_error("archive", error))))
+        let url = container_path(container, "archive", &[("path", path)]);
+        let http = self.http.clone();
+        let open = http.open("archive", http.request(Method::GET, &url, None)?);
+        let response = http
+            .with_timeout("archive", self.call_timeout, open)
+            .await?;
+        let chunks = response.into_body().into_data_stream();
+        Ok(chunks.map_err(move |error| http.transport_error(&error)))
     }
 
     /// Reads a file or directory tree from a running or stopped container into memory. Fails if the
@@ -97,17 +94,18 @@ impl Engine {
         tar: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
         timeout: std::time::Duration,
     ) -> Result<(), EngineError> {
-        let docker = self.bollard(timeout).await?;
-        let options = UploadToContainerOptionsBuilder::default()
-            .path(path)
-            .build();
-        let body = bollard::body_try_stream(tar);
-        let result = docker
-            .upload_to_container(&escape_segment(container), Some(options), body)
-            .await;
-        // A timeout error names the client's call timeout, so that must be the upload's.
-        let engine = self.clone().with_call_timeout(timeout);
-        result.map_err(|error| engine.bollard_error("archive", error))
+        let url = container_path(container, "archive", &[("path", path)]);
+        let mut request = self.http.request(Method::PUT, &url, None)?;
+        *request.body_mut() = Either::Right(StreamBody::new(tar.map_ok(Frame::data).boxed()));
+        let content_type = HeaderValue::from_static("application/x-tar");
+        request
+            .headers_mut()
+            .insert(header::CONTENT_TYPE, content_type);
+        let upload = self.http.open("archive", request);
+        self.http
+            .with_timeout("archive", timeout, upload)
+            .await
+            .map(drop)
     }
 
     /// Unpacks `tar` into the directory `path` of a running or stopped container.
@@ -117,14 +115,8 @@ impl Engine {
         path: &str,
         tar: Bytes,
     ) -> Result<(), EngineError> {
-        let docker = self.bollard(self.call_timeout).await?;
-        let options = UploadToContainerOptionsBuilder::default()
-            .path(path)
-            .build();
-        let body = bollard::body_full(tar);
-        let result = docker
-            .upload_to_container(&escape_segment(container), Some(options), body)
-            .await;
-        result.map_err(|error| self.bollard_error("archive", error))
+        let tar = futures_util::stream::iter([Ok(tar)]);
+        self.put_archive_stream(container, path, tar, self.call_timeout)
+            .await
     }
 }

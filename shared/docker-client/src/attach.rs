@@ -3,11 +3,13 @@
 
 use std::pin::Pin;
 
-use bollard::query_parameters::AttachContainerOptionsBuilder;
-use futures_util::StreamExt as _;
+use bytes::BytesMut;
+use http::{HeaderValue, Method, header};
+use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 
-use super::engine::escape_segment;
+use super::engine::container_path;
+use super::frames::take_frame;
 use super::{Engine, EngineError};
 
 const OUTPUT_BUFFER_BYTES: usize = 256 * 1024;
@@ -19,33 +21,37 @@ impl Engine {
         &self,
         container: &str,
     ) -> Result<(DuplexStream, Pin<Box<dyn AsyncWrite + Send>>), EngineError> {
-        let docker = self.bollard(self.call_timeout).await?;
-        let options = AttachContainerOptionsBuilder::default()
-            .stream(true)
-            .stdin(true)
-            .stdout(true)
-            .stderr(true)
-            .build();
-        let attached = docker
-            .attach_container(&escape_segment(container), Some(options))
-            .await
-            .map_err(|error| self.bollard_error("attach", error))?;
+        let options = ["stream", "stdin", "stdout", "stderr"].map(|name| (name, "true"));
+        let path = container_path(container, "attach", &options);
+        let mut request = self.http.request(Method::POST, &path, None)?;
+        let headers = request.headers_mut();
+        headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
+        headers.insert(header::UPGRADE, HeaderValue::from_static("tcp"));
+        let upgrade = async {
+            let upgraded = hyper::upgrade::on(self.http.open("attach", request).await?).await;
+            upgraded.map_err(|error| self.http.transport_error(&error))
+        };
+        let connection = self.http.with_timeout("attach", self.call_timeout, upgrade);
+        let (mut frames, input) = tokio::io::split(TokioIo::new(connection.await?));
         let (output, task_end) = tokio::io::duplex(OUTPUT_BUFFER_BYTES);
         let (mut drop_detector, mut writer) = tokio::io::split(task_end);
-        let mut chunks = attached.output;
         tokio::spawn(async move {
             // Copies the output until either side closes or fails.
             let forward = async {
-                while let Some(Ok(chunk)) = chunks.next().await
-                    && writer.write_all(&chunk.into_bytes()).await.is_ok()
-                {}
+                let mut buffer = BytesMut::with_capacity(OUTPUT_BUFFER_BYTES);
+                while frames.read_buf(&mut buffer).await? > 0 {
+                    while let Some((_, bytes)) = take_frame(&mut buffer) {
+                        writer.write_all(&bytes).await?;
+                    }
+                }
+                std::io::Result::Ok(())
             };
             tokio::select! {
-                () = forward => {}
+                _ = forward => {}
                 // The caller never writes to `output`, so this completes when it is dropped.
                 _ = drop_detector.read_u8() => {}
             }
         });
-        Ok((output, attached.input))
+        Ok((output, Box::pin(input)))
     }
 }

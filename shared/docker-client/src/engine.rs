@@ -88,7 +88,10 @@ impl Engine {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Reply, EngineError> {
-        self.http.json(method, path, body, self.call_timeout).await
+        let what = format!("{method} {path}");
+        self.http
+            .json(&what, method, path, body, self.call_timeout)
+            .await
     }
 
     pub async fn get_json(&self, path: &str) -> Result<Value, EngineError> {
@@ -144,4 +147,10 @@ pub fn query<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String 
     } else {
         format!("?{text}")
     }
+}
+
+/// The path of a call on a container, such as `/containers/etcd/stop?t=10`.
+pub(super) fn container_path(container: &str, call: &str, pairs: &[(&str, &str)]) -> String {
+    let query = query(pairs.iter().copied());
+    format!("/containers/{}/{call}{query}", escape_segment(container))
 }

@@ -5,10 +5,9 @@
 use std::io;
 use std::time::Duration;
 
-use bollard::BollardRequest;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
-use http::{Method, Request, Response, StatusCode};
+use http::{Method, Request, Response};
 use http_body_util::{BodyExt as _, Either, Full, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper_util::client::legacy::Client;
@@ -19,7 +18,7 @@ use super::connect::{Connector, TransportError};
 use super::{ApiVersion, EngineError, Reply};
 
 /// Far above any real response: 500 containers with long environments take a few MB.
-const JSON_LIMIT_BYTES: u64 = 256 << 20;
+pub(super) const JSON_LIMIT_BYTES: u64 = 256 << 20;
 
 /// An HTTP/1 client with a connection pool.
 #[derive(Clone)]
@@ -28,8 +27,8 @@ pub(super) struct Http {
     client: Client<Connector, RequestBody>,
 }
 
-/// Repeats bollard's request body type, which bollard does not export.
-type RequestBody = Either<Full<Bytes>, StreamBody<BoxStream<'static, io::Result<Frame<Bytes>>>>>;
+pub(super) type RequestBody =
+    Either<Full<Bytes>, StreamBody<BoxStream<'static, io::Result<Frame<Bytes>>>>>;
 
 impl Http {
     pub(super) fn new(connector: Connector) -> Self {
@@ -44,19 +43,31 @@ impl Http {
         self.connector.name()
     }
 
-    pub(super) fn connect_timeout(&self) -> Duration {
-        self.connector.connect_timeout()
-    }
-
     /// Sends a request and returns the response with its body unread.
-    pub(super) async fn send(
-        &self,
-        request: BollardRequest,
-    ) -> Result<Response<Incoming>, EngineError> {
+    async fn send(&self, request: Request<RequestBody>) -> Result<Response<Incoming>, EngineError> {
         self.client
             .request(request)
             .await
             .map_err(|error| self.transport_error(&error))
+    }
+
+    /// Sends a request, and converts an error status. Otherwise, the response's body is left unread.
+    pub(super) async fn open(
+        &self,
+        what: &str,
+        request: Request<RequestBody>,
+    ) -> Result<Response<Incoming>, EngineError> {
+        let response = self.send(request).await?;
+        match response.status().as_u16() {
+            // 101 upgrades the connection. 304 means that a container is already in the requested state.
+            101 | 200..=299 | 304 => Ok(response),
+            status => {
+                let body = self
+                    .collect(response.into_body(), what, JSON_LIMIT_BYTES)
+                    .await?;
+                Err(self.status_error(status, what, &body))
+            }
+        }
     }
 
     /// Reads the API version from `/_ping`, the engine's cheapest call.
@@ -77,7 +88,7 @@ impl Http {
         let work = async {
             let request = self.request(method, path, /* body */ None)?;
             let (parts, body) = self.send(request).await?.into_parts();
-            let bytes = self.collect(body, &what).await?;
+            let bytes = self.collect(body, &what, JSON_LIMIT_BYTES).await?;
             match parts.status.as_u16() {
                 200..=299 => Ok(parts.headers),
                 // A HEAD response has no body, so the engine's message is unavailable.
@@ -111,20 +122,16 @@ impl Http {
     /// Makes a JSON call, and converts an error status to an [`EngineError`].
     pub(super) async fn json(
         &self,
+        what: &str,
         method: Method,
         path: &str,
         body: Option<&Value>,
         timeout: Duration,
     ) -> Result<Reply, EngineError> {
-        let what = format!("{method} {path}");
         let work = async {
             let request = self.request(method, path, body)?;
-            let (parts, body) = self.send(request).await?.into_parts();
-            let bytes = self.collect(body, &what).await?;
-            // "Not modified" means that a container is already in the requested state.
-            if !parts.status.is_success() && parts.status != StatusCode::NOT_MODIFIED {
-                return Err(self.status_error(parts.status.as_u16(), &what, &bytes));
-            }
+            let (parts, body) = self.open(what, request).await?.into_parts();
+            let bytes = self.collect(body, what, JSON_LIMIT_BYTES).await?;
             let api_version = header(&parts.headers, "api-version").and_then(ApiVersion::parse);
             let server = header(&parts.headers, "server").map(str::to_owned);
             let json = if bytes.is_empty() {
@@ -133,7 +140,7 @@ impl Http {
                 serde_json::from_slice(&bytes).map_err(|error| {
                     // The `Api-Version` header shows that the server is an engine.
                     if api_version.is_some() {
-                        EngineError::invalid_response(&what, error)
+                        EngineError::invalid_response(what, error)
                     } else {
                         self.not_an_engine("the response is not JSON")
                     }
@@ -145,16 +152,16 @@ impl Http {
                 json,
             })
         };
-        self.with_timeout(&what, timeout, work).await
+        self.with_timeout(what, timeout, work).await
     }
 
     /// Builds a request for `path`, with `body` as JSON.
-    fn request(
+    pub(super) fn request(
         &self,
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<BollardRequest, EngineError> {
+    ) -> Result<Request<RequestBody>, EngineError> {
         let bytes = body
             .map(|body| Bytes::from(body.to_string()))
             .unwrap_or_default();
@@ -166,18 +173,23 @@ impl Http {
             request = request.header("content-type", "application/json");
         }
         request
-            .body(bollard::body_full(bytes))
+            .body(Either::Left(Full::new(bytes)))
             .map_err(|error| EngineError::invalid_response(path, error))
     }
 
-    async fn collect(&self, body: Incoming, what: &str) -> Result<Bytes, EngineError> {
-        let limit = usize::try_from(JSON_LIMIT_BYTES).unwrap_or(usize::MAX);
+    pub(super) async fn collect(
+        &self,
+        body: Incoming,
+        what: &str,
+        limit_bytes: u64,
+    ) -> Result<Bytes, EngineError> {
+        let limit = usize::try_from(limit_bytes).unwrap_or(usize::MAX);
         match Limited::new(body, limit).collect().await {
             Ok(collected) => Ok(collected.to_bytes()),
             Err(error) if error.is::<http_body_util::LengthLimitError>() => {
                 Err(EngineError::TooLarge {
                     what: what.to_owned(),
-                    limit_bytes: JSON_LIMIT_BYTES,
+                    limit_bytes,
                 })
             }
             Err(error) => Err(self.transport_error(&*error)),
@@ -192,7 +204,7 @@ impl Http {
     }
 
     /// Converts an error response, keeping the engine's message.
-    pub(super) fn status_error(&self, status: u16, what: &str, body: &[u8]) -> EngineError {
+    fn status_error(&self, status: u16, what: &str, body: &[u8]) -> EngineError {
         let json: Value = serde_json::from_slice(body).unwrap_or_default();
         let Some(Value::String(message)) = json.get("message").or_else(|| json.get("cause")) else {
             let text = String::from_utf8_lossy(body);
@@ -241,7 +253,7 @@ impl Http {
     }
 }
 
-pub(super) fn error_for_status(status: u16, what: &str, message: String) -> EngineError {
+fn error_for_status(status: u16, what: &str, message: String) -> EngineError {
     match status {
         404 => EngineError::NotFound { message },
         // Podman returns this for a container that is removed during the call.

@@ -3,18 +3,18 @@
 //! A client of the Docker Engine API.
 //!
 //! [`resolve()`] selects an engine as the docker CLI does, and [`Engine`] calls it. Inspect data
-//! stays raw JSON so that no field is lost. Logs, archives and lifecycle calls use bollard.
+//! stays raw JSON so that no field is lost. That is also why it uses no typed client library.
 
 mod api_version;
 mod archive;
 mod attach;
-mod bollard_bridge;
 mod connect;
 mod containers;
 mod context;
 mod context_names;
 mod engine;
 mod error;
+mod frames;
 mod host;
 mod http_client;
 mod lifecycle;

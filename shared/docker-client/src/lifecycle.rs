@@ -3,14 +3,10 @@
 
 use std::time::Duration;
 
-use bollard::query_parameters::{
-    RemoveContainerOptionsBuilder, RenameContainerOptionsBuilder, StopContainerOptionsBuilder,
-    WaitContainerOptionsBuilder,
-};
-use futures_util::StreamExt as _;
+use http::Method;
 use serde_json::{Value, json};
 
-use super::engine::{escape_segment, query};
+use super::engine::{container_path, escape_segment, query};
 use super::{Engine, EngineError};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,11 +60,9 @@ impl Engine {
 
     /// Starts a container unless it is already running.
     pub async fn start_container(&self, container: &str) -> Result<(), EngineError> {
-        let docker = self.bollard(self.call_timeout).await?;
-        let result = docker
-            .start_container(&escape_segment(container), None)
-            .await;
-        result.map_err(|error| self.bollard_error("start", error))
+        self.act(container, "start", &[], self.call_timeout)
+            .await
+            .map(drop)
     }
 
     /// Sends a running container its stop signal, and kills it after `grace`. The default is the
@@ -82,26 +76,17 @@ impl Engine {
         // here, so allow an hour.
         let wait = grace.unwrap_or(Duration::from_secs(3600));
         let timeout = wait + self.call_timeout;
-        let docker = self.bollard(timeout).await?;
-        let mut options = StopContainerOptionsBuilder::default();
-        if let Some(grace) = grace {
-            options = options.t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
-        }
-        let result = docker
-            .stop_container(&escape_segment(container), Some(options.build()))
-            .await;
-        // A timeout error names the client's call timeout, so that must include the grace period.
-        let engine = self.clone().with_call_timeout(timeout);
-        result.map_err(|error| engine.bollard_error("stop", error))
+        let seconds = wait.as_secs().to_string();
+        let option = grace.map(|_| ("t", seconds.as_str()));
+        self.act(container, "stop", option.as_slice(), timeout)
+            .await
+            .map(drop)
     }
 
     pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
-        let docker = self.bollard(self.call_timeout).await?;
-        let options = RenameContainerOptionsBuilder::default().name(name).build();
-        let result = docker
-            .rename_container(&escape_segment(container), options)
-            .await;
-        result.map_err(|error| self.bollard_error("rename", error))
+        self.act(container, "rename", &[("name", name)], self.call_timeout)
+            .await
+            .map(drop)
     }
 
     /// Removes a container, with its anonymous volumes if `volumes` is set. `force` kills it first.
@@ -111,15 +96,12 @@ impl Engine {
         volumes: bool,
         force: bool,
     ) -> Result<(), EngineError> {
-        let docker = self.bollard(self.call_timeout).await?;
-        let options = RemoveContainerOptionsBuilder::default()
-            .v(volumes)
-            .force(force)
-            .build();
-        let result = docker
-            .remove_container(&escape_segment(container), Some(options))
-            .await;
-        result.map_err(|error| self.bollard_error("remove", error))
+        let container = escape_segment(container);
+        let path = format!("/containers/{container}?v={volumes}&force={force}");
+        self.http
+            .json("remove", Method::DELETE, &path, None, self.call_timeout)
+            .await
+            .map(drop)
     }
 
     /// Waits until a container has stopped or, with `until_removed`, has been removed.
@@ -129,35 +111,38 @@ impl Engine {
         until_removed: bool,
         timeout: Duration,
     ) -> Result<ExitState, EngineError> {
-        let docker = self.bollard(timeout).await?;
         let condition = if until_removed {
             "removed"
         } else {
             "not-running"
         };
-        let options = WaitContainerOptionsBuilder::default()
-            .condition(condition)
-            .build();
-        let work = async {
-            let container = escape_segment(container);
-            let mut responses = docker.wait_container(&container, Some(options));
-            match responses.next().await {
-                Some(Ok(response)) => {
-                    let error = response.error.and_then(|error| error.message);
-                    Ok(ExitState {
-                        code: response.status_code,
-                        error: error.unwrap_or_default(),
-                    })
-                }
-                // bollard reports every non-zero exit code as an error.
-                Some(Err(bollard::errors::Error::DockerContainerWaitError { error, code })) => {
-                    Ok(ExitState { code, error })
-                }
-                Some(Err(error)) => Err(self.bollard_error("wait", error)),
-                None => Err(EngineError::invalid_response("wait", "it is empty")),
-            }
+        let reply = self
+            .act(container, "wait", &[("condition", condition)], timeout)
+            .await?;
+        let Some(code) = reply["StatusCode"].as_i64() else {
+            return Err(EngineError::invalid_response(
+                "wait",
+                "it has no StatusCode",
+            ));
         };
-        self.http.with_timeout("wait", timeout, work).await
+        let error = reply["Error"]["Message"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned();
+        Ok(ExitState { code, error })
+    }
+
+    /// Posts an action such as `start` for a container.
+    async fn act(
+        &self,
+        container: &str,
+        action: &str,
+        options: &[(&str, &str)],
+        timeout: Duration,
+    ) -> Result<Value, EngineError> {
+        let path = container_path(container, action, options);
+        let reply = self.http.json(action, Method::POST, &path, None, timeout);
+        Ok(reply.await?.json)
     }
 
     /// Sets only the restart policy: `no`, `always`, `unless-stopped` or `on-failure`.

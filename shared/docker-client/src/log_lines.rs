@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Reads a container's log as timestamped lines.
 
-use bollard::container::LogOutput;
-use bollard::query_parameters::LogsOptionsBuilder;
-use futures_util::StreamExt as _;
+use http::Method;
 use jiff::Timestamp;
 
+use super::engine::container_path;
+use super::frames::take_frame;
 use super::{Engine, EngineError};
 
 /// The stream that a line was written to. A container with a terminal has only `Stdout`.
@@ -25,7 +25,7 @@ pub struct LogLine {
 }
 
 /// Limits memory use, because log lines can have any length.
-const LIMIT_BYTES: usize = 64 << 20;
+const LIMIT_BYTES: u64 = 64 << 20;
 
 impl Engine {
     /// Returns the last `lines` log lines of a running or stopped container, omitting those before
@@ -36,34 +36,18 @@ impl Engine {
         lines: u32,
         since: Option<Timestamp>,
     ) -> Result<Vec<LogLine>, EngineError> {
-        let docker = self.bollard(self.call_timeout).await?;
-        let mut options = LogsOptionsBuilder::default()
-            .stdout(true)
-            .stderr(true)
-            .timestamps(true)
-            .tail(&lines.to_string());
-        if let Some(since) = since {
-            options = options.since(i32::try_from(since.as_second()).unwrap_or(i32::MAX));
-        }
-        let container = super::engine::escape_segment(container);
+        let since = since.map_or(0, Timestamp::as_second);
+        let path = container_path(container, "logs", &[]);
+        let path =
+            format!("{path}?stdout=true&stderr=true&timestamps=true&tail={lines}&since={since}");
         let work = async {
+            let request = self.http.request(Method::GET, &path, None)?;
+            let body = self.http.open("logs", request).await?.into_body();
+            let what = format!("the log of {container}");
+            let mut frames = self.http.collect(body, &what, LIMIT_BYTES).await?.into();
             let mut assembler = LineAssembler::default();
-            let mut parts = docker.logs(&container, Some(options.build()));
-            while let Some(part) = parts.next().await {
-                let (stream, bytes) =
-                    match part.map_err(|error| self.bollard_error("logs", error))? {
-                        LogOutput::StdErr { message } => (LogStream::Stderr, message),
-                        LogOutput::StdOut { message }
-                        | LogOutput::StdIn { message }
-                        | LogOutput::Console { message } => (LogStream::Stdout, message),
-                    };
+            while let Some((stream, bytes)) = take_frame(&mut frames) {
                 assembler.add(stream, &bytes);
-                if assembler.bytes > LIMIT_BYTES {
-                    return Err(EngineError::TooLarge {
-                        what: format!("the log of {container}"),
-                        limit_bytes: LIMIT_BYTES as u64,
-                    });
-                }
             }
             Ok(assembler.lines)
         };
@@ -80,12 +64,10 @@ struct LineAssembler {
     /// The indexes in `lines` of the unfinished lines of stdout and stderr.
     unfinished_stdout: Option<usize>,
     unfinished_stderr: Option<usize>,
-    bytes: usize,
 }
 
 impl LineAssembler {
     fn add(&mut self, stream: LogStream, part: &[u8]) {
-        self.bytes += part.len();
         let text = String::from_utf8_lossy(part);
         for piece in text.split_inclusive('\n') {
             self.add_fragment(stream, piece);

@@ -52,7 +52,7 @@ pub use report::{
     BucketUse, DbReport, DbState, FilesKind, FilesReport, LostData, LostResource, MetaPage,
     OlderState, Sizes, Trailer,
 };
-pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier};
+pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier, snapshot_checksum};
 pub use source::{FileSource, Source};
 pub use summary::{DatabaseSummary, Ending, LogSummary, MemberSummary, sound_history};
 pub use v2::{V2Content, V2Error, read_v2_content};

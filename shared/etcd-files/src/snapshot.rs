@@ -2,7 +2,7 @@
 
 //! Verifies the trailer of an etcd snapshot, which is a SHA-256 of the preceding database.
 
-use std::io;
+use std::io::{self, BufRead as _, BufReader, Read};
 
 use sha2::{Digest as _, Sha256};
 
@@ -95,6 +95,17 @@ impl SnapshotVerifier {
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Computes the checksum that follows the database in a snapshot.
+pub fn snapshot_checksum(database: impl Read) -> io::Result<[u8; 32]> {
+    let mut reader = BufReader::with_capacity(256 << 10, database);
+    let mut hash = Sha256::new();
+    while !reader.fill_buf()?.is_empty() {
+        hash.update(reader.buffer());
+        reader.consume(reader.buffer().len());
+    }
+    Ok(hash.finalize().into())
 }
 
 #[cfg(test)]

@@ -2,28 +2,24 @@
 
 //! Formats tables in the style of kubectl.
 
-use tabled::builder::Builder;
-use tabled::settings::{Padding, Style};
+use console::{Alignment, measure_text_width, pad_str};
 
 /// A table as kubectl prints one: upper-case headers, three spaces, no borders, no trailing blanks.
 pub fn table(headers: Option<&[&str]>, rows: &[Vec<String>]) -> String {
-    let mut builder = Builder::default();
-    if let Some(headers) = headers {
-        builder.push_record(headers.iter().copied());
+    let rows = rows
+        .iter()
+        .map(|row| row.iter().map(String::as_str).collect());
+    let rows: Vec<Vec<&str>> = headers.map(Vec::from).into_iter().chain(rows).collect();
+    let mut widths = vec![0; rows.iter().map(Vec::len).max().unwrap_or(0)];
+    for (column, cell) in rows.iter().flat_map(|row| row.iter().enumerate()) {
+        widths[column] = widths[column].max(measure_text_width(cell) + 3);
     }
-    for row in rows {
-        builder.push_record(row.iter().map(String::as_str));
-    }
-    if builder.count_records() == 0 {
-        return String::new();
-    }
-    let mut table = builder.build();
-    // The order of the padding is left, right, top and bottom.
-    table.with(Style::empty()).with(Padding::new(0, 3, 0, 0));
-
-    let text = table.to_string();
-    let mut out = String::with_capacity(text.len());
-    for line in text.lines() {
+    let mut out = String::new();
+    for row in &rows {
+        let cells = row.iter().zip(&widths);
+        let line = String::from_iter(
+            cells.map(|(cell, width)| pad_str(cell, *width, Alignment::Left, None)),
+        );
         out.push_str(line.trim_end());
         out.push('\n');
     }

@@ -3,13 +3,12 @@
 //! Writes snapshots in the format of `etcdctl snapshot save`: a database, followed by its SHA-256.
 
 use std::fs::File;
-use std::io::{self, BufReader, Seek as _, Write as _};
+use std::io::{self, Seek as _, Write as _};
 use std::path::Path;
 
 use cli::system::private_file;
 use etcd_files::format::Revision;
 use etcd_files::{CheckPhase, Progress, Source as _};
-use sha2::{Digest as _, Sha256};
 
 use crate::ProgressCallback;
 use crate::bolt::{BoltFile, BoltWriter, BucketRecords, BucketWriter};
@@ -94,9 +93,8 @@ pub(crate) fn write_snapshot(
         writer.finish()?;
         // The meta pages come first but are written last, so the checksum takes a pass of its own.
         file.rewind()?;
-        let mut checksum = Sha256::new();
-        io::copy(&mut BufReader::with_capacity(1 << 18, &file), &mut checksum)?;
-        file.write_all(&checksum.finalize())?;
+        let checksum = etcd_files::snapshot_checksum(&file)?;
+        file.write_all(&checksum)?;
         file.sync_all()
     };
     write().map_err(SalvageError::writing(path))

@@ -111,10 +111,6 @@ impl Connector {
         &self.0.name
     }
 
-    pub(crate) fn connect_timeout(&self) -> Duration {
-        self.0.connect_timeout
-    }
-
     /// Sleeps for `time`, not counting the time spent connecting, which has its own timeout. On a
     /// busy node, an ssh login takes longer than the timeout of most calls.
     pub(crate) async fn sleep_excluding_connects(&self, time: Duration) {

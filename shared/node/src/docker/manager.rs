@@ -138,7 +138,7 @@ impl MemberManager for DockerNode {
                 let _ = runner.prepare().await;
             }
         };
-        let (stopped, ()) = futures_util::join!(self.stop_container(&template), ready);
+        let (stopped, ()) = tokio::join!(self.stop_container(&template), ready);
         stopped?;
         match &runner {
             Some(runner) => data::lock_database(runner, &template.paths).await,

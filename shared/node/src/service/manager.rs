@@ -103,8 +103,7 @@ impl MemberManager for ServiceManager {
     /// Unlocks the database and removes the operation's files, except the guard drop-in. A guard remains only
     /// if a rollback left this node outside the member list, where a start could create a new cluster.
     async fn release(&self) -> Result<(), NodeError> {
-        let (service, ()) =
-            futures_util::try_join!(self.load(), self.control.runner.stop_lock_holder())?;
+        let (service, ()) = tokio::try_join!(self.load(), self.control.runner.stop_lock_holder())?;
         // Once etcd has a write-ahead log, it no longer needs the settings for joining.
         if service.has_join_drop_in() && self.control.exists(&service.paths.wal()).await? {
             self.control

@@ -27,7 +27,7 @@ impl ServiceManager {
     /// Reads the current state of the unit, of etcd's process and of the data.
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let (service, runner) = (self.load().await?, &self.control.runner);
-        let (inspection, is_database_locked, etcd, etcd_version) = futures_util::try_join!(
+        let (inspection, is_database_locked, etcd, etcd_version) = tokio::try_join!(
             data::inspect(runner, &service.paths),
             runner.has_lock_holder(),
             self.etcd_process(&service),

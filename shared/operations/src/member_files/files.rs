@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{self, BufReader, Write as _};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
@@ -19,7 +19,6 @@ use etcd_files::{
 };
 use indicatif::ProgressBar;
 use machine::Metadata;
-use sha2::{Digest as _, Sha256};
 
 use super::workspace::Workspace;
 
@@ -254,10 +253,8 @@ pub(crate) async fn append_checksum(path: &Path) -> Result<(), ShownError> {
     let path = path.to_owned();
     let append = |path: &Path| {
         let mut file = fs::File::options().read(true).append(true).open(path)?;
-        let mut hasher = Sha256::new();
-        let mut reader = BufReader::with_capacity(256 * 1024, &file);
-        io::copy(&mut reader, &mut hasher)?;
-        file.write_all(&hasher.finalize())?;
+        let checksum = etcd_files::snapshot_checksum(&file)?;
+        file.write_all(&checksum)?;
         file.sync_all()
     };
     run_blocking(move || append(&path).map_err(local_error(&path))).await

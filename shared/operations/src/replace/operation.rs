@@ -131,7 +131,7 @@ impl ClusterOperation for Replacement {
 
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
         let (observation, view) =
-            futures_util::join!(self.context.observe(with_hashes), self.node.observe());
+            tokio::join!(self.context.observe(with_hashes), self.node.observe());
         (self.state.observation, self.state.node) = (observation?, view?);
         self.state.unfinished_run = Some(UnfinishedRun::from_run(&self.context.run()));
         Ok(())
