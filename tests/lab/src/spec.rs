@@ -29,6 +29,9 @@ pub struct LabSpec {
     /// How etcd runs on the nodes.
     #[serde(default)]
     pub kind: Kind,
+    /// Skips the copy of the initial data that `heal` needs, which saves a restart of every member.
+    #[serde(default)]
+    pub is_single_use: bool,
 }
 
 impl LabSpec {
@@ -43,6 +46,7 @@ impl LabSpec {
             api: true,
             engine: Engine::System,
             kind: Kind::Rke1,
+            is_single_use: false,
         }
     }
 

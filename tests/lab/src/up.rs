@@ -137,6 +137,9 @@ impl Lab {
             api.create_nodes(self.nodes())?;
         }
         stage("the test data is loaded");
+        if self.state.spec.is_single_use {
+            return Ok(());
+        }
         let golden = Golden::of(&self.folder());
         at_once(members, |node| {
             node.stop_etcd()?;

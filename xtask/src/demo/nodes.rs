@@ -5,7 +5,7 @@
 use base::error::ShownError;
 use lab::fault::Fault;
 use lab::setup::{self, EtcdRelease};
-use lab::{Lab, LabSpec, Output};
+use lab::{Lab, LabSpec};
 
 use super::command::Demo;
 use super::session::{DEGRADED, HEALTH, REPLACE, Session, heading};
@@ -17,6 +17,12 @@ pub fn start(demo: &Demo, release: &EtcdRelease) -> lab::Result<Lab> {
     spec.etcd.release = release.clone();
     // An API server is useful for exploring, but takes time to download and start.
     spec.api = demo.explore;
+    spec.is_single_use = !demo.explore;
+    // These are etcd's defaults. With RKE's values, each election takes five times as long.
+    let timing = [("heartbeat-interval", "100"), ("election-timeout", "1000")];
+    spec.etcd
+        .flags
+        .extend(timing.map(|(flag, value)| (flag.to_owned(), value.to_owned())));
     if demo.explore {
         Lab::down_by_name(&spec.root, &spec.name)?;
         Lab::up(spec)
@@ -55,8 +61,10 @@ pub fn run(lab: Lab, session: &mut Session, explore: bool) -> Result<(), ShownEr
     }
 
     heading(printer, "Running the advised replacement");
-    let report = Output::of(session.command(HEALTH).args(access).arg("--output=json")).json();
-    let advice = lab::advised_replacement(&report)
+    let screen = anstream::adapter::strip_str(&session.screen).to_string();
+    let advice = screen
+        .lines()
+        .find_map(|line| shlex::split(line.trim().strip_prefix("$ kubectl etcd-replace ")?))
         .ok_or_else(|| ShownError::failed("etcd-health did not advise a replacement"))?;
     let advice: Vec<&str> = advice.iter().map(String::as_str).chain(["--yes"]).collect();
     session.show(REPLACE, &advice, &[0])?;

@@ -96,7 +96,7 @@ impl Session {
         }
     }
 
-    pub fn command(&self, plugin: &str) -> Command {
+    fn command(&self, plugin: &str) -> Command {
         let name = self.name_of(plugin);
         let mut words = name.split(' ');
         let mut command = lab::user_command(words.next().unwrap_or_default(), self.home.path());
