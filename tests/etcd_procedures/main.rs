@@ -9,6 +9,7 @@
 mod kubeadm;
 mod operator;
 mod remedies;
+mod starts;
 mod systemd;
 
 #[test]

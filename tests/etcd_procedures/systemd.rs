@@ -11,7 +11,7 @@ use crate::operator::{Operator, commands, data};
 const PKI: &str = "/etc/etcd/pki";
 
 /// Only the first node has the CA's key.
-fn cluster(name: &str, styles: &[Style], access: &str) -> (ServiceLab, Operator, String) {
+pub fn cluster(name: &str, styles: &[Style], access: &str) -> (ServiceLab, Operator, String) {
     let lab = ServiceLab::up(name, styles).unwrap();
     let key = lab.node(0).host_path(&format!("{PKI}/ca-key.pem"));
     fs::copy(lab.directory().join("pki/ca-key.pem"), key).unwrap();
@@ -20,7 +20,7 @@ fn cluster(name: &str, styles: &[Style], access: &str) -> (ServiceLab, Operator,
     (lab, operator, keys)
 }
 
-fn assert_whole(lab: &ServiceLab, operator: &Operator, keys: &str) {
+pub fn assert_whole(lab: &ServiceLab, operator: &Operator, keys: &str) {
     let nodes = lab.nodes();
     operator.assert_healthy(nodes.len());
     let urls = lab

@@ -24,7 +24,7 @@ fn set_flag(observation: &mut Observation, index: usize, flag: &str, value: &str
 }
 
 /// The third member is stopped.
-fn with_stopped_member(is_empty: bool) -> Observation {
+pub(super) fn with_stopped_member(is_empty: bool) -> Observation {
     let mut observation = over_ssh(3);
     set_flag(
         &mut observation,
@@ -52,11 +52,11 @@ fn with_stopped_member(is_empty: bool) -> Observation {
     observation
 }
 
-fn advice(observation: Observation) -> Vec<String> {
+pub(super) fn advice(observation: Observation) -> Vec<String> {
     findings(observation).remove(0).remedy.commands
 }
 
-const REPLACE_COMMAND: &str = "kubectl etcd-replace node etcd-n3 --ssh first";
+pub(super) const REPLACE_COMMAND: &str = "kubectl etcd-replace node etcd-n3 --ssh first";
 
 #[test]
 fn a_missing_voter_is_reached_like_the_member_that_names_it() {
@@ -177,34 +177,4 @@ fn a_node_that_a_recovery_left_out_can_join_again() {
     let other_cluster = "etcd-n3=https://10.0.0.3:2380,other=https://10.0.9.1:2380";
     set_flag(&mut observation, 3, "initial-cluster", other_cluster);
     assert_eq!(advice(observation), [""; 0]);
-}
-
-#[test]
-fn a_member_with_a_copy_of_another_members_data_is_not_started() {
-    for (owner, id) in [(1, "data-of-other-member"), (3, "process-exited")] {
-        let mut observation = with_stopped_member(false);
-        let identity = crate::model::WalIdentity {
-            member: listed(owner).id,
-            cluster: observation.cluster_id.unwrap(),
-        };
-        let host = nodes::host(&mut observation, 3);
-        host.storage.as_mut().unwrap().identity = Some(identity);
-        let finding = findings(observation).remove(0);
-        assert_eq!(finding.id, id);
-        assert_eq!(
-            finding.remedy.commands.concat().contains("start"),
-            owner == 3
-        );
-    }
-}
-
-#[test]
-fn a_member_that_last_ran_alone_is_replaced_and_not_started() {
-    for (voters, is_replaced) in [("3", true), ("1 2 3", false)] {
-        let mut observation = with_stopped_member(false);
-        let line =
-            format!("raft2026/11/22 07:59:58 INFO: 3 switched to configuration voters=({voters})");
-        set_log(member_mut(&mut observation, 3), &[&line]);
-        assert_eq!(advice(observation) == [REPLACE_COMMAND], is_replaced);
-    }
 }

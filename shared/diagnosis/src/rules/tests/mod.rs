@@ -20,3 +20,4 @@ mod procedures;
 mod quorum;
 mod reachability;
 mod slowness;
+mod starts;

@@ -86,7 +86,7 @@ fn describe_separate_writes(
             "{name} has data of a separate cluster ({cluster}), and nothing shows that the running cluster has all of it"
         )),
         Some(count) => Some(format!(
-            "{name} ran apart from this cluster and its log has {}; it is unknown whether the running cluster lacks any",
+            "{name} ran apart from this cluster; its log has {} in all, and it is unknown whether the running cluster lacks any",
             pluralize(count as u64, "write")
         )),
     }

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Tests when a stopped member may be started.
+
+use super::joins::{REPLACE_COMMAND, advice, with_stopped_member};
+use crate::model::{LogContent, MemberId, Observation, ProcessState, StoredRaftState, WalIdentity};
+use crate::testing::*;
+
+type Change = fn(&mut StoredRaftState, &mut WalIdentity);
+
+const FORCED: Change = |raft, _| raft.removed_members.push(listed(1).id);
+
+/// The third member is stopped, and its files were read.
+fn with_files(change: Change) -> Observation {
+    let mut observation = with_stopped_member(false);
+    let mut identity = WalIdentity {
+        member: listed(3).id,
+        cluster: observation.cluster_id.unwrap(),
+    };
+    let mut raft = StoredRaftState {
+        log: LogContent::Used,
+        commit_index: status(1).raft_index,
+        entry_term: status(1).raft_term,
+        removed_members: vec![MemberId(0xdead)],
+        is_database_read: true,
+    };
+    change(&mut raft, &mut identity);
+    let storage = nodes::host(&mut observation, 3).storage.as_mut().unwrap();
+    (storage.raft, storage.identity) = (Some(raft), Some(identity));
+    observation
+}
+
+#[test]
+fn the_advice_to_start_says_whether_the_files_were_checked() {
+    for (observation, is_unchecked) in [
+        (with_files(|_, _| ()), false),
+        (with_files(|raft, _| raft.is_database_read = false), true),
+        (with_stopped_member(false), true),
+    ] {
+        let remedy = findings(observation).remove(0).remedy;
+        assert!(remedy.commands.concat().contains(" start "));
+        assert_eq!(remedy.text.contains("were not checked"), is_unchecked);
+    }
+}
+
+#[test]
+fn a_member_whose_files_do_not_fit_the_cluster_is_not_started() {
+    let cases: [(Change, &str); 6] = [
+        (FORCED, "records the removal of etcd-n1"),
+        (
+            |raft, _| raft.log = LogContent::New,
+            "a new write-ahead log",
+        ),
+        (
+            |raft, _| raft.log = LogContent::Absent,
+            "no write-ahead log",
+        ),
+        (|raft, _| raft.commit_index += 1, "is at raft index 50001"),
+        (|raft, _| raft.entry_term += 1, "is at raft index 50000"),
+        (|_, identity| identity.cluster.0 = 0xabc, "of cluster abc"),
+    ];
+    for (change, evidence) in cases {
+        let finding = findings(with_files(change)).remove(0);
+        assert!(finding.evidence[0].text.contains(evidence), "{finding:?}");
+        assert!(finding.remedy.text.starts_with("Do not start it"));
+        assert_eq!(finding.remedy.commands, [REPLACE_COMMAND]);
+    }
+}
+
+#[test]
+fn another_fault_does_not_hide_that_a_start_is_unsafe() {
+    let mut observation = with_files(FORCED);
+    let process = member_mut(&mut observation, 3).process.as_mut().unwrap();
+    (process.state, process.oom_killed) = (ProcessState::Restarting, true);
+    let finding = findings(observation).remove(0);
+    assert_eq!(finding.id, "process-oom");
+    assert!(finding.remedy.text.starts_with("Do not start it"));
+    assert!(finding.remedy.commands[0].contains(" stop "));
+    assert_eq!(finding.remedy.commands.last().unwrap(), REPLACE_COMMAND);
+}
+
+#[test]
+fn a_member_with_a_copy_of_another_members_data_is_not_started() {
+    for (owner, id) in [(1, "data-of-other-member"), (3, "process-exited")] {
+        let mut observation = with_stopped_member(false);
+        let identity = WalIdentity {
+            member: listed(owner).id,
+            cluster: observation.cluster_id.unwrap(),
+        };
+        let host = nodes::host(&mut observation, 3);
+        host.storage.as_mut().unwrap().identity = Some(identity);
+        let finding = findings(observation).remove(0);
+        assert_eq!(finding.id, id);
+        assert_eq!(
+            finding.remedy.commands.concat().contains("start"),
+            owner == 3
+        );
+    }
+}
+
+#[test]
+fn a_member_that_last_ran_alone_is_replaced_and_not_started() {
+    for (voters, is_replaced) in [("3", true), ("1 2 3", false)] {
+        let mut observation = with_stopped_member(false);
+        let line =
+            format!("raft2026/11/22 07:59:58 INFO: 3 switched to configuration voters=({voters})");
+        set_log(member_mut(&mut observation, 3), &[&line]);
+        assert_eq!(advice(observation) == [REPLACE_COMMAND], is_replaced);
+    }
+}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Changes a stopped member's data by hand, so that only its files show that it must not be started.
+
+use lab::Style::{Debian, Etcdadm};
+
+use crate::systemd::{assert_whole, cluster};
+
+#[test]
+fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
+    let (lab, operator, keys) = cluster("starts", &[Etcdadm, Debian, Etcdadm], "--ssh n1");
+    let directory = lab.style(2).data_dir();
+    let in_data = |script: &str| {
+        let script = format!("cd {directory}; {script}; chown -R etcd: .");
+        lab.shell(2, &script).unwrap();
+    };
+    let assert_no_start = |evidence: &str| {
+        let report = operator.report("process-exited");
+        assert!(report.contains(evidence) && !report.contains("systemctl start"));
+    };
+    let snapshot = lab.node(2).host_path("/var/lib/snapshot.db");
+    lab.etcdctl(0)
+        .args(["snapshot", "save"])
+        .arg(snapshot)
+        .ok()
+        .unwrap();
+    in_data("systemctl stop etcd; mv member /var/lib/original");
+
+    in_data(
+        "etcdctl snapshot restore /var/lib/snapshot.db --data-dir new; mv new/member .; rmdir new",
+    );
+    assert_no_start("belongs to member 8e9e05c52164694d");
+
+    // The peers cannot reach these addresses, so they keep running.
+    let client = "http://127.0.0.1:12379";
+    in_data(&format!(
+        "rm -r member; cp -a /var/lib/original member; \
+         etcd --data-dir . --force-new-cluster --listen-peer-urls http://127.0.0.1:12380 \
+         --listen-client-urls {client} --advertise-client-urls {client} >/dev/null 2>&1 & \
+         etcdctl --endpoints {client} --command-timeout 120s get key; kill $!; wait; \
+         cp -a member /var/lib/forced"
+    ));
+    // The database shows the force after a long run, and the log after an interrupted one.
+    for (snap, wal) in [("forced", "original"), ("original", "forced")] {
+        in_data(&format!(
+            "rm -r member/*; cp -a /var/lib/{snap}/snap /var/lib/{wal}/wal member"
+        ));
+        assert_no_start("records the removal of n1");
+    }
+
+    in_data("rm -r member; mv /var/lib/original member");
+    let report = operator.follow("process-exited");
+    assert!(report.contains("systemctl start") && !report.contains("were not checked"));
+    assert_whole(&lab, &operator, &keys);
+
+    in_data("systemctl stop etcd; rm -r member; mv /var/lib/forced member");
+    assert!(
+        operator
+            .follow("process-exited")
+            .contains("etcd-replace node n3")
+    );
+    assert_whole(&lab, &operator, &keys);
+}
