@@ -171,9 +171,10 @@ impl Drop for Containerd {
 fn image_archive(folder: &Path) -> PathBuf {
     let layer = fs::read(lab::pause_tar().unwrap()).unwrap();
     let digest = Sha256::digest(&layer);
+    let digest: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
     let config = format!(
         r#"{{"architecture":"{}","os":"linux","config":{{"Entrypoint":["/pause"],"Env":["PATH=/bin"]}},
-            "rootfs":{{"type":"layers","diff_ids":["sha256:{digest:x}"]}}}}"#,
+            "rootfs":{{"type":"layers","diff_ids":["sha256:{digest}"]}}}}"#,
         if cfg!(target_arch = "aarch64") {
             "arm64"
         } else {

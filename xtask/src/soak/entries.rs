@@ -18,6 +18,7 @@ const PROCEDURES: &[&str] = &[
     "--test",
     "etcd_procedures",
     "--",
+    "the_printed_commands_repair_the_cluster",
     "--nocapture",
 ];
 
