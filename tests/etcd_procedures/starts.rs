@@ -4,6 +4,7 @@
 
 use lab::Style::{Debian, Etcdadm};
 
+use crate::operator::commands;
 use crate::systemd::{assert_whole, cluster};
 
 #[test]
@@ -54,10 +55,10 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
     assert_whole(&lab, &operator, &keys);
 
     in_data("systemctl stop etcd; rm -r member; mv /var/lib/forced member");
-    assert!(
-        operator
-            .follow("process-exited")
-            .contains("etcd-replace node n3")
-    );
+    // A forced member may have writes of its own, so the replacement asks which data to keep.
+    let report = operator.report("process-exited");
+    let refusal = operator.paste(commands(&report).next().unwrap());
+    assert_eq!(refusal.code, Some(3));
+    operator.succeed(commands(&refusal.stderr).next().unwrap());
     assert_whole(&lab, &operator, &keys);
 }

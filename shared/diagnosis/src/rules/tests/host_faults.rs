@@ -161,14 +161,19 @@ fn no_recovery_is_advised_while_members_restart_without_access() {
 }
 
 #[test]
-fn without_a_quorum_an_empty_member_is_stopped_before_its_node_is_repaired() {
+fn an_empty_member_is_stopped_before_its_node_is_repaired() {
     let storage = StorageFacts {
         is_empty: true,
         ..owned_by_root("/d")
     };
     for error in ["permission denied", "no space left on device"] {
-        for (down, stops) in [(1, false), (3, true)] {
-            let commands = finding(error, &storage, down).remedy.commands;
+        let with_data = owned_by_root("/d");
+        for (storage, down, stops) in [
+            (&with_data, 1, false),
+            (&storage, 1, true),
+            (&storage, 3, true),
+        ] {
+            let commands = finding(error, storage, down).remedy.commands;
             assert_eq!(
                 commands.first().is_some_and(|it| it.contains("stop etcd")),
                 stops
