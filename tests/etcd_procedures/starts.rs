@@ -51,7 +51,7 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
 
     in_data("rm -r member; mv /var/lib/original member");
     let report = operator.follow("process-exited");
-    assert!(report.contains("systemctl start") && !report.contains("were not checked"));
+    assert!(report.contains("systemctl start") && !report.contains("keep it stopped"));
     assert_whole(&lab, &operator, &keys);
 
     in_data("systemctl stop etcd; rm -r member; mv /var/lib/forced member");
@@ -61,4 +61,31 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
     assert_eq!(refusal.code, Some(3));
     operator.succeed(commands(&refusal.stderr).next().unwrap());
     assert_whole(&lab, &operator, &keys);
+
+    // The majority goes back to a copy, and then passes the stopped member's index and term.
+    let on_majority = |script: &str| {
+        for node in [0, 1] {
+            let directory = lab.style(node).data_dir();
+            lab.shell(node, &format!("cd {directory}; {script}"))
+                .unwrap();
+        }
+    };
+    let put = |node, key: &str| {
+        let put = || {
+            lab.etcdctl(node)
+                .args(["put", key, "1"])
+                .ok()
+                .map_err(|it| it.to_string())
+        };
+        lab::until(key, std::time::Duration::from_secs(120), put).unwrap();
+    };
+    on_majority("cp -a member /var/lib/older");
+    put(2, "lost");
+    in_data("systemctl stop etcd");
+    on_majority("systemctl stop etcd; rm -r member; mv /var/lib/older member");
+    on_majority("systemctl start --no-block etcd");
+    for _ in 0..10 {
+        put(0, "later");
+    }
+    assert_no_start("has a committed entry that the leader's log lacks");
 }

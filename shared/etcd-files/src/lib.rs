@@ -57,7 +57,7 @@ pub use source::{FileSource, Source};
 pub use summary::{DatabaseSummary, Ending, LogSummary, MemberSummary, sound_history};
 pub use v2::{V2Content, V2Error, read_v2_content};
 pub use wal::{
-    BOOTSTRAP_TERM, ChangeKind, EntryKind, EntryPosition, HardState, LogEntry, MemberChange,
-    ReplayStart, SegmentReport, WalHistory, WalIdentity, WalIdentityError, WalReplay, WalReport,
-    WalScan, WalTail, check_wal, parse_segment_name, parse_wal_identity, wal_identity,
+    BOOTSTRAP_TERM, ChangeKind, EntryId, EntryKind, EntryPosition, HardState, LogEntry,
+    MemberChange, ReplayStart, SegmentReport, WalHistory, WalIdentity, WalIdentityError, WalReplay,
+    WalReport, WalScan, WalTail, check_wal, parse_segment_name, parse_wal_identity, wal_identity,
 };

@@ -146,6 +146,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         kubernetes: collector.kubernetes,
         manifest_folders,
     };
+    super::stopped_logs::compare(&mut observation, &settings.nodes).await;
     // Measure the members if `options` calls for it. If their data differs, request more hashes.
     super::window::add(&mut observation, &listeners, &collector.responses, options).await;
     if !options.without_hash {

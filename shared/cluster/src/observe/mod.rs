@@ -22,6 +22,7 @@ mod process_match;
 mod recheck;
 mod reference_list;
 mod sample_cache;
+mod stopped_logs;
 mod window;
 
 pub use gather::{ObserveOptions, observe};

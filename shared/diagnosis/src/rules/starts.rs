@@ -66,10 +66,17 @@ impl ClusterView<'_> {
         command.filter(|_| self.may_start_members() && self.unsafe_start(member).is_none())
     }
 
+    /// Whether the member is listed and down, while the others have a quorum.
+    fn could_start(&self, member: &MemberView<'_>) -> bool {
+        member.listed().is_some()
+            && member.is_down()
+            && !member.observed.answered()
+            && self.may_start_members()
+    }
+
     /// Returns evidence that a listed member must not be started. `None` does not mean that its files were read.
     pub(crate) fn unsafe_start(&self, member: &MemberView<'_>) -> Option<UnsafeStart> {
-        member.listed()?;
-        if !member.is_down() || member.observed.answered() || !self.may_start_members() {
+        if !self.could_start(member) {
             return None;
         }
         let in_files = member
@@ -123,6 +130,10 @@ impl ClusterView<'_> {
                 Hazard::NewLog,
                 "has a new write-ahead log, with no entry from a leader",
             ),
+            LogContent::Used if raft.is_in_leader_log == Some(false) => found(
+                Hazard::Ahead,
+                "has a committed entry that the leader's log lacks",
+            ),
             // A restarting member may have received entries after the leader reported its status.
             LogContent::Used if member.process_state() != ProcessState::Restarting => {
                 let leader = self.leader()?.observed.status.value()?;
@@ -170,9 +181,16 @@ impl MemberView<'_> {
 
     /// The sentences to add to any advice to start the member, if its files could not be checked.
     pub(crate) fn unchecked_start_warning(&self) -> Option<&'static str> {
-        (!self.has_checked_files()).then_some(
-            " Its files were not checked. If its data was wiped, restored or used with --force-new-cluster, \
-             replace the member instead, because a start could stop the others.",
+        if !self.has_checked_files() {
+            return Some(
+                " Its files were not checked. If its data was wiped, restored or used with \
+                 --force-new-cluster, keep it stopped and replace it, because a start could stop the others.",
+            );
+        }
+        let raft = self.storage()?.raft.as_ref()?;
+        (raft.log == LogContent::Used && raft.is_in_leader_log.is_none()).then_some(
+            " Its log could not be compared with the leader's. If the others were restored since it \
+             stopped, keep it stopped and replace it.",
         )
     }
 }
@@ -186,17 +204,31 @@ pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut 
         let Some(finding) = findings.iter_mut().find(is_main) else {
             continue;
         };
+        if !view.could_start(member) || is_about_data(member, finding) {
+            continue;
+        }
         if let Some(unsafe_start) = view.unsafe_start(member) {
             forbid_start(view, member, finding, unsafe_start);
-        } else if let Some(start) = view.member_start_command(member)
-            && finding
-                .remedy
-                .all_commands()
-                .any(|command| *command == start)
+        } else if let Some(warning) = member.unchecked_start_warning()
+            && !finding.remedy.text.contains(warning)
         {
-            finding.remedy.text.extend(member.unchecked_start_warning());
+            // Correcting any fault starts a member that restarts by itself, so no command is needed for that.
+            finding.remedy.text += warning;
         }
     }
+}
+
+/// Whether the finding already says that the member needs other data.
+fn is_about_data(member: &MemberView<'_>, finding: &Finding) -> bool {
+    let is_replacement = |command: &String| command.contains("etcd-replace node");
+    let is_repair = |command: &String| command.starts_with("kubectl etcd-replace ");
+    // The log signature's command counts too, because the finding omits a replacement that is blocked.
+    let logged = member
+        .log()
+        .and_then(|log| log.diagnosis.cause.as_ref()?.command.as_ref());
+    finding.id == COPIED.id
+        || logged.is_some_and(is_replacement)
+        || finding.remedy.all_commands().any(is_repair)
 }
 
 fn forbid_start(
@@ -205,14 +237,6 @@ fn forbid_start(
     finding: &mut Finding,
     UnsafeStart { hazard, evidence }: UnsafeStart,
 ) {
-    let is_repair = |command: &String| command.starts_with("kubectl etcd-replace ");
-    // These findings are already about the member's data.
-    if finding.id == COPIED.id
-        || member.has_lost_its_data()
-        || finding.remedy.all_commands().any(is_repair)
-    {
-        return;
-    }
     finding.evidence.insert(0, evidence);
     let mut warning = format!("{} ", hazard.warning());
     if member.has_force_new_cluster() {

@@ -29,4 +29,4 @@ pub(crate) use requests::{Request, Write, read_requests};
 pub use scan::{ConfChange, ENTRY_CONF_CHANGE, WalScan};
 pub(crate) use segment::parse_hex;
 pub use segment::parse_segment_name;
-pub use tail::WalTail;
+pub use tail::{EntryId, WalTail};

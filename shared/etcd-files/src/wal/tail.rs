@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads the last records of a WAL segment on another machine, without transferring the whole file.
+//! Reads parts of a WAL segment on another machine, without transferring the whole file.
 
 use prost::Message as _;
 
@@ -15,8 +15,66 @@ use crate::window::ReadAheadBuffer;
 const BLOCK_BYTES: u64 = 64 << 10;
 /// A block counts as preallocated space if it starts with this many zeros.
 const PROBE_BYTES: u64 = 8 << 10;
+/// Holds a whole entry at any offset, unless etcd's limit of 1.5 MiB for a request was raised.
+const LARGE_PROBE_BYTES: u64 = 4 << 20;
 /// `raftpb.ConfChangeRemoveNode`.
 const REMOVE_NODE: i32 = 1;
+
+/// Identifies an entry. Members that go back to older data use the same terms and indexes again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EntryId {
+    pub index: u64,
+    pub term: u64,
+    /// The CRC of the request, which includes the request's unique id. It is 0 for an election's empty entry.
+    pub checksum: u32,
+}
+
+impl EntryId {
+    /// Whether a segment of the leader has this entry. Calls `read` with offsets and lengths in it.
+    /// Returns `None` if a read fails, or if the records do not decide it.
+    pub async fn is_in_segment<F>(
+        self,
+        file_bytes: u64,
+        read: impl Fn(u64, u64) -> F,
+    ) -> Option<bool>
+    where
+        F: Future<Output = Option<Vec<u8>>>,
+    {
+        let read = &read;
+        let is_after_entry = |offset| async move {
+            let bytes = read(offset, PROBE_BYTES).await?;
+            let mut entries = WalTail::parse(&bytes).entries;
+            if entries.is_empty() && !is_all_zeros(&bytes) {
+                entries = WalTail::parse(&read(offset, LARGE_PROBE_BYTES).await?).entries;
+            }
+            Some(entries.first().is_none_or(|first| first.index > self.index))
+        };
+        let start = last_block_before(file_bytes, is_after_entry).await?;
+        let records = WalTail::parse(&read(start, 4 * BLOCK_BYTES).await?);
+        match records.entries.iter().find(|it| it.index == self.index) {
+            Some(entry) if *entry == self => Some(true),
+            // A later record may replace an entry that is not committed yet.
+            Some(_) => (records.commit_index >= self.index || records.is_at_end).then_some(false),
+            None => (records.is_at_end && records.last_index? < self.index).then_some(false),
+        }
+    }
+}
+
+/// Returns the offset of the last block for which `is_too_far` is false, or else 0, by bisection.
+async fn last_block_before<F>(file_bytes: u64, is_too_far: impl Fn(u64) -> F) -> Option<u64>
+where
+    F: Future<Output = Option<bool>>,
+{
+    let (mut low, mut high) = (0, file_bytes.div_ceil(BLOCK_BYTES));
+    while low + 1 < high {
+        let middle = low.midpoint(high);
+        match is_too_far(middle * BLOCK_BYTES).await? {
+            true => high = middle,
+            false => low = middle,
+        }
+    }
+    Some(low * BLOCK_BYTES)
+}
 
 /// What the last records of a segment show. A number is 0 if none of them has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,6 +86,11 @@ pub struct WalTail {
     pub removed_members: Vec<u64>,
     /// Whether these are all of the segment's records.
     pub is_whole_segment: bool,
+    /// The entries that no later record here replaces, in order.
+    entries: Vec<EntryId>,
+    last_index: Option<u64>,
+    /// Whether preallocated space follows these records.
+    is_at_end: bool,
 }
 
 impl WalTail {
@@ -38,18 +101,26 @@ impl WalTail {
     {
         // etcd preallocates each segment with zeros, so bisect to find the last block in use. A
         // value with a long run of zeros can lead to earlier records.
-        let (mut used, mut unused) = (0, file_bytes.div_ceil(BLOCK_BYTES));
-        while used + 1 < unused {
-            let middle = used.midpoint(unused);
-            match is_all_zeros(&read(middle * BLOCK_BYTES, PROBE_BYTES).await?) {
-                true => unused = middle,
-                false => used = middle,
-            }
-        }
-        let start = used.saturating_sub(1) * BLOCK_BYTES;
+        let read = &read;
+        let is_unused =
+            |offset| async move { Some(is_all_zeros(&read(offset, PROBE_BYTES).await?)) };
+        let start = last_block_before(file_bytes, is_unused)
+            .await?
+            .saturating_sub(BLOCK_BYTES);
         let mut tail = Self::parse(&read(start, 2 * BLOCK_BYTES + PROBE_BYTES).await?);
         tail.is_whole_segment &= start == 0;
         Some(tail)
+    }
+
+    /// The last committed entry that holds a request. An empty entry can be the same in two histories.
+    pub fn last_committed(&self) -> Option<EntryId> {
+        let mut entries = self.entries.iter().copied();
+        entries.rfind(|it| it.index <= self.commit_index && it.checksum != 0)
+    }
+
+    fn discard_entries_after(&mut self, index: u64) {
+        let kept = self.entries.partition_point(|it| it.index <= index);
+        self.entries.truncate(kept);
     }
 
     fn parse(bytes: &[u8]) -> Self {
@@ -65,6 +136,7 @@ impl WalTail {
         }
         let rest = bytes.get(offset as usize..).unwrap_or_default();
         tail.is_whole_segment = first == 0 && is_all_zeros(rest);
+        tail.is_at_end = !rest.is_empty() && is_all_zeros(rest);
         tail
     }
 
@@ -74,10 +146,19 @@ impl WalTail {
             RecordKind::Snapshot => {
                 let snapshot = SnapshotRecord::decode(record.data()).ok()?;
                 self.entry_term = self.entry_term.max(snapshot.term);
+                // A snapshot from a leader replaces the entries that were not committed.
+                self.discard_entries_after(self.commit_index);
             }
             RecordKind::Entry => {
                 let entry = FullEntry::decode(record.data()).ok()?;
                 self.entry_term = self.entry_term.max(entry.term);
+                self.last_index = Some(entry.index);
+                self.discard_entries_after(entry.index.checked_sub(1)?);
+                self.entries.push(EntryId {
+                    index: entry.index,
+                    term: entry.term,
+                    checksum: crc32c::crc32c(&entry.data),
+                });
                 if entry.kind == ENTRY_CONF_CHANGE {
                     let change = ConfChange::decode(entry.data.as_slice()).ok()?;
                     if change.kind == REMOVE_NODE {
@@ -94,46 +175,107 @@ impl WalTail {
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
+    use std::future::{Ready, ready};
     use std::task::{Context, Poll, Waker};
 
     use super::*;
     use crate::wal::encode_frame;
 
-    fn entry(kind: i32, data: Vec<u8>) -> Vec<u8> {
+    const FILE_BYTES: u64 = 8 << 20;
+
+    fn entry(kind: i32, index: u64, data: Vec<u8>) -> Vec<u8> {
         let entry = FullEntry {
             kind,
             term: 4,
-            index: 9,
+            index,
             data,
         };
         encode_frame(RecordKind::Entry, entry.encode_to_vec(), 1).0
     }
 
+    /// Each entry is followed by the record that commits it.
+    fn writes(indexes: std::ops::RangeInclusive<u64>, value: &[u8]) -> Vec<u8> {
+        let write = |commit| {
+            let state = State {
+                commit,
+                ..State::default()
+            };
+            [
+                entry(0, commit, value.to_vec()),
+                encode_frame(RecordKind::State, state.encode_to_vec(), 1).0,
+            ]
+            .concat()
+        };
+        Vec::from_iter(indexes.map(write)).concat()
+    }
+
+    /// Reads as if zeros followed the records.
+    fn read(records: &[u8], offset: u64, bytes: u64) -> Ready<Option<Vec<u8>>> {
+        let mut range = records.get(offset as usize..).unwrap_or_default().to_vec();
+        range.resize(bytes as usize, 0);
+        ready(Some(range))
+    }
+
+    fn finish<T>(future: impl Future<Output = T>) -> T {
+        match std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(value) => value,
+            Poll::Pending => panic!("every read is ready"),
+        }
+    }
+
     #[test]
     fn a_final_removal_is_found_without_reading_the_segment() {
-        for writes in [0, 63, 64, 65, 5000] {
-            let mut segment = entry(0, vec![7; 995]).repeat(writes);
+        for count in [0, 62, 63, 64, 65, 5000] {
+            let mut records = writes(1..=count, &[7; 975]);
             let removal = ConfChange {
                 kind: REMOVE_NODE,
                 member_id: 0xa1,
                 ..ConfChange::default()
             };
-            segment.extend(entry(ENTRY_CONF_CHANGE, removal.encode_to_vec()));
-            segment.resize(8 << 20, 0);
+            records.extend(entry(ENTRY_CONF_CHANGE, count + 1, removal.encode_to_vec()));
             let total_bytes = Cell::new(0);
-            let read = WalTail::read(8 << 20, |offset, bytes| {
+            let tail = finish(WalTail::read(FILE_BYTES, |offset, bytes| {
                 total_bytes.set(total_bytes.get() + bytes);
-                std::future::ready(Some(segment[offset as usize..][..bytes as usize].to_vec()))
-            });
-            let tail = std::pin::pin!(read).poll(&mut Context::from_waker(Waker::noop()));
-            let expected = WalTail {
-                commit_index: 0,
-                entry_term: 4,
-                removed_members: vec![0xa1],
-                is_whole_segment: writes < 5000,
-            };
-            assert_eq!(tail, Poll::Ready(Some(expected)));
+                read(&records, offset, bytes)
+            }))
+            .unwrap();
+            assert_eq!((tail.commit_index, tail.entry_term), (count, 4));
+            assert_eq!(tail.removed_members, [0xa1]);
+            assert_eq!(tail.is_whole_segment, count < 5000);
             assert!(total_bytes.get() < 256 << 10);
+        }
+    }
+
+    #[test]
+    fn the_last_committed_entry_is_looked_up_in_another_log() {
+        let (ours, other) = (&[7; 900], &[8; 900]);
+        let stopped = [writes(1..=500, ours), entry(0, 501, vec![9])].concat();
+        let tail = finish(WalTail::read(FILE_BYTES, |at, bytes| {
+            read(&stopped, at, bytes)
+        }));
+        let last = tail.unwrap().last_committed().unwrap();
+        let replaced = entry(0, 500, vec![9]);
+        for (parts, expected) in [
+            (vec![writes(1..=500, ours)], Some(true)),
+            (
+                vec![writes(1..=500, ours), writes(501..=505, &vec![8; 1 << 20])],
+                Some(true),
+            ),
+            (
+                vec![writes(1..=499, ours), replaced, writes(500..=3000, ours)],
+                Some(true),
+            ),
+            (vec![writes(1..=499, ours)], Some(false)),
+            (
+                vec![writes(1..=499, ours), writes(500..=3000, other)],
+                Some(false),
+            ),
+            // The leader received these entries as a snapshot.
+            (vec![writes(1..=9, ours), writes(600..=601, ours)], None),
+        ] {
+            let leader = parts.concat();
+            let found = last.is_in_segment(FILE_BYTES, |at, bytes| read(&leader, at, bytes));
+            assert_eq!(finish(found), expected);
         }
     }
 }

@@ -23,6 +23,8 @@ fn with_files(change: Change) -> Observation {
         entry_term: status(1).raft_term,
         removed_members: vec![MemberId(0xdead)],
         is_database_read: true,
+        last_committed: None,
+        is_in_leader_log: Some(true),
     };
     change(&mut raft, &mut identity);
     let storage = nodes::host(&mut observation, 3).storage.as_mut().unwrap();
@@ -44,8 +46,38 @@ fn the_advice_to_start_says_whether_the_files_were_checked() {
 }
 
 #[test]
+fn the_repair_of_a_restarting_member_says_what_is_known_about_its_files() {
+    let line = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: no space left on device";
+    let cases: [(Change, &str); 4] = [
+        (FORCED, "Do not start it"),
+        (
+            |raft, _| raft.is_in_leader_log = Some(false),
+            "Do not start it",
+        ),
+        (
+            |raft, _| raft.is_in_leader_log = None,
+            "could not be compared",
+        ),
+        (|raft, _| raft.is_database_read = false, "were not checked"),
+    ];
+    for (change, warning) in cases {
+        let mut observation = with_files(change);
+        let member = member_mut(&mut observation, 3);
+        member.process.as_mut().unwrap().state = ProcessState::Restarting;
+        set_log(member, &[line]);
+        let finding = findings(observation).remove(0);
+        assert_eq!(finding.id, "disk-full");
+        assert!(finding.remedy.text.contains(warning), "{finding:?}");
+    }
+}
+
+#[test]
 fn a_member_whose_files_do_not_fit_the_cluster_is_not_started() {
-    let cases: [(Change, &str); 6] = [
+    let cases: [(Change, &str); 7] = [
+        (
+            |raft, _| raft.is_in_leader_log = Some(false),
+            "the leader's log lacks",
+        ),
         (FORCED, "records the removal of etcd-n1"),
         (
             |raft, _| raft.log = LogContent::New,

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads the raft state with which a stopped member would start. It transfers about 300 KB.
+//! Reads the raft state with which a stopped member would start, and compares it with the leader's log.
 
 use std::io::ErrorKind;
 
-use diagnosis::model::{LogContent, MemberId, StorageFacts, StoredRaftState};
-use etcd_files::{BOOTSTRAP_TERM, WalTail, parse_segment_name, read_removed_members};
+use diagnosis::model::{LogContent, MemberId, ProcessObservation, StorageFacts, StoredRaftState};
+use etcd_files::{BOOTSTRAP_TERM, EntryId, WalTail, parse_segment_name, read_removed_members};
 use machine::Machine;
+
+use crate::access::nodes::{DiscoveredNode, DiscoveredNodes};
 
 /// Returns `None` if the write-ahead log cannot be read.
 pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Option<StoredRaftState> {
@@ -31,6 +33,7 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         read_removed_members(|offset, bytes| read_range(machine, &database, offset, bytes)),
     );
     let tail = tail?;
+    let last_committed = tail.last_committed();
     // If a forced start was interrupted, its removals are only in the log.
     let mut removed_members = Vec::from_iter(tail.removed_members.into_iter().map(MemberId));
     let ids = removed_in_database.iter().flatten();
@@ -46,7 +49,33 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         entry_term: tail.entry_term,
         removed_members,
         is_database_read: removed_in_database.is_some(),
+        last_committed,
+        is_in_leader_log: None,
     })
+}
+
+/// Whether the leader's write-ahead log has `entry`. Returns `None` if that part was purged or cannot be read.
+pub async fn leader_has_entry(
+    nodes: &DiscoveredNodes,
+    leader: &ProcessObservation,
+    entry: EntryId,
+) -> Option<bool> {
+    let machine = nodes.machine(&leader.seen_on)?;
+    let is_leaders = |node: &DiscoveredNode| {
+        node.machine
+            .as_ref()
+            .is_ok_and(|it| it.name() == leader.seen_on)
+    };
+    let installation = nodes.all().into_iter().find(is_leaders)?.installation;
+    let wal_dir = super::storage::wal_directory(&machine, installation.as_ref(), leader).await?;
+    let names = machine.list(&wal_dir).await.ok()?;
+    let name = names.iter().rfind(|name| {
+        parse_segment_name(name).is_some_and(|(_, first_index)| first_index <= entry.index)
+    })?;
+    let segment = format!("{wal_dir}/{name}");
+    let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
+    let read = |offset, bytes| read_range(machine.as_ref(), &segment, offset, bytes);
+    entry.is_in_segment(segment_bytes, read).await
 }
 
 async fn read_range(machine: &dyn Machine, path: &str, offset: u64, bytes: u64) -> Option<Vec<u8>> {

@@ -37,6 +37,21 @@ struct ProcessContext {
 }
 
 impl ProcessContext {
+    async fn read(
+        machine: &Arc<dyn Machine>,
+        installation: Option<&Installation>,
+        process: &ProcessObservation,
+    ) -> Option<Self> {
+        match process.kind {
+            ProcessKind::DockerContainer => container_context(machine, process).await,
+            ProcessKind::Pod => pod_context(machine.as_ref(), installation?).await,
+            ProcessKind::LocalProcess => {
+                let data_dir = process.config.get("data-dir")?;
+                unit_context(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await
+            }
+        }
+    }
+
     /// Converts a path as etcd sees it to the node's path. Returns `None` if it is relative or not mounted.
     fn host_path(&self, path: &str) -> Option<String> {
         let path = match &self.mounts {
@@ -44,6 +59,23 @@ impl ProcessContext {
             None => path.trim_end_matches('/').to_owned(),
         };
         path.starts_with('/').then_some(path)
+    }
+}
+
+/// Returns the node's path of the directory with the process's write-ahead log.
+pub(super) async fn wal_directory(
+    machine: &Arc<dyn Machine>,
+    installation: Option<&Installation>,
+    process: &ProcessObservation,
+) -> Option<String> {
+    let context = ProcessContext::read(machine, installation, process).await?;
+    match process
+        .config
+        .get("wal-dir")
+        .filter(|path| !path.is_empty())
+    {
+        Some(path) => context.host_path(path),
+        None => Some(context.host_path(process.config.get("data-dir")?)? + "/member/wal"),
     }
 }
 
@@ -63,13 +95,7 @@ pub(super) async fn read(
         return None;
     }
     let data_dir = process.config.get("data-dir")?;
-    let context = match process.kind {
-        ProcessKind::DockerContainer => container_context(machine, process).await?,
-        ProcessKind::Pod => pod_context(machine.as_ref(), installation?).await?,
-        ProcessKind::LocalProcess => {
-            unit_context(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await?
-        }
-    };
+    let context = ProcessContext::read(machine, installation, process).await?;
     // etcd must be able to enter each parent. Only those that exist on the node can be checked.
     let parents = data_dir.trim_end_matches('/').rmatch_indices('/');
     let parents: Vec<_> = parents
