@@ -312,6 +312,15 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
             ownership.user
         );
         prepend_commands(remedy, &repair.remedy.commands);
+        if view.unsafe_start(member).is_some() {
+            // The stop must stay first, or the member could start as soon as it has access.
+            let process = member.observed.process.as_ref();
+            let stop = process.and_then(|it| view.commands().stop_command(it));
+            let choices = remedy.choices.iter_mut().map(|it| &mut it.commands);
+            for commands in choices.chain([&mut remedy.commands]) {
+                commands.sort_by_key(|command| Some(command) != stop.as_ref());
+            }
+        }
     }
 }
 
