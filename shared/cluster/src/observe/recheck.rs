@@ -12,9 +12,9 @@ use super::probe::timed;
 use super::reference_list::ReferenceList;
 use super::{EndpointProbes, Prober};
 
-/// The note for an election that finished during the check, and so does not affect the result.
-const LEADER_ELECTED_NOTE: &str =
-    "the members had no leader at first, but elected one during the check";
+/// The note for reads that recovered during the check, and so do not affect the result.
+const RECOVERED_NOTE: &str =
+    "no linearizable read succeeded at first, which can mean an election or a slow leader";
 
 /// Why the members must be probed again before any conclusion is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,10 +98,10 @@ pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReas
     let has_leader = answers
         .iter()
         .any(|it| it.linearizable_read.value().is_some());
-    let was_elected = reason == RecheckReason::NoLeader && has_leader;
+    let has_recovered = reason == RecheckReason::NoLeader && has_leader;
     Recheck {
         answers,
-        note: was_elected.then(|| LEADER_ELECTED_NOTE.to_owned()),
+        note: has_recovered.then(|| RECOVERED_NOTE.to_owned()),
     }
 }
 

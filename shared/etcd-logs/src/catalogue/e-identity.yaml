@@ -180,7 +180,7 @@ signatures:
     rank: 18
     origin: data
     title: "an existing member has lost its data"
-    cause: "member {member} is already in the cluster but started with an empty data directory"
+    cause: "member {member} is already in the cluster but started without its write-ahead log"
     meaning: >-
       --initial-cluster-state is "new" and the data directory is empty, but a reachable peer already
       knows this member: its data was lost or wiped while it stayed in the list.

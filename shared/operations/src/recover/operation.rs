@@ -212,7 +212,7 @@ impl Step<Recovery> for Stage {
             }
             Self::Replay => "Save the source as a snapshot on this machine.".to_owned(),
             Self::Restore => {
-                "Restore it with a new cluster id and a bumped, compacted revision.".to_owned()
+                "Restore it with a new cluster id and a higher revision, so that clients reload their data.".to_owned()
             }
             Self::Swap => {
                 format!("Rename the old data of {first}, and put the restored data in its place.")

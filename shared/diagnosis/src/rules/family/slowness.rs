@@ -116,6 +116,10 @@ fn is_symptom(finding: &Finding, slow_member: &Subject, has_link_fault: bool) ->
 }
 
 fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjects: &[Subject]) {
+    if view.quorum.voters > 1 && (view.leader().is_none() || view.is_slow()) {
+        let advice = "Every write waits for this leader. Requests time out, so `move-leader` is unlikely to succeed. ";
+        return cause.remedy.text.insert_str(0, advice);
+    }
     // All followers of a slow leader wait, so any measured member without a cause counts as fast.
     let is_fast = |member: &MemberView<'_>| {
         !slow_subjects.contains(&member.subject())
@@ -131,8 +135,9 @@ fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjec
 }
 
 fn is_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    view.leader()
-        .is_some_and(|leader| leader.id() == member.id())
+    // A very slow leader does not report its status, but its followers name it.
+    let leader = view.leader().or_else(|| view.current_leader());
+    leader.is_some_and(|leader| leader.id() == member.id())
 }
 
 /// Tries the explanations from the most to the least certain, and returns the first kind that applies.

@@ -85,6 +85,17 @@ fn each_fault_is_one_finding_about_its_member() {
 }
 
 #[test]
+fn a_leader_that_is_too_slow_to_report_its_status_is_named_but_not_moved() {
+    let mut observation = recorded("slow-leader");
+    let leader = observation.members.iter_mut().find(|it| it.label == "n3");
+    leader.unwrap().status = Probe::failed(ProbeErrorKind::NoAnswer, "timed out");
+    let finding = findings(observation).remove(0);
+    assert_eq!(finding.evidence[0].source, "n3 (leader)");
+    assert!(finding.remedy.text.contains("unlikely to succeed"));
+    assert!(!finding.remedy.commands.concat().contains("move-leader"));
+}
+
+#[test]
 fn the_leader_stays_if_every_disk_is_slow() {
     let mut observation = recorded("slow-leader");
     let slow = observation
