@@ -69,6 +69,9 @@ const TIMEOUTS: &[&str] = &[
     health_pages::READYZ.id,
 ];
 
+/// A request waits for two or three syncs. With longer ones, a transfer exceeds the default timeout of 5 s.
+const STALLED_FSYNC: std::time::Duration = std::time::Duration::from_secs(2);
+
 /// Adds the measured causes and removes the findings that they explain. If the leader is the slow
 /// member, the advice begins with moving the leadership.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
@@ -116,8 +119,12 @@ fn is_symptom(finding: &Finding, slow_member: &Subject, has_link_fault: bool) ->
 }
 
 fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjects: &[Subject]) {
-    if view.quorum.voters > 1 && (view.leader().is_none() || view.is_slow()) {
-        let advice = "Every write waits for this leader. Requests time out, so `move-leader` is unlikely to succeed. ";
+    let is_stalled = view.is_slow()
+        || view
+            .leader()
+            .is_none_or(|it| view.fsync_time(it) > Some(STALLED_FSYNC));
+    if view.quorum.voters > 1 && is_stalled {
+        let advice = "Every write waits for this leader. It is so slow that `move-leader` is unlikely to succeed. ";
         return cause.remedy.text.insert_str(0, advice);
     }
     // All followers of a slow leader wait, so any measured member without a cause counts as fast.
@@ -136,8 +143,8 @@ fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjec
 
 fn is_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     // A very slow leader does not report its status, but its followers name it.
-    let leader = view.leader().or_else(|| view.current_leader());
-    leader.is_some_and(|leader| leader.id() == member.id())
+    let followed = || view.responding_members().find_map(MemberView::leader);
+    view.leader().map(MemberView::id).or_else(followed) == Some(member.id())
 }
 
 /// Tries the explanations from the most to the least certain, and returns the first kind that applies.
