@@ -51,7 +51,7 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
 
     in_data("rm -r member; mv /var/lib/original member");
     let report = operator.follow("process-exited");
-    assert!(report.contains("systemctl start") && !report.contains("keep it stopped"));
+    assert!(report.contains("systemctl start") && !report.contains("stays stopped"));
     assert_whole(&lab, &operator, &keys);
 
     in_data("systemctl stop etcd; rm -r member; mv /var/lib/forced member");

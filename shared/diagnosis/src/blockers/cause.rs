@@ -78,7 +78,6 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     let process = member.observed.process.as_ref()?;
     let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
     if is_stopped && let Some(start) = view.member_start_command(member) {
-        refusal.remedy.extend(member.unchecked_start_warning());
         refusal.commands.insert(0, start);
     }
     Some(refusal)
@@ -108,12 +107,21 @@ fn refusal_for_first_cause(
     // Without a quorum, a member that has no data could form an empty cluster if it were started.
     let must_stay_stopped =
         view.repair_precaution(member).is_some() || view.unsafe_start(member).is_some();
+    let unchecked = member
+        .unchecked_start_warning()
+        .filter(|_| view.could_start(member) && !must_stay_stopped);
     let next_step = if must_stay_stopped {
         "Do not start it afterwards. If only the old error in its log remains, override this refusal."
+    } else if unchecked.is_some() {
+        "Otherwise, make sure that the member is started, and check it again."
     } else {
         "Then make sure that the member is started, and check it again."
     };
-    let mut remedy = format!("{} {next_step}", cause.remedy);
+    let mut remedy = format!(
+        "{}{} {next_step}",
+        cause.remedy,
+        unchecked.unwrap_or_default()
+    );
     remedy.extend(view.unread_data_warning(member));
     let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
         .with_commands([view.commands().health_command()]);

@@ -6,6 +6,7 @@
 use super::family::process::COPIED;
 use super::host_faults::prepend_commands;
 use super::rank;
+use crate::blockers::would_fail;
 use crate::model::{Evidence, Finding, LogContent, ProcessState, StorageFacts};
 use crate::view::{ClusterView, MemberView, labels};
 
@@ -67,7 +68,7 @@ impl ClusterView<'_> {
     }
 
     /// Whether the member is listed and down, while the others have a quorum.
-    fn could_start(&self, member: &MemberView<'_>) -> bool {
+    pub(crate) fn could_start(&self, member: &MemberView<'_>) -> bool {
         member.listed().is_some()
             && member.is_down()
             && !member.observed.answered()
@@ -184,13 +185,14 @@ impl MemberView<'_> {
         if !self.has_checked_files() {
             return Some(
                 " Its files were not checked. If its data was wiped, restored or used with \
-                 --force-new-cluster, keep it stopped and replace it, because a start could stop the others.",
+                 --force-new-cluster, a start could stop the others, so first make sure that it stays \
+                 stopped, and replace it.",
             );
         }
         let raft = self.storage()?.raft.as_ref()?;
         (raft.log == LogContent::Used && raft.is_in_leader_log.is_none()).then_some(
             " Its log could not be compared with the leader's. If the others were restored since it \
-             stopped, keep it stopped and replace it.",
+             stopped, first make sure that it stays stopped, and replace it.",
         )
     }
 }
@@ -204,10 +206,21 @@ pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut 
         let Some(finding) = findings.iter_mut().find(is_main) else {
             continue;
         };
-        if !view.could_start(member) || is_about_data(member, finding) {
+        if !view.could_start(member) {
             continue;
         }
-        if let Some(unsafe_start) = view.unsafe_start(member) {
+        let unsafe_start = view.unsafe_start(member);
+        if is_about_data(member, finding) {
+            // After the others were restored, they list a member that has data as never started.
+            let is_unstarted = member.listed().is_some_and(|entry| !entry.is_started());
+            if let Some(found) = unsafe_start.filter(|_| is_unstarted && finding.id != COPIED.id) {
+                finding.evidence.insert(0, found.evidence);
+                finding
+                    .remedy
+                    .text
+                    .insert_str(0, &format!("{} ", found.hazard.warning()));
+            }
+        } else if let Some(unsafe_start) = unsafe_start {
             forbid_start(view, member, finding, unsafe_start);
         } else if let Some(warning) = member.unchecked_start_warning()
             && !finding.remedy.text.contains(warning)
@@ -249,8 +262,14 @@ fn forbid_start(
         let health = view.commands().health_command();
         let remedy = &mut finding.remedy;
         remedy.commands.retain(|command| *command != health);
-        remedy.commands.push(view.replace_command(member, &[]));
         remedy.text += " Afterwards, replace the member instead of starting it.";
+        // Only a start would clear the error from the log, which the replacement reads.
+        let mut replace = view.replace_command(member, &[]);
+        if let Some(flag) = would_fail(view, member).and_then(|it| it.id.override_flag()) {
+            replace += &format!(" {flag}");
+            remedy.text += " The override is needed because its log keeps the old error.";
+        }
+        remedy.commands.push(replace);
     }
     let process = member.observed.process.as_ref();
     if let Some(process) = process.filter(|it| it.state == ProcessState::Restarting) {

@@ -50,7 +50,15 @@ impl EntryId {
             Some(entries.first().is_none_or(|first| first.index > self.index))
         };
         let start = last_block_before(file_bytes, is_after_entry).await?;
-        let records = WalTail::parse(&read(start, 4 * BLOCK_BYTES).await?);
+        for bytes in [4 * BLOCK_BYTES, LARGE_PROBE_BYTES] {
+            if let Some(is_found) = self.is_among(&WalTail::parse(&read(start, bytes).await?)) {
+                return Some(is_found);
+            }
+        }
+        None
+    }
+
+    fn is_among(self, records: &WalTail) -> Option<bool> {
         match records.entries.iter().find(|it| it.index == self.index) {
             Some(entry) if *entry == self => Some(true),
             // A later record may replace an entry that is not committed yet.
@@ -104,11 +112,17 @@ impl WalTail {
         let read = &read;
         let is_unused =
             |offset| async move { Some(is_all_zeros(&read(offset, PROBE_BYTES).await?)) };
-        let start = last_block_before(file_bytes, is_unused)
-            .await?
-            .saturating_sub(BLOCK_BYTES);
-        let mut tail = Self::parse(&read(start, 2 * BLOCK_BYTES + PROBE_BYTES).await?);
-        tail.is_whole_segment &= start == 0;
+        let last_block = last_block_before(file_bytes, is_unused).await?;
+        let end = last_block + BLOCK_BYTES + PROBE_BYTES;
+        let mut tail = Self::default();
+        for earlier_bytes in [BLOCK_BYTES, LARGE_PROBE_BYTES] {
+            let start = last_block.saturating_sub(earlier_bytes);
+            tail = Self::parse(&read(start, end - start).await?);
+            tail.is_whole_segment &= start == 0;
+            if start == 0 || tail.last_committed().is_some() {
+                break;
+            }
+        }
         Some(tail)
     }
 
@@ -277,5 +291,17 @@ mod tests {
             let found = last.is_in_segment(FILE_BYTES, |at, bytes| read(&leader, at, bytes));
             assert_eq!(finish(found), expected);
         }
+    }
+
+    #[test]
+    fn a_large_last_entry_is_read_and_found() {
+        let records = [writes(1..=9, &[7]), writes(10..=10, &vec![7; 1 << 20])].concat();
+        let read = |at, bytes| read(&records, at, bytes);
+        let last = finish(WalTail::read(FILE_BYTES, read))
+            .unwrap()
+            .last_committed()
+            .unwrap();
+        assert_eq!(last.index, 10);
+        assert_eq!(finish(last.is_in_segment(FILE_BYTES, read)), Some(true));
     }
 }

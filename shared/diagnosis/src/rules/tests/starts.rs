@@ -108,7 +108,14 @@ fn another_fault_does_not_hide_that_a_start_is_unsafe() {
     assert_eq!(finding.id, "process-oom");
     assert!(finding.remedy.text.starts_with("Do not start it"));
     assert!(finding.remedy.commands[0].contains(" stop "));
-    assert_eq!(finding.remedy.commands.last().unwrap(), REPLACE_COMMAND);
+    assert!(
+        finding
+            .remedy
+            .commands
+            .last()
+            .unwrap()
+            .ends_with(&format!("{REPLACE_COMMAND} --even-if-would-fail"))
+    );
 }
 
 #[test]

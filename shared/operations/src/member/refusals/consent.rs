@@ -18,7 +18,7 @@ pub(super) fn check_unreplicated_writes(state: &ReplacementState) -> Option<Refu
     let sentence = match state.unreplicated_writes {
         0 => describe_diverged_data(state)?,
         count => format!(
-            "the log of {} has at least {} that the running cluster lacks, so a member was wiped, restored or started with `--force-new-cluster`",
+            "the log of {} has at least {} that the running cluster's log lacks, so a member was wiped, restored or started with `--force-new-cluster`",
             state.target.name,
             pluralize(count as u64, "write")
         ),
