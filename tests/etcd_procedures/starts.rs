@@ -55,9 +55,19 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
     assert_whole(&lab, &operator, &keys);
 
     in_data("systemctl stop etcd; rm -r member; mv /var/lib/forced member");
-    // A forced member may have writes of its own, so the replacement asks which data to keep.
     let report = operator.report("process-exited");
-    let refusal = operator.paste(commands(&report).next().unwrap());
+    let replace = &format!("{} --even-if-would-fail", commands(&report).next().unwrap());
+    // A forced member may have writes of its own, so the replacement asks which data to keep. It also asks
+    // while another fault keeps the member restarting.
+    in_data("echo ETCD_HEARTBEAT_INTERVAL=x >>/etc/etcd/etcd.env; systemctl start etcd || true");
+    let refusal = operator.paste(replace);
+    assert!(
+        refusal.stderr.contains("--even-if-more-data"),
+        "{refusal:?}"
+    );
+    assert_eq!(refusal.code, Some(3));
+    in_data("systemctl stop etcd; sed -i '$d' /etc/etcd/etcd.env");
+    let refusal = operator.paste(replace);
     assert_eq!(refusal.code, Some(3));
     operator.succeed(commands(&refusal.stderr).next().unwrap());
     assert_whole(&lab, &operator, &keys);

@@ -53,6 +53,14 @@ impl ProcessObservation {
             .filter(|_| self.kind == ProcessKind::LocalProcess)
     }
 
+    /// Whether the runtime restarted the process so recently that this may be one run of a crash loop.
+    pub fn has_just_restarted(&self, now: Timestamp) -> bool {
+        let is_recent = |started| now.duration_since(started).as_secs() < 10;
+        self.state == ProcessState::Running
+            && self.restart_count > Some(0)
+            && self.started_at.is_some_and(is_recent)
+    }
+
     /// Whether this is a pod, or a container that a kubelet created for one.
     pub fn is_kubelet_managed(&self) -> bool {
         self.kind == ProcessKind::Pod

@@ -61,11 +61,17 @@ impl ClusterView<'_> {
         Some(Remedy::new(text, if is_stopped { None } else { stop }))
     }
 
-    /// Makes a refusal that advises repairing the member's node safe to follow without a quorum.
+    /// Makes a refusal that advises repairing the member's node safe to follow. The repair can start the member.
     pub fn with_repair_precaution(&self, member: &MemberView<'_>, mut refusal: Refusal) -> Refusal {
-        if let Some(precaution) = self.repair_precaution(member) {
+        let precaution = self.repair_precaution(member);
+        if let Some(precaution) = precaution.or_else(|| self.start_precaution(member)) {
             refusal.remedy.insert_str(0, &precaution.text);
             refusal.commands.splice(..0, precaution.commands);
+        } else if let Some(warning) = member.unchecked_start_warning()
+            && self.could_start(member)
+            && !refusal.remedy.contains(warning)
+        {
+            refusal.remedy += warning;
         }
         refusal
     }

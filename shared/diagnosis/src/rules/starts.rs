@@ -7,8 +7,8 @@ use super::family::process::COPIED;
 use super::host_faults::prepend_commands;
 use super::rank;
 use crate::blockers::would_fail;
-use crate::model::{Evidence, Finding, LogContent, ProcessState, StorageFacts};
-use crate::view::{ClusterView, MemberView, labels};
+use crate::model::{Evidence, Finding, LogContent, ProcessState, Remedy, StorageFacts};
+use crate::view::{ClusterView, MemberView, labels, process_state};
 
 /// Why a member must not be started with the data that it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,9 +70,35 @@ impl ClusterView<'_> {
     /// Whether the member is listed and down, while the others have a quorum.
     pub(crate) fn could_start(&self, member: &MemberView<'_>) -> bool {
         member.listed().is_some()
-            && member.is_down()
+            && (member.is_down() || self.is_restarting(member))
             && !member.observed.answered()
             && self.may_start_members()
+    }
+
+    /// Whether a member that does not answer is in a crash loop, which can be observed during one of its runs.
+    fn is_restarting(&self, member: &MemberView<'_>) -> bool {
+        let process = member.observed.process.as_ref();
+        process_state(member.observed) == Some(ProcessState::Restarting)
+            || process.is_some_and(|it| it.has_just_restarted(self.now()))
+    }
+
+    /// Returns the advice that must come before any repair of a member that must not be started.
+    pub fn start_precaution(&self, member: &MemberView<'_>) -> Option<Remedy> {
+        let mut text = format!("{} ", self.unsafe_start(member)?.hazard.warning());
+        if member.has_force_new_cluster() {
+            text += "Remove force-new-cluster from its configuration. ";
+        }
+        let mut stop = None;
+        if self.is_restarting(member) {
+            stop = self
+                .commands()
+                .stop_command(member.observed.process.as_ref()?);
+            text += match stop {
+                Some(_) => "Stop it first, because it restarts by itself. ",
+                None => "Keep the kubelet from starting it before you correct any other fault. ",
+            };
+        }
+        Some(Remedy::new(text, stop))
     }
 
     /// Returns evidence that a listed member must not be started. `None` does not mean that its files were read.
@@ -136,7 +162,7 @@ impl ClusterView<'_> {
                 "has a committed entry that the leader's log lacks",
             ),
             // A restarting member may have received entries after the leader reported its status.
-            LogContent::Used if member.process_state() != ProcessState::Restarting => {
+            LogContent::Used if !self.is_restarting(member) => {
                 let leader = self.leader()?.observed.status.value()?;
                 let fact = format!(
                     "is at raft index {} and term {}, and the leader at index {} and term {}",
@@ -251,10 +277,6 @@ fn forbid_start(
     UnsafeStart { hazard, evidence }: UnsafeStart,
 ) {
     finding.evidence.insert(0, evidence);
-    let mut warning = format!("{} ", hazard.warning());
-    if member.has_force_new_cluster() {
-        warning += "Remove force-new-cluster from its configuration. ";
-    }
     let only_reports_state = finding.rank < rank::CAUSE;
     if only_reports_state {
         *finding = view.advise_instead_of_start(finding.clone(), member, hazard);
@@ -271,14 +293,8 @@ fn forbid_start(
         }
         remedy.commands.push(replace);
     }
-    let process = member.observed.process.as_ref();
-    if let Some(process) = process.filter(|it| it.state == ProcessState::Restarting) {
-        let stop = view.commands().stop_command(process);
-        warning += match stop {
-            Some(_) => "Stop it first, because it restarts by itself. ",
-            None => "Keep the kubelet from starting it before you correct any other fault. ",
-        };
-        prepend_commands(&mut finding.remedy, stop.as_slice());
+    if let Some(precaution) = view.start_precaution(member) {
+        prepend_commands(&mut finding.remedy, &precaution.commands);
+        finding.remedy.text.insert_str(0, &precaution.text);
     }
-    finding.remedy.text.insert_str(0, &warning);
 }

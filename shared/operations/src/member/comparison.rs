@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Compares the files of a member that is stopped or has left the cluster with the cluster's data.
+//! Compares the files of a member that is down or has left the cluster with the cluster's data.
 
 use std::rc::Rc;
 
+use diagnosis::blockers::would_fail;
+use diagnosis::model::RefusalId;
 use diagnosis::view::{InitialPeers, Responder};
 use engine::Context;
 use engine::target::ResolvedTarget;
@@ -69,6 +71,14 @@ impl ReplacementState {
         // the leader reaches it.
         let may_have_run_alone =
             !is_healthy && view.initial_peers(&self.node.settings) == InitialPeers::None;
-        self.data_matches_entry() && (is_stopped || may_have_run_alone)
+        // A member that keeps restarting is compared if its data does not explain the failure, or if its
+        // files already show that it must not be started.
+        let mut obstacles = self.node.obstacles.iter();
+        let is_kept_down = obstacles.any(|it| it.refusal == RefusalId::WouldFail)
+            || member.is_some_and(|member| {
+                would_fail(&view, member).is_some() || view.start_precaution(member).is_some()
+            });
+        let is_kept_down = is_kept_down && view.responder(&self.target) == Responder::Nobody;
+        self.data_matches_entry() && (is_stopped || is_kept_down || may_have_run_alone)
     }
 }

@@ -72,6 +72,20 @@ fn the_repair_of_a_restarting_member_says_what_is_known_about_its_files() {
 }
 
 #[test]
+fn a_crash_loop_that_is_observed_while_it_runs_is_stopped_before_its_repair() {
+    let line = "2026-11-22 07:59:59.101112 C | etcdmain: cannot access data directory: open /d/.touch: no space left on device";
+    let mut observation = with_files(FORCED);
+    let member = member_mut(&mut observation, 3);
+    let process = member.process.as_mut().unwrap();
+    process.state = ProcessState::Running;
+    (process.restart_count, process.started_at) = (Some(4), Some(now()));
+    set_log(member, &[line]);
+    let remedy = findings(observation).remove(0).remedy;
+    assert!(remedy.text.starts_with("Do not start it"), "{remedy:?}");
+    assert!(remedy.commands[0].contains(" stop "));
+}
+
+#[test]
 fn a_member_whose_files_do_not_fit_the_cluster_is_not_started() {
     let cases: [(Change, &str); 7] = [
         (

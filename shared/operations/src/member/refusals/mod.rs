@@ -43,9 +43,15 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
             RefusalId::HeldByAService => state.runs_successor(),
             _ => false,
         };
-        if !no_longer_applies {
-            all_refusals.push(obstacle_refusal(obstacle));
+        if no_longer_applies {
+            continue;
         }
+        let (view, refusal) = (state.view(), obstacle_refusal(obstacle));
+        let may_start_old_data = refusal.id == RefusalId::WouldFail && !state.entry_is_successor();
+        all_refusals.push(match view.member_of(&state.target) {
+            Some(member) if may_start_old_data => view.with_repair_precaution(member, refusal),
+            _ => refusal,
+        });
     }
     for refusal in &mut all_refusals {
         // The command that unpauses etcd depends on its runtime, which only the node's view knows.

@@ -589,4 +589,12 @@ fn the_old_members_log_does_not_stop_a_run_that_has_removed_it() {
     let found = check(&state, &options());
     let sentences: Vec<_> = found.iter().map(|refusal| &refusal.sentence).collect();
     assert_eq!(sentences, ["its key is missing"]);
+
+    // Restoring the key would start a listed member with its old data.
+    state.observation.members[1].listed = Some(diagnosis::testing::listed(2));
+    let found = check(&state, &options());
+    assert!(
+        found[0].remedy.contains("Its files were not checked"),
+        "{found:?}"
+    );
 }
