@@ -142,7 +142,7 @@ impl Commands<'_> {
     /// A command that runs as root on a member's machine, however that member was found.
     pub fn on_member(&self, member: &MemberObservation, command: &str) -> String {
         let node = member.node.as_ref().map(|node| node.name.as_str());
-        let host = node.or_else(|| crate::view::host(member.endpoint.as_ref()?));
+        let host = node.or_else(|| crate::url::host(member.endpoint.as_ref()?));
         self.on_member_at(member, host.unwrap_or(&member.label), command)
     }
 

@@ -22,6 +22,7 @@ pub mod rules;
 pub mod saved;
 pub mod script;
 pub mod upgrade;
+mod url;
 pub mod view;
 // Not behind a feature, so that tests and binaries share one build. The linker drops it from the binaries.
 #[doc(hidden)]

@@ -10,8 +10,8 @@ use super::error::DbError;
 use super::fault::{Fault, FaultKind, Verdict};
 use super::meta_pages::read_metas;
 use super::progress::Progress;
-use super::report::{DbReport, Trailer};
-use super::snapshot::{compute_trailer, has_trailer};
+use super::report::DbReport;
+use super::snapshot::{Trailer, compute_trailer, has_trailer};
 use super::source::{FileSource, PrefixSource, Source as _};
 
 /// Checks a `db` file or a snapshot. A snapshot's SHA-256 is computed on a separate thread.

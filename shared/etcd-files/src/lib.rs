@@ -45,14 +45,14 @@ pub use files::{InspectOptions, database_file_size, inspect};
 pub use history::compare_with_log;
 pub use identity::{Alarm, AlarmKind, ConfState, Identity, Member, read_removed_members};
 pub use layout::{Meta, MetaFault};
+pub use meta_pages::MetaPage;
 pub use mvcc::{HashKv, HashOptions, HashOutcome, KeyContent, PrefixUse, Resource};
 pub use progress::{CheckPhase, Progress};
 pub use raft_snapshot::RaftSnapshot;
 pub use report::{
-    BucketUse, DbReport, DbState, FilesKind, FilesReport, LostData, LostResource, MetaPage,
-    OlderState, Sizes, Trailer,
+    BucketUse, DbReport, DbState, FilesKind, FilesReport, LostData, LostResource, OlderState, Sizes,
 };
-pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier, snapshot_checksum};
+pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier, Trailer, snapshot_checksum};
 pub use source::{FileSource, Source};
 pub use summary::{DatabaseSummary, Ending, LogSummary, MemberSummary, sound_history};
 pub use v2::{V2Content, V2Error, read_v2_content};

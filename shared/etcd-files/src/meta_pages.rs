@@ -2,9 +2,10 @@
 
 //! Reads and checks the two meta pages at the start of a database.
 
+use serde::Serialize;
+
 use super::fault::{EtcdMessage, Fault, FaultKind, FaultLog};
 use super::layout::{Meta, MetaFault, PAGE_HEADER_BYTES, PageHeader, PageKind, detect_page_size};
-use super::report::MetaPage;
 use super::source::Source;
 
 /// The size of a meta page's header and fields.
@@ -13,6 +14,17 @@ const META_BYTES: usize = 80;
 pub const DEFAULT_PAGE_BYTES: u32 = 4096;
 /// The number of pages that are examined to recognise a database.
 const SNIFFED_PAGES: u64 = 64;
+
+/// The transaction id of a valid meta page, or the fault of an invalid one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct MetaPage {
+    /// 0 or 1.
+    pub page: u8,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub txid: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fault: Option<MetaFault>,
+}
 
 /// Reads and validates both meta pages.
 pub fn read_metas(source: &dyn Source) -> [Result<Meta, MetaFault>; 2] {

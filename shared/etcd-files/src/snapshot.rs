@@ -4,15 +4,28 @@
 
 use std::io::{self, BufRead as _, BufReader, Read};
 
+use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
-use super::report::Trailer;
 use super::source::Source;
 
 /// The size of the SHA-256 that follows the pages.
 const TRAILER_BYTES: usize = 32;
 /// Bytes hashed at a time.
 const CHUNK_BYTES: usize = 1024 * 1024;
+
+/// The SHA-256 at the end of a snapshot and that of the preceding bytes, both in hex.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Trailer {
+    pub stored_sha256: String,
+    pub computed_sha256: String,
+}
+
+impl Trailer {
+    pub fn matches(&self) -> bool {
+        self.stored_sha256 == self.computed_sha256
+    }
+}
 
 /// Returns whether a file of this size ends with a SHA-256. Pages are multiples of 512 bytes, so
 /// the remainder shows it. `etcdutl/snapshot` uses the same test.

@@ -124,6 +124,14 @@ impl Remedy {
         }
     }
 
+    /// Inserts `commands` at the start of the remedy and of each alternative that it offers.
+    pub(crate) fn prepend_commands(&mut self, commands: &[String]) {
+        for choice in &mut self.choices {
+            choice.commands.splice(..0, commands.iter().cloned());
+        }
+        self.commands.splice(..0, commands.iter().cloned());
+    }
+
     /// Replaces the commands with alternatives. The most cautious one comes first.
     #[must_use]
     pub fn with_choices(mut self, choices: impl IntoIterator<Item = Choice>) -> Self {

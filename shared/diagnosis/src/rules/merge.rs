@@ -81,8 +81,8 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     merge_node_findings(view, &mut findings);
     sort(&mut findings);
     super::starts::warn_against_unsafe_starts(view, &mut findings);
-    super::host_faults::correct_owners_first(view, &mut findings);
-    super::host_faults::keep_empty_members_stopped(view, &mut findings);
+    super::precautions::correct_owners_first(view, &mut findings);
+    super::precautions::keep_empty_members_stopped(view, &mut findings);
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
         trim_evidence_and_echoes(finding);

@@ -4,7 +4,6 @@
 //! been wiped, restored or forced. Without a quorum, the dry run of `recover` decides instead.
 
 use super::family::process::COPIED;
-use super::host_faults::prepend_commands;
 use super::rank;
 use crate::blockers::would_fail;
 use crate::model::{Evidence, Finding, LogContent, ProcessState, Remedy, StorageFacts};
@@ -294,7 +293,7 @@ fn forbid_start(
         remedy.commands.push(replace);
     }
     if let Some(precaution) = view.start_precaution(member) {
-        prepend_commands(&mut finding.remedy, &precaution.commands);
+        finding.remedy.prepend_commands(&precaution.commands);
         finding.remedy.text.insert_str(0, &precaution.text);
     }
 }

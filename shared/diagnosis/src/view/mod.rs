@@ -40,6 +40,7 @@ use crate::model::{
     Alarm, ListedMember, MemberHealth, MemberId, MemberObservation, Observation, Probe, ProbeError,
     ProbeErrorKind, ProcessState, QuorumFacts, Subject,
 };
+pub(crate) use crate::url::host;
 
 /// An observation with the conclusions that can be drawn from it.
 #[derive(Clone, Debug)]
@@ -318,17 +319,6 @@ fn says_no_leader(member: &MemberView<'_>) -> bool {
         e.kind == ProbeErrorKind::NoLeader && !is_late
     });
     member.is_voter() && (no_leader_in_status || no_leader_on_read)
-}
-
-/// Returns the host of a URL, without the brackets of an IPv6 address.
-pub(crate) fn host(url: &str) -> Option<&str> {
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-    let authority = rest.split('/').next()?;
-    if let Some(v6) = authority.strip_prefix('[') {
-        return v6.split(']').next();
-    }
-    let host_and_port = authority.rsplit_once(':');
-    Some(host_and_port.map_or(authority, |(host, _)| host))
 }
 
 /// Formats a member list for comparison, with sorted ids and URLs.

@@ -8,8 +8,9 @@ use serde::Serialize;
 
 use crate::fault::{Fault, Verdict};
 use crate::identity::Identity;
-use crate::layout::MetaFault;
+use crate::meta_pages::MetaPage;
 use crate::mvcc::{HashOutcome, KeyContent, Resource};
+use crate::snapshot::Trailer;
 
 /// The result of checking a database file or snapshot.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -59,30 +60,6 @@ impl DbReport {
         self.can_be_restored_from =
             matches!(self.verdict, Verdict::Sound | Verdict::Warning) && self.state.is_some();
     }
-}
-
-/// The SHA-256 at the end of a snapshot and that of the preceding bytes, both in hex.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Trailer {
-    pub stored_sha256: String,
-    pub computed_sha256: String,
-}
-
-impl Trailer {
-    pub fn matches(&self) -> bool {
-        self.stored_sha256 == self.computed_sha256
-    }
-}
-
-/// The transaction id of a valid meta page, or the fault of an invalid one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct MetaPage {
-    /// 0 or 1.
-    pub page: u8,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub txid: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub fault: Option<MetaFault>,
 }
 
 /// The database's state at one meta page.

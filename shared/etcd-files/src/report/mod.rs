@@ -5,7 +5,5 @@
 mod database;
 mod files;
 
-pub use database::{
-    BucketUse, DbReport, DbState, LostData, LostResource, MetaPage, OlderState, Sizes, Trailer,
-};
+pub use database::{BucketUse, DbReport, DbState, LostData, LostResource, OlderState, Sizes};
 pub use files::{FilesKind, FilesReport};

@@ -8,7 +8,7 @@ use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 
 use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
 use crate::model::{Distribution, Finding, ProbeErrorKind, ProcessState, Severity};
-use crate::rules::{ClusterView, Family, MemberView, Rule, earlier, host_faults, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, earlier, rank};
 use crate::view::log_reading::{LogReading, shows_no_own_fault, signature};
 
 pub(crate) const FAMILY: Family = Family {
@@ -53,7 +53,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         } else if member.health.is_healthy() {
             let problems = log.problems();
             findings.extend(problems.filter_map(|f| healthy_finding(view, member, log, f)));
-            findings.extend(host_faults::full_disk_warning(view, member));
+            findings.extend(super::storage::full_disk_warning(view, member));
         } else {
             findings.extend(unhealthy_findings(view, member, log));
         }
@@ -292,7 +292,7 @@ fn add_catalogue_remedy(
     // fault.
     let command = log_finding.command.as_deref().unwrap_or_default();
     if !command.contains("etcd-replace node") {
-        return host_faults::advise(view, member, finding);
+        return super::storage::advise(view, member, finding);
     }
     view.advise_replacement(finding, member)
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Each file exports one `FAMILY` of rules, except `bottlenecks` and `links`, which belong to `slowness`.
+//! Each file exports one `FAMILY` of rules, except `bottlenecks` and `links`, which belong to `slowness`,
+//! and `storage`, which belongs to `logs`.
 
 pub mod access;
 pub mod addresses;
@@ -30,4 +31,5 @@ pub mod reachability;
 pub mod safeguards;
 pub mod slowness;
 pub mod space;
+pub mod storage;
 pub mod versions;

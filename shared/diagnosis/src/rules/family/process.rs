@@ -6,7 +6,6 @@ use base::human::pluralize;
 use base::shell::quote;
 
 use crate::model::{Finding, ProcessKind, ProcessObservation, ProcessState, Severity};
-use crate::rules::host_faults::prepend_commands;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
@@ -215,7 +214,7 @@ fn displaced_data(
     let urgent_advice = "Do not restart it. Save a snapshot now. etcd soon exits if its data directory is \
                  missing, so rename that back if you can, or else replace that member first. ";
     remedy.text.insert_str(0, urgent_advice);
-    prepend_commands(remedy, &[view.commands().snapshot_command()]);
+    remedy.prepend_commands(&[view.commands().snapshot_command()]);
     Some(finding)
 }
 

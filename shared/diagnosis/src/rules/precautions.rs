@@ -1,37 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Advises on two faults of a member's node: denied access to the data, and a full disk. The `logs` family
-//! calls `advise` and `full_disk_warning`. After the findings are merged, `correct_owners_first` and
-//! `keep_empty_members_stopped` prepend the steps that must come before any other repair.
+//! Adds the steps that must come before the repair of a member's node: stopping a member that must not start,
+//! and giving etcd access to its data. This runs after the findings are merged.
 
-use base::human::human_bytes;
-use base::shell::join;
-
-use super::family::disk::SPACE_LOW;
 use super::family::quorum_loss::LOST;
+use super::family::storage::advise_ownership;
 use super::outage::is_outage_cause;
 use crate::blockers::would_fail;
-use crate::model::{
-    FileSystem, Finding, Ownership, ProcessState, Refusal, Remedy, StorageFacts, Subject, Via,
-};
+use crate::model::{Finding, ProcessState, Refusal, Remedy, StorageFacts, Subject};
 use crate::view::{ClusterView, MemberView, labels, process_state};
-
-/// At its start, etcd can allocate two log segments of 64 MB.
-const STARTUP_BYTES: u64 = 128 << 20;
-/// A running member has allocated its log, and its database grows in steps of this size.
-const GROWTH_BYTES: u64 = 16 << 20;
-/// Directories whose owner must never be changed, even if `--data-dir` names one by mistake.
-const SYSTEM_DIRECTORIES: &[&str] = &[
-    "/", "/etc", "/home", "/mnt", "/opt", "/root", "/run", "/srv", "/tmp", "/usr", "/var",
-    "/var/lib", "/var/log", "/var/tmp",
-];
-
-impl<'a> MemberView<'a> {
-    /// Returns what the node shows about the data directory, or `None` if that was not read.
-    pub(crate) fn storage(&self) -> Option<&'a StorageFacts> {
-        self.host()?.storage.as_ref()
-    }
-}
 
 impl ClusterView<'_> {
     /// Advises stopping a member without data before its node is repaired, or returns `None` if
@@ -116,7 +93,7 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
     for (subject, precaution) in precautions.iter().rev() {
         for finding in findings.iter_mut().filter(|it| may_repair(it, subject)) {
             finding.remedy.text.insert_str(0, &precaution.text);
-            prepend_commands(&mut finding.remedy, &precaution.commands);
+            finding.remedy.prepend_commands(&precaution.commands);
         }
     }
 }
@@ -141,153 +118,6 @@ fn warn_if_data_is_unread(
     }
 }
 
-/// Adds advice to a finding from the log signature `perm` (permission denied) or `disk-full`. Returns any
-/// other finding unchanged.
-pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
-    let storage = member.storage();
-    let ownership = storage.and_then(|it| Some((it.data_dir.as_str(), it.ownership.as_ref()?)));
-    let file_system = storage.and_then(|it| it.file_system.as_ref());
-    let reads_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Local);
-    let log_evidence_count = finding.evidence.len();
-    let mut finding = match (finding.id.as_str(), ownership, file_system) {
-        ("perm", Some((directory, ownership)), _) => {
-            advise_ownership(view, member, finding, directory, ownership)
-        }
-        ("disk-full", _, Some(file_system)) => {
-            advise_freeing_space(view, member, finding, file_system)
-        }
-        ("perm" | "disk-full", ..) if !reads_nodes => {
-            let note = "the owner and the disk usage are only read with `--ssh`";
-            return finding.with_evidence("node", note);
-        }
-        _ => return finding,
-    };
-    // The log lines go last, because they repeat the title and a short report shows only the first lines.
-    finding.evidence.rotate_left(log_evidence_count);
-
-    // Without a quorum, only the next check can tell whether a start is safe.
-    let start = view.member_start_command(member);
-    finding.with_command(start.unwrap_or_else(|| view.commands().health_command()))
-}
-
-/// Names the file that denies etcd access, and adds commands that give the data to etcd's user.
-/// Adds no command if access is correct now, or if other programs may share the directory.
-fn advise_ownership(
-    view: &ClusterView<'_>,
-    member: &MemberView<'_>,
-    finding: Finding,
-    directory: &str,
-    ownership: &Ownership,
-) -> Finding {
-    let user = ownership.user.as_str();
-    // Access is denied by a parent that the user cannot enter, or else by a file in the data (`obstacle`).
-    let parent = ownership.closed_parent.as_ref();
-    let Some(file) = parent.or(ownership.obstacle.as_ref()) else {
-        let facts = format!("etcd runs as user {user}, who owns {directory:?} and its data");
-        return finding.with_evidence("node", facts).with_remedy(
-            "The owner and the mode are correct now. If the member still fails, check the \
-             path in its log, ACLs, and the SELinux label.",
-        );
-    };
-    let facts = format!(
-        "etcd runs as user {user}, and {:?} has the owner {} and the mode {:04o}",
-        file.path, file.owner, file.mode
-    );
-    let finding = finding.with_evidence("node", facts);
-    // A parent without "etcd" in its path may serve other programs, so its owner must not be changed.
-    if let Some(shared) = parent.filter(|it| !it.path.contains("etcd")) {
-        return finding.with_remedy(format!(
-            "Let user {user} enter {:?}, or move the data out of that directory.",
-            shared.path
-        ));
-    }
-    let trees: Vec<_> = ownership.trees.iter().map(String::as_str).collect();
-    let mut paths = trees.iter().chain([&directory]);
-    if let Some(shared) = paths.find(|it| SYSTEM_DIRECTORIES.contains(it)) {
-        return finding.with_remedy(format!(
-            "Other programs also use {shared}. Give etcd a directory of its own first."
-        ));
-    }
-    let mut script = Vec::from_iter(parent.map(|it| join(["chown", user, it.path.as_str()])));
-    // Change the data directory itself, and recurse only into `trees`, which hold only etcd's files.
-    for (program, value) in [("chown", user), ("chmod", "u+rwX")] {
-        script.push(join([program, value, directory]));
-        if !trees.is_empty() {
-            script.push(join([&[program, "-R", value][..], &trees].concat()));
-        }
-    }
-    let command = join(["sh", "-c", script.join(" && ").as_str()]);
-    finding
-        .with_remedy(format!(
-            "Give the data to user {user}. With SELinux, also run `restorecon -R` on the directory."
-        ))
-        .with_command(view.commands().on_member(member.observed, &command))
-}
-
-/// Adds the disk usage and, if space or inodes are still short, a command that shows why.
-fn advise_freeing_space(
-    view: &ClusterView<'_>,
-    member: &MemberView<'_>,
-    finding: Finding,
-    file_system: &FileSystem,
-) -> Finding {
-    let size = |bytes: u64| human_bytes(bytes.cast_signed());
-    let mut usage = format!(
-        "{:?} has {} free of {}",
-        file_system.mount_point,
-        size(file_system.free_bytes),
-        size(file_system.total_bytes)
-    );
-    if file_system.is_out_of_inodes {
-        usage += ", and no free inodes";
-    }
-    let mut finding = finding.with_evidence("file system", usage);
-    let list_largest = |unit| {
-        let command = join(["du", "-xa", unit, &file_system.mount_point]);
-        view.commands().on_member(member.observed, &command) + " | sort -rh | head -n 20"
-    };
-    if file_system.is_out_of_inodes {
-        let text = "Find the directory with the most files, and move or delete those that you do not need. \
-                    Do not delete anything in etcd's `member` directory.";
-        return finding
-            .with_remedy(text)
-            .with_command(list_largest("--inodes"));
-    }
-    if file_system.free_bytes >= STARTUP_BYTES {
-        return finding.with_remedy(
-            "The file system has free space now. If the member fails again, free more space.",
-        );
-    }
-    let mut entries = Vec::new();
-    for entry in &file_system.largest {
-        entries.push(format!("{:?} ({})", entry.path, size(entry.bytes)));
-    }
-    if !file_system.is_fully_measured {
-        entries.push("some entries were not measured".to_owned());
-    }
-    if !entries.is_empty() {
-        finding = finding.with_evidence("largest entries beside the data", entries.join(", "));
-    }
-    let text = format!(
-        "Free at least {}: move or delete files that you do not need, or enlarge the file \
-         system. Do not delete etcd's database, raft snapshots or write-ahead log.",
-        size(STARTUP_BYTES - file_system.free_bytes)
-    );
-    finding.with_remedy(text).with_command(list_largest("-h"))
-}
-
-/// The warning for a working member whose log has reported a full disk, if it is still full.
-pub(super) fn full_disk_warning(
-    view: &ClusterView<'_>,
-    member: &MemberView<'_>,
-) -> Option<Finding> {
-    let system = member.storage()?.file_system.as_ref()?;
-    let is_full = system.is_out_of_inodes || system.free_bytes < GROWTH_BYTES;
-    let cause = "etcd fails as soon as its database or its log must grow";
-    let finding = SPACE_LOW.finding(member.subject(), cause);
-    is_full.then(|| advise_freeing_space(view, member, finding, system))
-}
-
 /// Prepends `chown` and `chmod` to the first remedy for each down member with unwritable data. Such a member
 /// logs no error until it runs again, but no other repair can start it.
 pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Finding]) {
@@ -298,7 +128,7 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
         };
         let subject = member.subject();
         let first_repair = findings.iter_mut().find(|it| may_repair(it, &subject));
-        // `advise` has already added these commands to a `perm` finding.
+        // `storage::advise` has already added these commands to a `perm` finding.
         let first_repair = first_repair.filter(|it| it.id != "perm");
         let (Some(finding), Some(ownership)) = (first_repair, &storage.ownership) else {
             continue;
@@ -317,7 +147,7 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
             member.label(),
             ownership.user
         );
-        prepend_commands(remedy, &repair.remedy.commands);
+        remedy.prepend_commands(&repair.remedy.commands);
         if view.unsafe_start(member).is_some() {
             // The stop must stay first, or the member could start as soon as it has access.
             let process = member.observed.process.as_ref();
@@ -357,12 +187,4 @@ fn may_repair(finding: &Finding, member: &Subject) -> bool {
     finding.subject == *member
         || finding.id == LOST.id
         || commands.any(|command| command.starts_with("kubectl etcd-replace recover"))
-}
-
-/// Inserts `commands` at the start of the remedy and of each alternative that it offers.
-pub(super) fn prepend_commands(remedy: &mut Remedy, commands: &[String]) {
-    for choice in &mut remedy.choices {
-        choice.commands.splice(..0, commands.iter().cloned());
-    }
-    remedy.commands.splice(..0, commands.iter().cloned());
 }
