@@ -24,6 +24,7 @@ Examples:
   # Restore a backup
   kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --snapshot backup.db";
 
+/// The refusals that the user can override with a flag.
 const OVERRIDES: &[RefusalId] = &[
     RefusalId::WouldFail,
     RefusalId::ImageVersionUnknown,
@@ -36,13 +37,13 @@ const OVERRIDES: &[RefusalId] = &[
     RefusalId::CertificateAddress,
 ];
 
-/// `recover`.
+/// The arguments of `recover`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES, args = crate::overrides::flags(OVERRIDES))]
 pub struct RecoverArgs {
     #[command(flatten)]
     pub mode: ModeArgs,
-    /// Use this member's data instead of the most advanced; with --snapshot, replay its log on the snapshot
+    /// Use this member's data instead of the newest; with --snapshot, replay its log on the snapshot
     #[arg(long, value_name = "NAME")]
     pub source: Option<String>,
     /// Restore this snapshot, which may be in a zip or gzip file, instead of a member's data
@@ -51,7 +52,7 @@ pub struct RecoverArgs {
     /// State that this member's machine will never start with its old data again (can be repeated)
     #[arg(long, value_name = "NAME")]
     pub destroyed: Vec<String>,
-    /// Rebuild the database from damaged files if no sound one can be continued with the log
+    /// Rebuild the database from damaged files if the log cannot be replayed on an intact database
     #[arg(long)]
     pub salvage: bool,
     /// State that etcd's authentication was off, if a salvage cannot read that from the files

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Turns a view of the cluster into findings. [`assess`] is the entry point. It runs the rules in `family`,
-//! and `merge` then folds each symptom into its cause. `signs` and `recheck` run before that, and tell a
-//! health check whether to observe more. The other modules hold shared advice and calculations.
+//! and `merge` then attaches each symptom to its cause. Before [`assess`], a health check asks `signs`
+//! whether to measure latency and growth, and `recheck` whether to observe the cluster again.
+//! The other modules hold shared advice and calculations.
 
 mod advice;
 mod assess;

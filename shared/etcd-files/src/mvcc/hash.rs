@@ -40,7 +40,7 @@ pub enum HashOutcome {
     NotComparable {
         /// The requested revision.
         revision: i64,
-        /// The file's compact revision, or the requested one.
+        /// The file's compact revision, or [`HashOptions::compacted_at`] if that is higher.
         compact_revision: i64,
         /// The newest revision of the file.
         current_revision: i64,
@@ -49,8 +49,8 @@ pub enum HashOutcome {
     NotComputed,
 }
 
-/// Marks the records whose key has a later record. The bucket is read in subtrees, called units,
-/// and each has its own bitmap.
+/// Marks the records whose key has a later record. Threads read the bucket's subtrees ("units") in
+/// parallel, so each subtree has its own locked bitmap.
 pub(crate) struct SupersededRecords {
     units: Vec<Mutex<Vec<u64>>>,
 }
@@ -85,9 +85,9 @@ impl SupersededRecords {
 
 /// Hashes the same records as etcd (`WriteKeyValue` in `mvcc/hash.go`, equivalent since 3.3).
 ///
-/// It includes records up to `revision`. At or below the compact revision, it includes only those
-/// that a compaction at `revision` would keep, or all if no key exists then. It always excludes a
-/// deletion at the compact revision itself.
+/// It skips records after `revision`, and a deletion at `compact_revision`. Any other record up to
+/// `compact_revision` is hashed only if it is its key's live value at `revision`. etcd does not apply
+/// that last filter if no key is live at `revision`.
 pub(crate) struct HashSink<'a> {
     pub(crate) superseded: &'a SupersededRecords,
     pub(crate) compact_revision: i64,

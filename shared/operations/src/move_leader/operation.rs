@@ -24,14 +24,14 @@ use crate::steps::{ClusterOperation, Lock, Observe};
 /// The time between the two samples from which the disks are compared.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// For this long, the lock of a killed transfer may still refuse a new one.
+/// A run that was interrupted within this time is resumed, because its lock could still block a new run.
 const RESUME_WITHIN: Duration = Duration::from_secs(60);
 
-/// A leadership transfer. The run's `old_id` is the member that is to lead.
+/// A leadership transfer. The journal has one field for a member's id, `old_id`, which holds the successor.
 pub struct LeaderMove {
     pub(super) context: Context,
     pub(super) record: Option<TransferRecord>,
-    /// Whether this process requested the transfer. What an interrupted one achieved is unknown.
+    /// Whether this process requested the transfer. The result of an earlier process's request is unknown.
     pub(super) has_requested: bool,
     observation: Observation,
     /// The leader when this process began.
@@ -78,8 +78,8 @@ impl LeaderMove {
             old_id: successor.map(MemberView::id),
             ..Run::new(Kind::MoveLeader, "move-leader")
         };
-        // Without a name, the command must find its run although the fastest follower has changed. An
-        // old run is only resumed if it may have cut a voter off, because its choice is outdated.
+        // If no member is named, resume a recent run even if another follower is now the fastest. An older
+        // run's choice is outdated, so resume that run only if its transfer may have isolated a voter.
         let may_have_cut_off = view.voters().any(|voter| !voter.health.is_healthy());
         let should_resume = |other: &Run| {
             let is_recent = other.last_at > Some(Timestamp::now() - RESUME_WITHIN);
@@ -105,9 +105,9 @@ impl LeaderMove {
         context.set_peers(&observation, &Target::default());
         let (view, run) = (ClusterView::new(&observation), context.run());
         let leader = view.current_leader();
-        let lock = match context.cluster.etcdctl() {
-            Some(_) => None,
-            None => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
+        let lock = match supports_lock(&context) {
+            false => None,
+            true => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
         };
         for unfinished in unfinished_transfers(&context)? {
             let record = TransferRecord::load(&unfinished)?;
@@ -170,6 +170,11 @@ impl LeaderMove {
     pub(super) fn successor_name(&self) -> &str {
         self.successor().map_or("", |member| member.label())
     }
+}
+
+/// The lock cannot be held if etcd is only reached by running etcdctl in its pods.
+fn supports_lock(context: &Context) -> bool {
+    context.cluster.etcdctl().is_none()
 }
 
 fn unfinished_transfers(context: &Context) -> Result<Vec<Run>, ShownError> {
@@ -260,8 +265,7 @@ impl Operation for LeaderMove {
         };
         let effect = "Check every member. This changes nothing.".to_owned();
         let mut steps: Steps<Self> = vec![Box::new(Observe { effect })];
-        // The lock cannot be held if etcd is only reached by running etcdctl in its pods.
-        if self.context.cluster.etcdctl().is_none() {
+        if supports_lock(&self.context) {
             steps.push(Box::new(Lock { data_dir: None }));
         }
         steps.push(Box::new(HandOver { to }));
@@ -292,7 +296,7 @@ impl Operation for LeaderMove {
         let run = self.context.run();
         let mut result = None;
         if let Some(to) = run.old_id.filter(|_| self.foreign_lock.is_none()) {
-            if self.context.cluster.etcdctl().is_none() && !self.view().has_diverged() {
+            if supports_lock(&self.context) && !self.view().has_diverged() {
                 self.context.lock_for_rollback().await?;
             }
             result = HandOver { to }.move_back_if_isolated(self).await?;
@@ -359,8 +363,8 @@ impl ClusterOperation for LeaderMove {
         blocker.into_iter().chain(lock).collect()
     }
 
-    /// After a hash has timed out, more would only add load to a slow cluster. They are then requested
-    /// only if the data differed, because that refusal would otherwise be lost.
+    /// After a HashKV request has timed out, skips further requests to spare a slow cluster. Keeps sending
+    /// them if the hashes differed, or the `HashUnequal` refusal would disappear.
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
         let members = self.observation.members.iter();
         let mut hash_errors = members.filter_map(|member| member.hash_kv.error());

@@ -108,7 +108,8 @@ impl Replacement {
         let (state, options, run) = (&self.state, &self.context.options, self.context.run());
         let schema = "kubectl-etcd/replace-report/v1";
         let mut report = Report::new(&self.context, schema, Outcome::Replaced);
-        // A member is broken if it is unhealthy, lost its files, or was removed by `--also-remove`.
+        // A member is broken if it is unhealthy or lost its files. `self.others` lists the members from when
+        // this process began, so those that `--also-remove` has removed since then also count as broken.
         let mut healthy = state.survivors();
         healthy.retain(|member| member.displaced_database().is_none());
         let others = self.others.iter();
