@@ -88,7 +88,7 @@ impl Options {
     }
 
     /// Adds `--ssh` for the member's node to the access flags, if the node was found only through etcd's
-    /// member list. A resumed run could not find it there once the member has been removed.
+    /// member list. After the member's removal, a resumed run needs the flag to find the node.
     pub fn remember_node(&mut self, request: &NodeRequest<'_>) {
         if let Some(node) = request.discovered_node()
             && node.is_from_member_list
@@ -100,8 +100,8 @@ impl Options {
         }
     }
 
-    /// Adds a destination to the `--ssh` flags of printed commands. A first such flag is never added,
-    /// because it would replace the destinations in the settings file.
+    /// Adds a destination to the `--ssh` flags of printed commands. Does nothing if there is no such flag
+    /// yet, because any `--ssh` flag overrides the destinations in the settings file.
     pub fn add_ssh_destination(&mut self, destination: &str) {
         let flag = format!("--ssh {}", quote(destination));
         let flags = &mut self.access_flags;

@@ -64,7 +64,7 @@ pub async fn roll_back<O: Operation>(operation: &mut O) -> Result<String, Halt> 
                 Ok(sentence)
             }
             Err(failure) => {
-                // The run keeps its lock file. The lock in etcd would only delay the next command.
+                // Keep the lock file. Release the lock in etcd, which would only delay the next command.
                 if operation.context().is_locked() {
                     let _ = operation.context().release_etcd_lock().await;
                 }
@@ -110,8 +110,8 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
         member: member.clone(),
     })?;
     operation.context().progress.begin(id, member.clone());
-    // `has_changed` tells a refusal's message whether this step changed anything. Without a running
-    // cluster, `check_before_change` cannot set it, so a change is assumed.
+    // If this step is refused, `has_changed` decides whether the message counts it as a change. Normally
+    // `check_before_change` sets the flag. That needs a running cluster, so a recovery assumes a change.
     let context = operation.context();
     let stops_cluster = context.run().operation.stops_cluster();
     context.has_changed.set(stops_cluster);

@@ -34,9 +34,9 @@ impl ResolvedTarget {
     }
 }
 
-/// Observes the cluster that has the member `name`. Also returns the name under which it was found. For an
-/// `unfinished` run, the member's own name is tried before the one that the user gave, because it still
-/// matches after the entry has been removed. `hint` can add advice to the error about an unknown name.
+/// Observes the cluster that has the member `name`, and also returns the name that matched. An `unfinished`
+/// run tries the member's own name first, because that name still matches after the entry is removed, and
+/// then the name that the user typed. `hint` can add advice to the error about an unknown name.
 pub async fn locate(
     cluster: &Cluster,
     name: &str,
@@ -58,7 +58,7 @@ pub async fn locate(
         })
     };
     let mut observation = cluster.observe_fully().await?;
-    // Several clusters can share nodes. If the member is in another one, observe that one instead.
+    // Several clusters can share nodes. If the wrong cluster was observed, observe the member's instead.
     let target_cluster = match (unfinished, find_by_names(&observation)) {
         (Some(run), _) => run.cluster.parse().ok(),
         (None, Ok((_, member))) => ClusterView::new(&observation).other_cluster_of(&member.target),
@@ -94,8 +94,8 @@ pub fn find(
         .iter()
         .filter(|member| matches_name(member, observation, name))
         .collect();
-    // RKE2 and k3s name a member after its node, plus a suffix that changes at each join. Without
-    // an exact match, ignore that suffix. Either name may have it, so both orders are tried.
+    // RKE2 and k3s name a member after its node, plus a suffix that changes at each join. Without an exact
+    // match, ignore the suffix, which can be on `member_name` or on `name`.
     if matching.is_empty()
         && let Some(distribution) = observation.distribution()
     {

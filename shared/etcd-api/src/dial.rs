@@ -131,13 +131,12 @@ impl Dialer {
         })
     }
 
-    /// Opens a gRPC connection.
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, EtcdError> {
         let name = endpoint.to_string();
         let first_error = FirstError::default();
         let stream = self.open_stream(endpoint, /* h2 */ true).await?;
         let stream = ErrorRecorder::new(stream, name.clone(), Arc::clone(&first_error));
-        // tonic calls its connector for each connection. This one hands out the open stream once.
+        // tonic calls the connector whenever it needs a connection. Only the first call gets the stream.
         let unused_stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         let connector = tower::service_fn(move |_: http::Uri| {
             let taken = unused_stream.lock().ok().and_then(|mut slot| slot.take());

@@ -31,8 +31,8 @@ pub struct TlsProbe {
 }
 
 impl TlsProbe {
-    /// Performs a handshake and sends no data. The verdict of `verifier` is recorded, so it must not be one
-    /// that accepts everything. `trust` decides whether a rejection aborts the handshake.
+    /// Performs a handshake and sends no data. `verifier` must really check certificates, because its verdict
+    /// is recorded. `trust` decides whether a rejection aborts the handshake.
     pub async fn handshake(
         dialer: &Dialer,
         verifier: Arc<dyn ServerCertVerifier>,

@@ -106,7 +106,7 @@ fn check_entries(
     }
 }
 
-/// Records a fault of `page`. Every page could have one, so a full `faults` only counts it.
+/// Records a fault of `page`. Once `faults` is full, the fault is only counted: every page may be faulty.
 fn report_page(context: &WalkContext<'_>, faults: &mut FaultLog, page: u64, kind: FaultKind) {
     match faults.is_full() {
         true => faults.count(&kind),

@@ -29,7 +29,7 @@ pub enum FaultKind {
         /// 0 or 1.
         meta: u8,
         why: MetaFault,
-        /// Whether the other one is valid, so that the file opens.
+        /// Whether the other meta page is valid, so that the file opens.
         other_is_valid: bool,
     },
     /// The file ends before the high-water mark.
@@ -158,7 +158,7 @@ pub enum FaultKind {
     RevisionsMissing {
         /// The first revision that lacks a record.
         first: i64,
-        /// The last one. Some revisions in between may be complete.
+        /// The last revision that lacks a record. Some revisions in between may be complete.
         last: i64,
         /// The compact revision, or 0.
         compact_revision: i64,

@@ -177,8 +177,8 @@ fn check_wal_from_snapshot(
     let check = |start| check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error));
     let mut wal = check(start)?;
     let wal_snapshot_index = wal.committed_snapshots().max();
-    // etcd 3.7 starts from the WAL's latest snapshot record, so check again from there. Damage
-    // may hide that record, so trust a damaged WAL only if it is ahead of the `.snap` files.
+    // etcd 3.7 starts from the WAL's latest snapshot record, so check again from there. Damage may hide later
+    // records, so use a damaged WAL's record only if it is newer than the `.snap` files.
     let is_record_trusted = wal_snapshot_index > start || wal.verdict != Verdict::Damaged;
     if !etcd_reads_snap_files(report) && wal_snapshot_index != start && is_record_trusted {
         snapshot_index = wal_snapshot_index;

@@ -20,8 +20,8 @@ use crate::report::{DbReport, DbState};
 use crate::source::Source;
 use crate::wal::{WalReport, Write, parse_segment_name, read_requests};
 
-/// How many entries up to the consistent index are compared. If a database has lost its latest writes, the
-/// last applied entries are among those that made them.
+/// How many entries up to the consistent index are compared. Older entries are not needed, because a loss of
+/// the latest writes includes those of the last applied entries.
 const COMPARED_ENTRIES: u64 = 1000;
 
 /// Adds a fault to `report`, the check of `database`, if the WAL shows that its latest writes are
@@ -82,8 +82,8 @@ fn find_lost_write<S: Source>(
             (entry, Some(page))
         }
     };
-    // The tree does not end at the consistent index. If a later entry wrote its last record, the
-    // disk has lost the page with the index instead of the records.
+    // The tree and the consistent index disagree. If an entry after that index wrote the tree's last record,
+    // the index is stale: the disk lost the page that stores the index, and not the records.
     if let Some(entry) = tail.replays_last_write {
         let kind = FaultKind::IndexBehindRecords {
             entry,
@@ -125,8 +125,8 @@ fn read_tail<S: Source>(
     Some(tail)
 }
 
-/// Finds the tree's last write by reading only its last subtree. Returns `Compacted` if the records end
-/// before the compact revision, because the compaction then removed the last one.
+/// Finds the tree's last write by reading only its last subtree. Records that end before the compact revision
+/// mean that the compaction removed the last write's record, so the result is `Compacted`.
 fn last_write(
     context: &WalkContext<'_>,
     bucket: &BucketTree,

@@ -11,7 +11,7 @@ use crate::wal::{Request, Write};
 /// The last write that the tree shows.
 pub(super) enum LastWrite {
     Record(Change),
-    /// A compaction removed the last record, which it does only to a deletion.
+    /// A compaction removed the last record. It was a deletion, because a key's latest put is always kept.
     Compacted,
 }
 
@@ -21,10 +21,10 @@ pub(super) struct AppliedLogTail {
     last_write: LastWrite,
     consistent_index: u64,
     last_index: u64,
-    /// The applied entries after the latest one that could have made `last_write`. Several may
-    /// match, because entries carry no revision, so only these are certain to be newer.
+    /// The index and request of each applied entry that is certainly newer than `last_write`. Entries carry
+    /// no revision, so several may match `last_write`. This list starts after the latest match.
     applied: Vec<(u64, Request)>,
-    /// What the entries after the consistent index ask for.
+    /// The changes that the entries after the consistent index request.
     replayed: BTreeSet<Change>,
     /// Whether an entry after the consistent index puts a value that it does not state.
     replays_any_put: bool,
@@ -61,8 +61,8 @@ impl AppliedLogTail {
         let is_applied = index <= self.consistent_index;
         let mut writes = request.writes.iter();
         let may_be_last_write = writes.any(|write| self.last_write.may_result_from(write));
-        // An alarm or authentication that this request turns off may have rejected the earlier
-        // requests. Their missing writes then prove nothing, so forget them.
+        // Forget the earlier requests if this request may be `last_write`, or turns off an alarm or
+        // authentication. Those restrictions may have rejected them, so their missing writes prove nothing.
         if request.lifts_restriction || (is_applied && may_be_last_write) {
             self.applied.clear();
         } else if is_applied {

@@ -3,9 +3,9 @@
 //! Checks, counts and hashes the records of the bucket `key`, in as few passes as possible.
 //!
 //! Threads walk separate subtrees, called units, and pass the records to a `Sink`. The first pass computes
-//! each unit's CRC. A record is *compacted* if it is at or below the compact revision, although it is still
-//! stored. etcd's hash omits such a record if it is a deletion or its key has a later one. The first pass
-//! therefore saves the running CRC after each (a *checkpoint*), which usually avoids a second read.
+//! each unit's CRC. A stored record is *compacted* if it is at or below the compact revision. etcd's hash
+//! omits such a record if it is a deletion or its key has a later record. The first pass saves the running
+//! CRC (a *checkpoint*) after each compacted record, so omitting one usually needs no second read.
 
 use std::ops::RangeInclusive;
 
@@ -58,7 +58,7 @@ pub struct KeyContent {
     pub largest_by_bytes: Vec<PrefixUse>,
     /// The prefixes with the most revisions.
     pub largest_by_revisions: Vec<PrefixUse>,
-    /// The first and the last revision after the compact revision that lack a record.
+    /// The range from the first to the last revision that lacks a record, ignoring compacted revisions.
     #[serde(skip)]
     pub(crate) missing_revisions: Option<RangeInclusive<i64>>,
 }

@@ -49,7 +49,6 @@ impl DbReport {
         self.update_verdict();
     }
 
-    /// Derives the verdict from the faults.
     pub(crate) fn update_verdict(&mut self) {
         self.verdict =
             Verdict::from_worst_severity(self.faults.iter().map(|fault| fault.severity).max());
@@ -125,8 +124,8 @@ pub struct LostData {
     pub found_revisions: u64,
     /// The number of distinct keys among those revisions, up to a limit.
     pub found_keys: u64,
-    /// The number of those keys that lost only history, because a newer revision is readable or the
-    /// newest lost one is a deletion.
+    /// How many of `found_keys` lost only history: either a newer revision is readable, or the newest lost
+    /// revision is a deletion.
     pub history_only_keys: u64,
     /// The Kubernetes keys that lost their current value, by resource, largest count first.
     pub resources: Vec<LostResource>,

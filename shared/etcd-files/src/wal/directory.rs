@@ -88,7 +88,8 @@ fn check_segments<S: Source>(
     report
 }
 
-/// Returns the position of the segment that holds the index `start`, or else 0. A missing one is a fault.
+/// Returns the position of the segment that holds the index `start`, or 0 if `start` is unknown. If the
+/// segment is missing, adds a fault and returns 0.
 fn find_start_segment(all: &[Segment], start: Option<u64>, faults: &mut Vec<FileFault>) -> usize {
     let Some(oldest) = all.first() else {
         faults.push(FileFault::new(FileFaultKind::WalMissing));

@@ -69,8 +69,8 @@ impl From<PackedEntry> for LogEntry {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EntryKind {
-    /// A new leader's empty entry, or one from the bootstrap. Two clusters that were created with
-    /// the same settings write the same ones.
+    /// A new leader's empty entry, or a bootstrap entry. It does not identify a cluster, because two clusters
+    /// that were created with the same settings write identical entries of this kind.
     Generic,
     /// A request that etcd made itself. Like every request, it has a unique id.
     Internal,
@@ -121,7 +121,7 @@ impl WalHistory {
         }
     }
 
-    /// Adds an entry. One that is already held is overwritten, together with all later ones.
+    /// Adds an entry. If `index` is already held, the old entries from `index` on are dropped first.
     pub fn add_entry(&mut self, index: u64, entry: LogEntry) {
         let kept_count = index.checked_sub(self.offset.saturating_add(1));
         match kept_count.filter(|kept_count| *kept_count <= self.entries.len() as u64) {
@@ -170,8 +170,8 @@ impl WalHistory {
         }
     }
 
-    /// Adds a record of a raft snapshot. A member's own snapshot changes nothing. One from a leader
-    /// replaces all held entries, because the uncommitted ones may be outdated.
+    /// Adds a record of a raft snapshot. A member's own snapshot changes nothing. A leader's snapshot
+    /// replaces all held entries, because those that are uncommitted may be outdated.
     pub fn add_snapshot(&mut self, snapshot: EntryPosition) {
         let is_local_snapshot = snapshot.index <= self.offset
             || self.entry(snapshot.index).map(|entry| entry.term) == Some(snapshot.term);

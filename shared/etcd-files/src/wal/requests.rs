@@ -37,8 +37,8 @@ pub(crate) enum Write {
     RevokeLease,
 }
 
-/// A write to one key that only its condition, an alarm or authentication can prevent. Kubernetes
-/// writes every object without a lease in this way.
+/// A single-key write that takes effect unless `if_revision` does not match, or an alarm or authentication
+/// rejects it. Kubernetes uses such writes for all objects that have no lease.
 pub(crate) struct SimpleWrite {
     pub(crate) key: Vec<u8>,
     /// The mod revision that the key must have (0: it must not exist). `None` for a plain put.

@@ -15,12 +15,12 @@ use crate::window::ReadAheadBuffer;
 const BLOCK_BYTES: u64 = 64 << 10;
 /// A block counts as preallocated space if it starts with this many zeros.
 const PROBE_BYTES: u64 = 8 << 10;
-/// Holds a whole entry at any offset, unless etcd's limit of 1.5 MiB for a request was raised.
+/// A read of this size, at any offset, spans a whole entry unless etcd's 1.5 MiB request limit was raised.
 const LARGE_PROBE_BYTES: u64 = 4 << 20;
 /// `raftpb.ConfChangeRemoveNode`.
 const REMOVE_NODE: i32 = 1;
 
-/// Identifies an entry. Members that go back to older data use the same terms and indexes again.
+/// Identifies an entry. It needs a checksum, because members that revert to old data reuse terms and indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryId {
     pub index: u64,
@@ -30,8 +30,8 @@ pub struct EntryId {
 }
 
 impl EntryId {
-    /// Whether a segment of the leader has this entry. Calls `read` with offsets and lengths in it.
-    /// Returns `None` if a read fails, or if the records do not decide it.
+    /// Whether one of the leader's segments has this entry. `read(offset, length)` fetches a part of the
+    /// segment. Returns `None` if a read fails, or if the fetched records are inconclusive.
     pub async fn is_in_segment<F>(
         self,
         file_bytes: u64,
@@ -58,6 +58,7 @@ impl EntryId {
         None
     }
 
+    /// Whether `records` contain this entry, or `None` if records outside them could change the answer.
     fn is_among(self, records: &WalTail) -> Option<bool> {
         match records.entries.iter().find(|it| it.index == self.index) {
             Some(entry) if *entry == self => Some(true),
@@ -84,7 +85,7 @@ where
     Some(low * BLOCK_BYTES)
 }
 
-/// What the last records of a segment show. A number is 0 if none of them has it.
+/// What the last records of a segment show. `commit_index` and `entry_term` are 0 if no record gives them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WalTail {
     pub commit_index: u64,
@@ -102,13 +103,13 @@ pub struct WalTail {
 }
 
 impl WalTail {
-    /// Calls `read` with offsets and lengths in the segment. Returns `None` if a read fails.
+    /// Fetches the segment's last records with `read(offset, length)`. Returns `None` if a read fails.
     pub async fn read<F>(file_bytes: u64, read: impl Fn(u64, u64) -> F) -> Option<Self>
     where
         F: Future<Output = Option<Vec<u8>>>,
     {
-        // etcd preallocates each segment with zeros, so bisect to find the last block in use. A
-        // value with a long run of zeros can lead to earlier records.
+        // etcd preallocates each segment with zeros, so bisect to find the last block in use. A value with a
+        // long run of zeros also looks unused, in which case earlier records are returned.
         let read = &read;
         let is_unused =
             |offset| async move { Some(is_all_zeros(&read(offset, PROBE_BYTES).await?)) };
@@ -126,7 +127,7 @@ impl WalTail {
         Some(tail)
     }
 
-    /// The last committed entry that holds a request. An empty entry can be the same in two histories.
+    /// The last committed entry with a request. Empty entries are skipped: diverged logs can share them.
     pub fn last_committed(&self) -> Option<EntryId> {
         let mut entries = self.entries.iter().copied();
         entries.rfind(|it| it.index <= self.commit_index && it.checksum != 0)

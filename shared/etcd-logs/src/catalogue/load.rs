@@ -49,9 +49,9 @@ impl Explain for CatalogueError {
     }
 }
 
-/// The scanner does not parse a routine line unless the prefilter finds something in it, so these words
-/// force that. The first is in a line with the member's ID, just before it becomes ready. The others reveal a
-/// crash in the middle of a line. ` C | ` is the critical level of capnslog, etcd's logger up to 3.4.
+/// Extra prefilter keys that make the scanner parse a routine line, which it otherwise skips. etcd logs
+/// "published local member" with the member's ID just before it becomes ready. The other keys reveal a crash
+/// in the middle of a line. ` C | ` is the critical level of capnslog, etcd's logger up to 3.4.
 const PARSE_TRIGGERS: &[&str] = &["published local member", "fatal", "panic", " C | "];
 
 /// Returns the catalogue. It is loaded on first use, so that other commands start faster.
@@ -164,7 +164,7 @@ impl Catalogue {
         self.signatures.iter().find(|signature| signature.id == id)
     }
 
-    /// The signatures, events and words whose keys are in `line`.
+    /// The signatures, events and parse triggers whose keys are in `line`.
     pub(crate) fn candidates(&self, line: &str) -> Vec<Candidate> {
         let mut candidates = Vec::new();
         for occurrence in self.prefilter.search(line.as_bytes()) {

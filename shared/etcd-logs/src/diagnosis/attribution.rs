@@ -104,8 +104,8 @@ fn is_connection_error(signature: &Signature) -> bool {
         )
 }
 
-/// Whether the other end of a connection is at fault. A working member can still be the cause, because its
-/// established connections stay open after its certificate expires.
+/// Whether the other end of a connection is at fault. That this member works does not prove it: a member
+/// whose own certificate has expired keeps working over its established connections.
 fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
     let remote_count = hit.peers.len().max(hit.clients.len());
     // A local client is usually the API server, whose certificate expires together with etcd's.

@@ -61,7 +61,7 @@ impl Catalogue {
         self.diagnose_hits(scan, is_health_check)
     }
 
-    /// Sorts the hits of the diagnosed run by relevance. One that a health check caused is at most minor.
+    /// Sorts the run's hits into current, minor and resolved. A hit from a health check is never current.
     fn triage<'d>(&'d self, scan: &'d Scan, is_health_check: impl Fn(&Hit) -> bool) -> Triage<'d> {
         let mut hits = Triage::default();
         for (signature, hit) in self.with_signatures(&scan.hits) {
@@ -211,7 +211,8 @@ fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
 
 /// Whether an earlier problem may explain an exit whose own lines show no cause.
 fn may_explain(problem: &Signature, exit: &Failure) -> bool {
-    // systemd knows no reason, and any signatures in the exit lines (`ids`) are only symptoms.
+    // The exit gives no reason if systemd reported it, or if its lines matched signatures (`ids`). Those can
+    // only be symptoms, because the caller has already looked for a cause among them.
     let gives_no_reason = exit.reporter == ExitReporter::Supervisor || !exit.ids.is_empty();
     // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
     let blames_etcd = exit.reporter == ExitReporter::Host && exit.evidence.text.contains("etcd");
@@ -284,7 +285,7 @@ fn is_older_than(age: SignedDuration, time: Option<Timestamp>, scan: &Scan) -> b
     times.is_some_and(|(end, time)| end.duration_since(time) > age)
 }
 
-/// Whether the last slow operation took a second or more. Go then writes `1.2s`, as opposed to `900ms`.
+/// Whether the last slow operation took a second or more: its Go duration is like `1.2s`, not `900ms`.
 fn took_at_least_a_second(hit: &Hit) -> bool {
     let number = hit
         .captured

@@ -134,8 +134,8 @@ fn alarm_note(scan: &Scan) -> Option<Note> {
     let has_unlogged_alarm = shows_any(&["nospace", "corrupt-cluster", "hash-divergence"])
         && !shows_any(&["alarm-raised"]);
     let is_rancher = scan.stats.platform == Some(Platform::Rancher);
-    // `awaits_disarm` means that space was freed after NOSPACE, but no line shows that the alarm ended. On
-    // k3s and RKE2, the line in which the server accepts its member shows that.
+    // `awaits_disarm` means that space was freed after NOSPACE, but no line shows that the alarm ended. k3s
+    // and RKE2 are exempt from the second test: their line that accepts the member shows an alarm's end.
     let is_uncertain = scan.run.awaits_disarm || (has_unlogged_alarm && !is_rancher);
     let text = "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:";
     is_uncertain.then(|| note(text, check_cluster_command(scan)))

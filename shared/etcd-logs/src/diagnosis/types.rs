@@ -92,11 +92,9 @@ pub struct Finding {
     pub command: Option<String>,
     /// Related issues and documents.
     pub references: Vec<String>,
-    /// The number of matching lines.
+    /// The number of matching lines, from `first` to `last`.
     pub count: u64,
-    /// The first matching line.
     pub first: Evidence,
-    /// The last matching line.
     pub last: Evidence,
     /// Values from the lines: page numbers, paths, ids.
     pub captured: BTreeMap<String, String>,

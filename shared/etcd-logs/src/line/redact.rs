@@ -32,8 +32,8 @@ const SECRET_NAMES: &[&str] = &[
 /// `auth-token` holds a token type and key paths (server/etcdmain/help.go).
 const PUBLIC_TOKENS: &[&str] = &["initial-cluster-token", "auth-token"];
 
-/// Redacts the value of a setting, whose name is written as a flag without the leading dashes. The name
-/// decides, because images pass their own secrets this way, such as Bitnami's `ETCD_ROOT_PASSWORD`.
+/// Redacts a setting's value. `name` is its flag without the leading dashes. Any name that suggests a secret
+/// hides the whole value, because images add their own settings, such as Bitnami's `ETCD_ROOT_PASSWORD`.
 pub fn redact_setting(name: &str, value: &str) -> String {
     let name = name.to_ascii_lowercase();
     let is_secret = SECRET_NAMES.iter().any(|secret| name.contains(secret))
@@ -55,7 +55,7 @@ pub fn sanitize(text: &str) -> String {
             _ => c,
         })
         .collect();
-    // Only the `@` after it identifies a URL's password, so it must be removed before the text is cut.
+    // Hide URL passwords before truncating, which could cut off the `@` by which they are recognized.
     let mut out = hide_user_info(&printable);
     if let Some((end, _)) = out.char_indices().nth(MAX_SHOWN_CHARS) {
         out.truncate(end);

@@ -14,8 +14,8 @@ use crate::error::{LogError, MAX_LINE_BYTES};
 /// Small enough to stay in the processor's cache between passes.
 const BLOCK_BYTES: usize = 192 * 1024;
 
-/// A callback that may replace the first and the last block of a file, where people paste the output of
-/// other commands.
+/// A callback that may return replacement text for a block. It sees only the first and the last block of a
+/// file, which is where people paste the output of other commands.
 pub type BlockFilter<'f> = &'f mut dyn FnMut(&str) -> Option<String>;
 
 /// Calls `on_block` with consecutive blocks of whole lines, and returns the size of the text.
