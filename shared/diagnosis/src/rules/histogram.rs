@@ -17,7 +17,6 @@ pub(super) enum Window {
 }
 
 impl Window {
-    /// Describes the period for a report.
     pub(super) fn label(self) -> String {
         match self {
             Self::Seconds(seconds) => format!("over the last {seconds:.0} s"),
@@ -49,7 +48,7 @@ pub(super) fn counter_increase(metrics: &Metrics, name: &str) -> Option<f64> {
     }
 }
 
-/// The same metrics without the earlier sample.
+/// Keeps only the sample `now`, so that the figures cover the process's whole lifetime.
 pub(super) fn since_process_start(metrics: &Metrics) -> Metrics {
     Metrics {
         now: metrics.now.clone(),
@@ -195,7 +194,6 @@ fn value_at(buckets: &[Bucket], rank: f64) -> Option<f64> {
     None
 }
 
-/// The value of one label in a label list.
 pub(super) fn label_value<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
     labels.split(',').find_map(|label| {
         label

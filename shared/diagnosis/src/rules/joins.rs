@@ -42,7 +42,7 @@ impl MemberView<'_> {
 }
 
 impl ClusterView<'_> {
-    /// Advises finishing or cancelling the join of an unstarted entry whose process is down.
+    /// Advises finishing or cancelling the join of a member that was added, never joined, and is now down.
     pub(super) fn advise_finishing_join(
         &self,
         finding: Finding,
@@ -105,7 +105,8 @@ impl ClusterView<'_> {
                 "etcd is installed there without data, and it is not in the member list",
             );
         }
-        // A recovery changes the cluster id. `node` then decides from the member list in its files.
+        // A recovery changes the cluster id, so the comparison below would fail. `etcd-replace node` checks
+        // the member list in the process's files instead.
         if self.is_recovered() && peers == InitialPeers::Listed {
             return Some(
                 "its settings name members of this cluster, but it is not in the member list",

@@ -38,7 +38,7 @@ pub(super) const AFTER_SEPARATE_RESTORES: &[&str] = &[
 
 /// Raises the cause of an outage to critical, and hides its symptoms.
 pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    // The remedy for a member whose address has changed also adds it to the certificates.
+    // Hide a moved member's `MISSING_ADDRESS`: the remedy for the move also updates its certificates.
     let is_move = |it: &Finding| it.id == addresses::MOVED.id;
     let moves = findings.iter().filter(|it| is_move(it));
     let moved_members = Vec::from_iter(moves.map(|it| it.subject.clone()));
@@ -73,8 +73,8 @@ pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Opti
     is_outage.then_some(first_cause)
 }
 
-/// Whether the member has one of the `OUTAGE_CAUSES`, and still has its data. An OOM kill counts only if
-/// the member restarts by itself. Otherwise, its files must be checked before it is started.
+/// Whether the member has one of the `OUTAGE_CAUSES`, and still has its data. An OOM kill does not count if
+/// the member has stayed down, because its files must be checked before it is started.
 fn returns_after_repair(member: &MemberView<'_>, findings: &[Finding]) -> bool {
     let has_data = !member.has_lost_its_data() && !member.has_no_data();
     let has_exited = member.process_state() == ProcessState::Exited;

@@ -18,8 +18,8 @@ const MAX_ELECTION_MS: u64 = 50_000;
 /// Allows for etcd's startup, and for the timeouts that pass between a probe and the end of a check.
 const START_MARGIN: Duration = Duration::from_secs(15);
 
-/// Returns how long to wait before observing again, if a majority runs but may not have had time to
-/// elect a leader. A restarted member answers nothing until then, so its start time is used.
+/// Returns how long to wait before observing again, if a majority runs but may not have had time to elect a
+/// leader. This goes by the processes' start times, because a restarted member is silent without a leader.
 pub fn election_wait(observation: &Observation) -> Option<Duration> {
     let view = ClusterView::new(observation);
     let running_voters = view.voters().filter(|it| {
@@ -58,7 +58,7 @@ pub fn is_needed(observation: &Observation) -> bool {
     })
 }
 
-/// Whether the metrics changed by an election, a lost or regained leader, or a returning peer.
+/// Whether the two samples show an election, a lost or regained leader, or a returning peer.
 fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
     let differs = |name: &str| {
         metrics.before.as_ref().and_then(|it| it.values.get(name)) != metrics.now.values.get(name)
@@ -72,7 +72,7 @@ fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
         || (has_silent_member && peers.any(|it| differs(it)))
 }
 
-/// Adds the measurement to a later observation, unless a stop or a restart has distorted it.
+/// Copies the measurement from `measured` to `later`, unless a fault or restart distorted the measurement.
 pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
     let mut combined = later.clone();
     let mut is_distorted = has_known_fault(&ClusterView::new(&later));
@@ -96,8 +96,8 @@ fn copy_measurement(old: &MemberObservation, member: &mut MemberObservation) {
     if let Probe::Answered { value: metrics, .. } = &mut member.metrics
         && let Some(old_metrics) = old.metrics.value()
     {
-        // `before` must be the sample from the start of the measurement, and `earlier` the one from a
-        // previous check. If no sample was taken at the end, they are still in `now` and `before`.
+        // `before` must be the sample from the start of the measurement, and `earlier` the previous check's.
+        // If the measurement took no final sample, `old_metrics` has these two in `now` and `before`.
         (metrics.before, metrics.earlier) = match has_both_samples {
             true => (old_metrics.before.clone(), old_metrics.earlier.clone()),
             false => (Some(old_metrics.now.clone()), old_metrics.before.clone()),

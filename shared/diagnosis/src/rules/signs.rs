@@ -16,7 +16,6 @@ use super::{ClusterView, MemberView, rank};
 use crate::model::{Finding, MemberId, Metrics, ProbeErrorKind, ProcessState, Severity, Via};
 use crate::view::process_state;
 
-/// The log signatures of slowness.
 const SLOW_SIGNATURES: &[&str] = &[
     "slow-fsync",
     "slow-heartbeat",
@@ -57,7 +56,7 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
     {
         return Vec::new();
     }
-    // Every member syncs each write, so one without a sync is overdue if others made several.
+    // Every member syncs each write, so a member with no finished sync is overdue if another made several.
     let others_sync = latencies
         .iter()
         .any(|latency| latency.fsync.is_some_and(|syncs| syncs.count >= 5.0));

@@ -53,7 +53,7 @@ fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
     lost_peers(log).any(|(id, _)| peer.id.is_none_or(|peer| peer == id.0))
 }
 
-/// Whether `log` shows a leader and a member list without `peer`, while `peer` still tries to reach it.
+/// Whether the writer of `log` has a leader and no longer lists `peer`, while `peer` still tries to reach it.
 fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
     let lists_as_voter =
         |log: &MemberLog, id: Option<u64>| id.is_some_and(|id| log.voters.contains(&id));
@@ -75,8 +75,8 @@ fn is_silent_about(log: &MemberLog, witness: &MemberLog, failure: &Finding) -> b
     !cannot_reach(log, witness) && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
 }
 
-/// Recognises RKE2's journal by the lines that another program wrote about etcd. Its etcd lines are from a
-/// temporary etcd, so a pod's log is preferred.
+/// Recognises RKE2's journal by the lines that another program wrote about etcd. The lines that etcd itself
+/// wrote there come from a temporary etcd, so `add_logs` prefers a pod's log.
 fn is_rke2_journal(log: &MemberLog) -> bool {
     let stats = &log.diagnosis.window.stats;
     stats.wrapper == Some(Wrapper::Journald) && stats.second_hand_lines > 0
@@ -137,8 +137,8 @@ impl Roster {
         self.compare_voters(&latest);
     }
 
-    /// Marks a member that has formed a cluster without its former peers. Only they log the broken
-    /// connection, so `mark_unreachable` would take it for dead if it ran first.
+    /// Marks a member that has formed a cluster without its former peers. Only the peers log the broken
+    /// connection, so this must run before `mark_unreachable`, which would treat the member as dead.
     fn detect_split(&mut self, latest: &LatestLogs<'_>) {
         let mut working = latest.clone();
         working.retain(|position, _| self.members[*position].state == SavedState::Working);
@@ -190,8 +190,8 @@ impl Roster {
                 _ => continue,
             };
             for (position, log) in latest {
-                // The leader in `log` is still credible if the log goes on past the failure or shows the
-                // failed member being cut off, and is of the same incident.
+                // The leader in `log` is still credible if the log is from the same incident, and either goes
+                // on past the failure or shows the failed member being cut off.
                 let continues = is_after(end_time(log), failed_at, MAX_LOG_SKEW)
                     || is_after(log.leader_seen_at, failed_at, SignedDuration::ZERO);
                 let saw_cut_off = !is_majority_down

@@ -89,7 +89,7 @@ impl<'a> ClusterView<'a> {
         self.quorum.voters > 0 && self.voters().all(has_moved)
     }
 
-    /// Whether the node has lost `address`. Its absence is no proof, because NAT may provide it.
+    /// Whether the node has lost `address`. An address that the node lacks may still reach it through NAT.
     fn has_lost_address(&self, member: &MemberView<'_>, address: &str) -> bool {
         if member.has_address(address) != Some(false) {
             return false;
@@ -108,7 +108,7 @@ impl<'a> ClusterView<'a> {
         if let Some(uses_nat) = self.uses_nat() {
             return !uses_nat;
         }
-        // The last evidence is that etcd is unreachable although it listens on another address of the node.
+        // As a last resort, assume a move if etcd is unreachable while it listens on another node address.
         let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
         let is_on_node = |host: &String| member.has_address(host) == Some(true);
         uses_host_network

@@ -68,9 +68,9 @@ impl<'v> History<'v> {
     }
 }
 
-/// Whether a member list that was found on a node was made for this cluster's nodes. It must name another of
-/// them, or else only the node itself. A loopback URL counts as the node itself, because that is the default
-/// of a restore. `ours` are the peer URLs of that node, and `theirs` those of the other nodes.
+/// Whether `list`, which was found on a node, was made for this cluster's nodes: it names another node of
+/// this cluster, or only the node itself. A loopback URL, which a restore writes by default, counts as the
+/// node itself. `ours` are the peer URLs of that node, and `theirs` those of the other nodes.
 pub fn list_matches_nodes(list: &[ListedMember], ours: &[String], theirs: &[String]) -> bool {
     let is_here = |host: &String| is_loopback(host) || hosts(ours).contains(host);
     let mut listed_urls = list.iter().flat_map(|entry| &entry.peer_urls);
@@ -169,8 +169,8 @@ impl<'a> ClusterView<'a> {
         list_matches_nodes(list, &target.peer_urls, &others)
     }
 
-    /// Whether a member has data that may have been restored on purpose. A member that was restored
-    /// with another token never answers, so only its log shows that.
+    /// Whether a member has data that may have been restored on purpose. After a restore with another
+    /// `--initial-cluster-token`, the member never answers, so the cluster id in its log is used.
     pub(crate) fn may_be_restored(&self, member: &MemberView<'_>) -> bool {
         if member.observed.answered() {
             return self.runs_separate_cluster(member) && member.revision() > Some(EMPTY_REVISION);
@@ -223,7 +223,7 @@ impl<'a> ClusterView<'a> {
             && self.silent_related_members().next().is_some()
     }
 
-    /// The nodes of this cluster whose data only their files can show.
+    /// The members of this cluster that did not answer, so that only their files can show their data.
     pub(crate) fn silent_related_members(&self) -> impl Iterator<Item = &MemberView<'a>> {
         self.members
             .iter()

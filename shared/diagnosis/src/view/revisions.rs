@@ -7,7 +7,7 @@ use super::{ClusterView, MemberView, labels};
 use crate::model::{Probe, ProbeErrorKind, Status};
 
 impl ClusterView<'_> {
-    /// The voters whose revision `member` cannot reach by applying the entries that they have.
+    /// The voters whose revision `member` would not reach even after applying all of their raft entries.
     pub(crate) fn voters_ahead_of(&self, member: &MemberView<'_>) -> Vec<&MemberView<'_>> {
         self.voters()
             .filter(|other| other.answers_as_listed && member.answers_as_listed)
@@ -20,7 +20,7 @@ impl ClusterView<'_> {
         self.has_agreeing_quorum(&self.voters_ahead_of(member))
     }
 
-    /// Whether a quorum of `members` agrees with one of them, as far as `data_differs` can tell.
+    /// Whether `members` contains a quorum that has the same data, as far as `data_differs` can tell.
     pub(super) fn has_agreeing_quorum(&self, members: &[&MemberView<'_>]) -> bool {
         members.iter().any(|one| {
             let agreeing = members
@@ -31,7 +31,7 @@ impl ClusterView<'_> {
     }
 
     /// Whether the statuses suggest different data, so that hashes are worth their cost. This is no proof,
-    /// because a status can count an entry as applied that its revision does not include yet.
+    /// because a status's applied index can include an entry that its revision does not reflect yet.
     pub fn revisions_disagree(&self) -> bool {
         let voters = self.responding_members().filter(|it| it.is_voter());
         let statuses = Vec::from_iter(voters.filter_map(|it| it.observed.status.value()));

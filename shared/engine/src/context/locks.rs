@@ -36,8 +36,8 @@ impl Context {
         Ok(())
     }
 
-    /// Like [`lock`](Self::lock), but skips the key in etcd if there is no survivor. A rollback
-    /// must work then, because restarting the member that the run stopped may restore the quorum.
+    /// Like [`lock`](Self::lock), but skips the key in etcd if there is no survivor. A rollback must work
+    /// without a quorum, because restarting the member that the run stopped may restore the quorum.
     pub async fn lock_for_rollback(&mut self) -> Result<(), Failure> {
         if self.is_locked || self.peers.has_survivor() {
             return self.lock().await;
@@ -158,8 +158,8 @@ impl Context {
         }
     }
 
-    /// Reads the holder of the lock file, or `None` if it is missing. This process counts as the holder if
-    /// the run uses no such file, because it has no node or the data is in a container's own layer.
+    /// Reads the holder of the lock file, or `None` if the file is missing. A run has no lock file if it has
+    /// no node or the data is in a container's own layer. In those cases, this process counts as the holder.
     async fn read_lock_file(&self) -> Result<Option<LockHolder>, Failure> {
         let Some(node) = &self.node else {
             return Ok(Some(self.lock_holder.clone()));
@@ -186,8 +186,8 @@ impl Context {
         self.check_lock(/* is_interruptible */ true).await
     }
 
-    /// Fails unless this process holds the key in etcd or, without a lease, the lock file. A failed
-    /// read of the key is retried on the next member. Ctrl-C ends that only if `is_interruptible`.
+    /// Fails unless this process holds the key in etcd or, without a lease, the lock file. A failed read of
+    /// the key is retried on the next member. Ctrl-C ends the retries only if `is_interruptible`.
     async fn check_lock(&self, is_interruptible: bool) -> Result<(), Failure> {
         if self.lease.id.get().is_none() {
             return self.check_lock_file().await;

@@ -15,7 +15,7 @@ use etcd_api::EtcdClient;
 
 use crate::{Context, Failure};
 
-/// How long a lost quorum may take to show after a step has failed because of it.
+/// How long to keep checking, after a step has failed, whether a lost quorum was the cause.
 const QUORUM_LOSS_SECONDS: u32 = 5;
 
 #[derive(Default)]
@@ -53,7 +53,7 @@ impl Context {
         survivors.sort_by_key(|member| {
             std::cmp::Reverse(member.observed.status.value().map(|s| s.raft_applied_index))
         });
-        // Any member may renew the operation's lock in etcd, as all look unhealthy in an election.
+        // The lock's lease may be renewed through unhealthy members too: in an election, all look unhealthy.
         *self.lease.endpoints.borrow_mut() =
             candidate.remaining_members().filter_map(endpoint).collect();
         self.peers = Peers {

@@ -67,8 +67,8 @@ pub(super) const EXPENSIVE: Rule = Rule {
 
 const MIB: f64 = 1_048_576.0;
 
-/// Finds a cause that holds even if another member is slow too. A lack of CPU or memory lengthens
-/// the syncs that etcd measures, so the disk is considered after them.
+/// Finds a cause on this member that waiting for another slow member cannot explain. The disk is checked
+/// after the CPU limit and paging, because both lengthen the syncs that etcd measures.
 pub(super) fn local_cause(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     cpu_limit(view, latency)
         .or_else(|| paging(latency))
@@ -148,7 +148,7 @@ pub(super) fn cpu_starvation(latency: &Latency<'_, '_>) -> Option<Finding> {
 
 /// Blames slow syncs or commits on another writer, a lack of CPU, or else the disk itself.
 fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
-    // A very slow disk may complete no sync during the measurement, so only the log shows them.
+    // A very slow disk may complete no sync during the measurement, so also look for slow syncs in the log.
     let recent = logged_within(view, latency.member, CURRENT_LINE_SECONDS);
     let logs_slow_syncs = recent.iter().any(|line| line.id == "slow-fsync");
     let committing = "writing its database";
@@ -276,7 +276,7 @@ fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Opti
     Some(EXPENSIVE.finding(latency.member.subject(), cause))
 }
 
-/// The causes on a node, each with whether its figures were read.
+/// Pairs each possible cause on a node with whether the figures that would show it were read.
 pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3] {
     let has = |is_read: fn(&NodeLoad) -> bool| latency.node.is_some_and(is_read);
     [
@@ -286,7 +286,7 @@ pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3
     ]
 }
 
-/// Lists possible causes, to follow a sentence. One whose figures were read counts as ruled out.
+/// Formats "; ruled out: …" for the causes whose figures were read, and "; not checked: …" for the rest.
 pub(super) fn describe_exclusions(checks: &[(&str, bool)]) -> String {
     let (read, unread): (Vec<_>, Vec<_>) = checks.iter().partition(|(_, is_read)| *is_read);
     let list = |label: &str, checks: Vec<&(&str, bool)>| {

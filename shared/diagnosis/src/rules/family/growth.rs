@@ -159,7 +159,7 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast>
 }
 
 /// Returns the growth between two samples that are `seconds` apart. Over a short time, compactions and long
-/// reads distort the size in use, so the writes bound the growth.
+/// reads distort the size in use, so the result is kept between the bytes written without and with overhead.
 fn growth_bytes(before: &MetricSample, now: &MetricSample, seconds: f64) -> Option<f64> {
     let growth = increase(before, now, USED_BYTES)?;
     match increase(before, now, PUT_BYTES) {
@@ -229,8 +229,8 @@ pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
     view.alarms().is_empty() && view.voters().any(may_grow)
 }
 
-/// Whether a database of some size is written to and has little room left. `None` if a metric other
-/// than `PUT_BYTES` is missing.
+/// Whether the database is written to, is large enough to matter, and has little room left in its file or
+/// under its quota. `None` if the quota or a metric other than `PUT_BYTES` is unknown.
 fn suggests_growth(member: &MemberView<'_>) -> Option<bool> {
     let metrics = member.observed.metrics.value()?;
     let now = &metrics.now;
@@ -241,8 +241,8 @@ fn suggests_growth(member: &MemberView<'_>) -> Option<bool> {
     }
     let quota = member.reported_quota_bytes()? as f64;
     let used = value(now, USED_BYTES)?;
-    // A file grows only when it has no free pages, and regular compactions leave some. "Few" is the
-    // larger of 2 % of the size in use and 4 MiB, but at most 25 %.
+    // Few free pages suggest growth, because regular compactions leave some and a file grows only without
+    // any. "Few" is the larger of 4 MiB and 2 % of the size in use, but at most 25 % of that size.
     let has_few_free_pages =
         value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
     let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);

@@ -71,7 +71,7 @@ impl Link<'_, '_> {
 
     fn triggered_rule(&self) -> Option<&'static Rule> {
         match self.test.result {
-            // This is a fault only if the member answers clients, because it may still be starting.
+            // A member that is still starting also refuses, so this is a fault only if it answers clients.
             LinkResult::Refused => self.to.answers_as_listed.then_some(&REFUSED),
             LinkResult::Silent | LinkResult::NoRoute => Some(&BLOCKED),
             LinkResult::Connected {
@@ -163,7 +163,8 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
     kinds.into_iter().filter_map(finding_for).collect()
 }
 
-/// Reports the links that trigger `rule` against the member that most of them share, or in a tie an unhealthy one.
+/// Reports the links that trigger `rule`. The finding's subject is the member that most of those links share.
+/// In a tie, an unhealthy member is preferred.
 fn fault_finding(links: &[Link<'_, '_>], rule: &Rule, fault: &str) -> Option<Finding> {
     let is_lossy_either_way = |link: &Link<'_, '_>| {
         links.iter().any(|other| {

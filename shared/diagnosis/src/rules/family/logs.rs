@@ -44,7 +44,6 @@ const STARTUP_SIGNATURES: &[&str] = &["db-flock", "publish", "discovery"];
 /// ranks are a separate scale from the `rank` of a finding.
 const FIRST_HARMLESS_RANK: u8 = 80;
 
-/// Reads each log according to whether its member is unlisted, healthy or unhealthy.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
         let Some(log) = member.log() else { continue };
@@ -124,7 +123,8 @@ fn rank_as_explanation(
     // Only a working member logs these, so they do not explain why it stopped working.
     let was_still_working = ["slow-heartbeat", "expensive-read"].contains(&id(log_finding))
         && !log.is_crash_cause(log_finding);
-    // Slowness does not explain a failed connection, and an outage also slows reads that wait for peers.
+    // Logged slowness explains neither an exit nor a failed connection. Without a quorum it is only a
+    // symptom, because reads wait for the missing peers.
     let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
     let is_slowness_irrelevant = id(log_finding).starts_with("slow-")
         && (view.waits_for_quorum(member)
@@ -226,7 +226,6 @@ fn unlisted_finding(
     Some(add_catalogue_remedy(view, member, log, cause, finding))
 }
 
-/// Builds a finding that quotes the log line.
 fn quoting_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -261,8 +260,8 @@ fn quoting_finding(
     .with_evidence(source, &log_finding.last.text)
 }
 
-/// Returns the rule for the same problem. A certificate error may concern a peer, so it only counts if
-/// the member's own handshake does not contradict it.
+/// Returns the rule for the same problem. A logged TLS error gets none if the member's own certificates were
+/// verified, because the error must concern another party's certificate.
 fn equivalent_rule(member: &MemberView<'_>, log_finding: &LogFinding) -> Option<&'static Rule> {
     let (_, rule) = EQUIVALENT_RULES
         .iter()
@@ -288,8 +287,8 @@ fn add_catalogue_remedy(
     if is_unstarted && is_join_error && view.quorum_holds() {
         return view.advise_finishing_join(finding, member);
     }
-    // The signature's command shows whether a replacement cures the problem. If not, the node may be at
-    // fault.
+    // The catalogue suggests `etcd-replace node` only for problems that a replacement fixes. Any other
+    // problem may come from the node's permissions or disk space.
     let command = log_finding.command.as_deref().unwrap_or_default();
     if !command.contains("etcd-replace node") {
         return super::storage::advise(view, member, finding);

@@ -169,15 +169,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     check_unlisted(view, findings);
 }
 
-/// Reports the endpoints and nodes that the member list lacks. `view.members` includes them.
-/// Joining one is advised only if it has no data, or if they cannot be the real cluster.
+/// Reports the machines (endpoints and nodes) that are in `view.members` but not in the member list. Adding
+/// one to the cluster is advised only if it has no data, or the unlisted machines cannot be the real cluster.
 fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if view.answering_cluster().is_none() {
         return;
     }
     let unmatched = view.members.iter().filter(|m| is_unmatched(view, m));
-    // Many unlisted machines may be the real cluster, if the one that answers started with empty data.
-    // That is ruled out after a recovery, which leaves destroyed machines out on purpose.
+    // If the answering cluster started with empty data, the unlisted machines may be the real cluster, which
+    // has the data. A recovery rules this out, because it leaves destroyed machines unlisted on purpose.
     let may_be_real_cluster =
         !view.is_recovered() && unmatched.clone().count() >= view.quorum.voters;
     for member in unmatched {

@@ -17,7 +17,7 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-/// This many restarts suggest a crash loop. cozystack's etcd-operator replaces a member after as many.
+/// This many restarts suggest a crash loop. cozystack's etcd-operator replaces a member at the same count.
 const MANY_RESTARTS: u64 = 5;
 /// Restarts are ignored once the process has run for this long.
 const SETTLED_SECONDS: i64 = 3600;
@@ -221,7 +221,7 @@ fn displaced_data(
 fn data_of_other_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let storage = member.storage()?;
     let owner = view.member(storage.identity?.member)?;
-    // Unless the owner works without this data, it may only have moved to this node.
+    // The data is a copy only if its owner is healthy elsewhere. Otherwise the owner may have moved here.
     if owner.id() == member.id() || !owner.health.is_healthy() || member.health.is_healthy() {
         return None;
     }
@@ -291,8 +291,8 @@ fn state_finding(
     Some(advise_start(view, member, process, finding, command))
 }
 
-/// Adds `command`, which starts or unpauses the process or shows its log. If a start would be
-/// unsafe, warns against it instead. The `starts` module later does the same for hazards in its files.
+/// Adds `command`, which starts or unpauses the process or shows its log. If a start would be unsafe, adds a
+/// warning instead. The `starts` module later warns of hazards in the member's files.
 fn advise_start(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -330,8 +330,8 @@ fn advise_start(
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
-    // Without a quorum, only its files show whether a start is safe. With force-new-cluster, keep
-    // the warning above instead. `command` is then already `None`.
+    // Without a quorum, only the member's files show whether a start is safe. A member with force-new-cluster
+    // skips this advice to keep the warning above, and the caller passes no start command for it.
     if is_down && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
         return match view.quorum_is_lost() {
             true => finding.with_remedy(

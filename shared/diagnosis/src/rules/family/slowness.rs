@@ -69,7 +69,8 @@ const TIMEOUTS: &[&str] = &[
     health_pages::READYZ.id,
 ];
 
-/// A request waits for two or three syncs. With longer ones, a transfer exceeds the default timeout of 5 s.
+/// Above this sync time, a leadership transfer exceeds the default timeout of 5 s, because the request waits
+/// for two or three syncs.
 const STALLED_FSYNC: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Adds the measured causes and removes the findings that they explain. If the leader is the slow
@@ -89,7 +90,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (index, cause) in causes.iter_mut().enumerate() {
         let mut measured = latencies.iter().map(|latency| latency.member);
         let member = measured.find(|it| it.subject() == cause.subject);
-        // Without a measured member and a known cause, the finding explains nothing and hides no symptom.
+        // A finding hides symptoms only if its member was measured and its cause was determined.
         let Some(member) = member.filter(|_| cause.id != UNDETERMINED.id) else {
             continue;
         };
@@ -127,7 +128,7 @@ fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjec
         let advice = "Every write waits for this leader. It is so slow that `move-leader` is unlikely to succeed. ";
         return cause.remedy.text.insert_str(0, advice);
     }
-    // All followers of a slow leader wait, so any measured member without a cause counts as fast.
+    // A slow leader delays every follower's reads, so any measured member with no cause of its own is fast.
     let is_fast = |member: &MemberView<'_>| {
         !slow_subjects.contains(&member.subject())
             && Latency::from_member(member).is_some_and(|latency| latency.metrics.is_some())
@@ -223,7 +224,7 @@ fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<
 
 /// Reports a slow member for which no cause was found, and lists the causes that are ruled out.
 fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
-    // Reads wait during any election, so one in progress, or a single finished one, is no finding.
+    // Reads wait during any election, so skip a member that has no leader or saw exactly one leader change.
     if !latency.is_slow()
         || latency.member.leader().is_none()
         || latency.counter_increase(ELECTIONS_METRIC) == Some(1.0)
