@@ -41,7 +41,7 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
                 .to_owned(),
         );
     }
-    // Whether the WAL lets the member start matters only if its database does.
+    // Advice on starting from the WAL is pointless if the database is damaged.
     if damaged.is_none() {
         steps.extend(log_step(&log, report));
     }

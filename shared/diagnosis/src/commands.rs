@@ -84,7 +84,7 @@ impl Commands<'_> {
         self.with_access_flags("kubectl etcd-replace defrag")
     }
 
-    /// Builds our `snapshot` command without `--via api-exec`, which cannot send a snapshot.
+    /// Builds our `snapshot` command. Drops `--via api-exec`, because that method cannot send a snapshot.
     pub(crate) fn snapshot_command(&self) -> String {
         self.with_access_flags("kubectl etcd-replace snapshot")
             .replace(" --via api-exec", "")
@@ -236,7 +236,7 @@ impl Commands<'_> {
             return None;
         }
         Some(match process.kind {
-            // No quorum confirmed the member list, and a start would block until there is one.
+            // No quorum confirmed the member list, and a plain start would block until a quorum exists.
             ProcessKind::LocalProcess if !self.0.has_current_list() => {
                 self.systemd(process, "systemctl start --no-block")
             }
@@ -333,7 +333,7 @@ impl Commands<'_> {
             }
             Some(process) if self.ssh_host(process).is_some() => {
                 let enter = if process.kind == ProcessKind::Pod {
-                    // Not every node has crictl. The path ends in `/` because `etcdctl` is appended to it.
+                    // Use nsenter, as not every node has crictl. `etcdctl` is appended to the final `/`.
                     "nsenter --target $(pgrep -xo etcd) --mount --root /usr/local/bin/"
                 } else {
                     ""

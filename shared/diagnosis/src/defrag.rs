@@ -20,7 +20,7 @@ const LIVENESS_SECONDS: u64 = 95;
 /// A Kubernetes controller exits if it cannot renew its lease in this time. k3s runs the controllers
 /// and etcd in one process (k3s#2615).
 const LEASE_SECONDS: u64 = 10;
-/// A leader sends a snapshot to a member that is 5,000 entries behind. This leaves a margin.
+/// A leader sends a snapshot to a member that is 5,000 entries behind. This limit stays well below that.
 const MAX_LAG_ENTRIES: u64 = 1_000;
 
 impl MemberView<'_> {
@@ -207,7 +207,7 @@ impl ClusterView<'_> {
             refuse(RefusalId::MemberUnhealthy, &sentence, remedy);
         }
         blockers.extend(self.full_learner_refusal());
-        // Differing data calls for a replacement, which NOSPACE blocks until a defragmentation.
+        // Allow differing data during NOSPACE: the alarm blocks the replacement that would repair that data.
         if !self.has_nospace_alarm() {
             blockers.extend(candidate.data_mismatch_refusal());
         }

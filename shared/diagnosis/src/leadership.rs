@@ -20,7 +20,7 @@ fn fsync_totals(sample: &MetricSample) -> Option<(f64, f64)> {
     value("sum").zip(value("count"))
 }
 
-/// The same totals between two scrapes of the metrics. `None` after a restart, or without a sync.
+/// The increase in `fsync_totals` between two scrapes. `None` after a restart, or without a sync.
 fn recent_fsync_totals(member: &MemberView<'_>) -> Option<(f64, f64)> {
     let metrics = member.observed.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
@@ -155,7 +155,7 @@ impl<'a> ClusterView<'a> {
         Some(Refusal::new(RefusalId::NoSuccessor, sentence, remedy).with_commands([command]))
     }
 
-    /// Returns the reason not to restart every member in turn, if a new leader could isolate a follower.
+    /// Refuses a rolling restart while two followers are disconnected: if either leads, the other is cut off.
     pub(crate) fn peer_link_refusal(&self) -> Option<Refusal> {
         let pairs = self.disconnected_followers();
         let [a, b] = pairs.first()?.map(MemberView::label);

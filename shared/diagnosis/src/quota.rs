@@ -17,7 +17,7 @@ const GIB: u64 = 1 << 30;
 pub(crate) const DEFAULT_BYTES: u64 = 2 * GIB;
 /// etcd warns about a larger quota (server/storage/quota.go, MaxQuotaBytes).
 pub const SUGGESTED_MAX_BYTES: u64 = 8 * GIB;
-/// With large values, the first commits after a defragmentation can add several megabytes.
+/// The smallest quota to suggest. With large values, commits just after a defragmentation can add megabytes.
 const SUGGESTED_MIN_BYTES: u64 = 32 * MIB;
 /// The space that must remain free beside the database, for the log and other files.
 pub const DISK_MARGIN_BYTES: u64 = 128_000_000;
@@ -104,7 +104,7 @@ impl MemberView<'_> {
         is_nearly_full.then(|| format!("the database of {name} already takes {used}"))
     }
 
-    /// Returns the refusals if the member's database could not grow to `bytes`.
+    /// Refuses if the node lacks the disk space or memory for the database to grow to `bytes`.
     pub fn capacity_blockers(&self, bytes: u64, capacity: NodeCapacity) -> Vec<Refusal> {
         let (name, quota) = (self.label(), format_size(bytes));
         let growth = bytes.saturating_sub(self.database_bytes());
@@ -304,7 +304,7 @@ impl ClusterView<'_> {
         )
     }
 
-    /// The refusal to change a member, with the manual procedure.
+    /// The refusal to raise the quota automatically, with the manual procedure.
     pub fn cannot_raise_quota(&self, bytes: u64, why: &str) -> Refusal {
         Refusal::new(
             RefusalId::CannotRaiseQuota,

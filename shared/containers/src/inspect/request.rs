@@ -38,7 +38,7 @@ pub struct CreateRequest {
     pub losses: Vec<Loss>,
 }
 
-/// A volume that the user did not name. A new container gets an empty one unless it mounts this by name.
+/// A volume that the user did not name. A new container keeps its data only by mounting the generated name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AnonymousVolume {
     pub destination: String,
@@ -148,7 +148,7 @@ impl CreateRequest {
         Value::Object(body)
     }
 
-    /// Selects the image by name, or by ID if a live engine shows that the name has moved.
+    /// Selects the image by name, or by ID if a live engine shows that the name no longer refers to it.
     fn select_image(&mut self, source: &InspectSource) {
         let reference = text(&source.container["Config"]["Image"]);
         let id = text(&source.container["Image"]);

@@ -7,7 +7,7 @@ pub struct RunOption {
     pub flag: &'static str,
     /// The option's value, or `None` for a switch.
     pub value: Option<Value>,
-    /// The field that it comes from, such as `HostConfig.Memory`.
+    /// The inspect field that the option reproduces, such as `HostConfig.Memory`.
     pub field: String,
 }
 
@@ -130,7 +130,6 @@ impl RunSpec {
         self.push_option(flag, Some(Value::Word(word)), field);
     }
 
-    /// Adds an option whose value names a file.
     pub(super) fn add_file_option(
         &mut self,
         flag: &'static str,

@@ -22,7 +22,7 @@ pub fn differing_fields(sent: &CreateRequest, created: &InspectSource) -> Vec<St
         let keys: BTreeSet<&String> = sent.keys().chain(actual.keys()).collect();
         for key in keys {
             let (requested, derived) = (map_get(sent, key), map_get(actual, key));
-            // Podman does not report these sets as requested. It lists volumes in `Binds`, for example.
+            // Podman does not report volumes and exposed ports as requested: volumes appear in `Binds`.
             let is_incomplete =
                 !created.engine.podman && lacks_set_entry(key, requested, &stored[key]);
             if is_incomplete || !is_equivalent(key, requested, derived, &stored[key]) {

@@ -171,7 +171,7 @@ fn decide(record: &OldContainerName, observed: &Observed) -> Result<Resolution, 
     // No replacement is running. A rollback needs the name to be free, or its holder to have no data.
     match name_holder {
         None => Ok(Resolution::RollBack),
-        // It never ran: it is the new container, or comes from an unfinished `--rm` rollback.
+        // The holder never ran: it is the new container, or comes from an unfinished `--rm` rollback.
         Some(container)
             if run_state(container) == RunState::Unused && (auto_remove || is_new(container)) =>
         {
@@ -258,8 +258,8 @@ async fn complete(engine: &Engine, record: &OldContainerName) -> Result<(), Engi
     engine.rename_container(&temporary_name, &final_name).await
 }
 
-/// A start this soon after the replacement is not attributed to a user. It may be clock skew, or a
-/// crashing container that restarted just before it was stopped.
+/// If the old container started this soon after it was replaced, no user is assumed to have started it. The
+/// cause may be clock skew, or a crashing container that restarted just before it was stopped.
 const START_MARGIN: Duration = Duration::from_secs(60);
 
 /// Returns whether someone started an old container after it was replaced at `time`.

@@ -20,9 +20,8 @@ use crate::inspect::{CreateRequest, InspectSource};
 /// Restores the old container. Every step checks the current state and can be repeated, so this
 /// works wherever the re-creation stopped.
 ///
-/// A run that rolls back its own work passes `plan`. It knows that nobody else has used the new
-/// container. It also has the settings of a container with `--rm`, which an engine restart can
-/// remove before it has been copied.
+/// Only a run that rolls back its own work passes `plan`, so nobody else has used the new container. `plan`
+/// also has the settings of a container with `--rm`, which an engine restart can remove before it is copied.
 pub(super) async fn rollback(
     engine: &Engine,
     record: &OldContainerName,

@@ -132,8 +132,8 @@ async fn check_name_is_free(engine: &Engine, plan: &Plan) -> Result<(), Recreate
     }
 }
 
-/// Refuses if the restart policy cannot be changed, as in Podman 4, because the old container could
-/// then restart alongside the new one. Tests this by setting the current policy.
+/// Refuses if setting the current restart policy again shows that the engine cannot change it (Podman 4).
+/// With its policy still active, the old container could restart alongside the new one.
 async fn check_policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), RecreateError> {
     let (policy, retries) = &plan.old_policy;
     if !plan.podman || !is_auto_restart(policy) {

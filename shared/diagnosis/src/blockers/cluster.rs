@@ -122,7 +122,7 @@ pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let hashes = candidate.view.compare_hashes(|_| true);
     let only_target = matches!(hashes.minority[..], [one] if one.listed() == candidate.entry());
     if !hashes.differs() || (only_target && !candidate.survivor_hashes().differs()) {
-        // Only the target differs, if any. The pairwise check also covers survivors that were left out here.
+        // At most the target differs. Still compare the survivors in pairs, as `hashes` may omit some.
         return candidate.data_mismatch_refusal();
     }
     let sentence = format!("the members hold different data: {}", hashes.describe());

@@ -111,7 +111,7 @@ impl<'a> Candidate<'a> {
         members.filter(move |member| Some(member.id()) != id)
     }
 
-    /// Whether `--also-remove` names the member. It is ignored once the new entry has been added.
+    /// Whether `--also-remove` names the member. Always false once the new member's entry has been added.
     fn is_named_in_also_remove(&self, member: &MemberView<'_>) -> bool {
         let names = [member.cli_name(), member.id().to_string()];
         self.will_add_member() && names.iter().any(|name| self.also_remove.contains(name))

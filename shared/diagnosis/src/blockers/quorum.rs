@@ -253,7 +253,7 @@ fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(refusal.with_commands(candidate.health_command()))
 }
 
-/// Refuses if the other voters may be unable to elect a leader, because they only reach the target.
+/// Refuses if the survivors may be too poorly connected to each other to elect a leader without the target.
 pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusal> {
     let mut pairs = candidate.view.disconnected_followers();
     let survives = |id| candidate.survivors().any(|member| member.id() == id);
@@ -278,8 +278,8 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
     Some(refusal.with_commands(candidate.health_command()))
 }
 
-/// Refuses to give up a healthy voter while a survivor's data is displaced (deleted or moved). A
-/// target whose own data is displaced or wrong is no loss, so it may go.
+/// Refuses to remove a healthy voter while a survivor's data is displaced (deleted or moved). The exception
+/// is a target whose own data is displaced or wrong, because removing it loses no good copy.
 pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> {
     let target = candidate.member()?;
     if !target.is_voter() || !target.health.is_healthy() {

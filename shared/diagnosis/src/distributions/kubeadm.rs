@@ -108,7 +108,7 @@ impl Procedures for Kubeadm {
         files: &[String],
         edit: String,
     ) -> Vec<String> {
-        // `DIRECTORY` is copied as a whole, because the kubelet would also run a backup beside a manifest.
+        // Back up `DIRECTORY` as a whole. The kubelet would run a backup that was left beside a manifest.
         let paths = files.iter().map(String::as_str);
         let outside = paths.filter(|it| !it.starts_with(DIRECTORY));
         let copies = outside

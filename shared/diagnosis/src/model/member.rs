@@ -16,10 +16,10 @@ use super::{
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedMember {
     pub id: MemberId,
-    /// Name; empty for a member that was added and never started.
+    /// Empty for a member that was added and never started.
     pub name: String,
     pub peer_urls: Vec<String>,
-    /// Client URLs; empty for a member that was never started.
+    /// Empty for a member that was never started.
     pub client_urls: Vec<String>,
     pub is_learner: bool,
 }
@@ -67,7 +67,6 @@ pub struct MemberObservation {
     pub serializable_read: Probe<ReadProbe>,
     /// The member list as this member sees it (serializable where the version allows).
     pub member_list: Probe<Vec<ListedMember>>,
-    /// Alarms as this member sees them.
     pub alarms: Probe<Vec<Alarm>>,
     /// HashKV at `Observation::hash_revision`, which is the same for all members.
     pub hash_kv: Probe<HashKv>,
@@ -143,7 +142,7 @@ pub struct Status {
     pub db_size_bytes: i64,
     /// The bytes of the database file that are in use (from 3.4).
     pub db_size_in_use_bytes: i64,
-    /// The quota, or 0 before etcd 3.6, which does not report it.
+    /// The quota. Releases before 3.6 do not report it, which gives 0.
     pub db_size_quota_bytes: i64,
     /// Leader's id; 0 = none.
     pub leader: MemberId,
@@ -202,11 +201,10 @@ pub struct HashKv {
     pub revision: i64,
     /// CRC-32C over the key space.
     pub hash: u32,
-    /// Compact revision; hashes compare only at equal ones (etcd server/etcdserver/corrupt.go).
+    /// Two hashes are comparable only if their compact revisions match (etcd server/etcdserver/corrupt.go).
     pub compact_revision: i64,
 }
 
-/// An HTTP health page.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HttpHealth {
     pub url: String,

@@ -81,11 +81,11 @@ pub enum ProbeErrorKind {
     Refused,
     /// No answer to the connection attempt within the dial timeout.
     DialTimeout,
-    /// Connected, but no end of the TLS handshake within the dial timeout.
+    /// Connected, but the TLS handshake did not finish within the dial timeout.
     HandshakeTimeout,
     /// Connected, but no answer to the call within the command timeout.
     NoAnswer,
-    /// No route, network unreachable, or name not resolved.
+    /// No route, an unreachable network, or another failure to connect.
     NoRoute,
     /// The name does not resolve.
     Dns,
@@ -107,7 +107,7 @@ pub enum ProbeErrorKind {
     Auth,
     /// etcd says that it has no leader.
     NoLeader,
-    /// The call is not supported by this server or not for learners.
+    /// The server does not support the call, or rejects it as a learner.
     Unsupported,
     /// The revision asked for was compacted away.
     Compacted,

@@ -34,7 +34,7 @@ pub struct StoredRaftState {
     pub removed_members: Vec<MemberId>,
     /// If false, `removed_members` has only the removals at the end of the log.
     pub is_database_read: bool,
-    /// It is not reported, because its checksum is derived from a value.
+    /// The last committed entry. Left out of reports, because its checksum is derived from a stored value.
     #[serde(skip)]
     pub last_committed: Option<etcd_files::EntryId>,
     /// Whether the leader's log has `last_committed`. `None` if that could not be determined.

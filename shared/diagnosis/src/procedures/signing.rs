@@ -16,7 +16,7 @@ use crate::script::{chain, chain_if_any};
 use crate::view::{ClusterView, MemberView, hosts};
 
 const DAY_SECONDS: i64 = 86_400;
-/// Signing can fail on a bad CA key, because the health check tests the key only if several nodes have one.
+/// Printed if signing fails. The CA key may be bad: the health check tests it only if several nodes have one.
 const KEY_HINT: &str = "If this CA key is wrong or encrypted, rename it and run the check again.";
 
 impl ClusterView<'_> {
@@ -99,7 +99,7 @@ impl ClusterView<'_> {
 }
 
 /// Returns the command that reads a signing request, or the CA's certificate, and prints the new
-/// certificate. That keeps the old lifetime, but lasts at least a year.
+/// certificate. The new lifetime equals the old one, but is at least a year.
 fn sign_command(
     file: &CertificateFile,
     signing: &SigningFiles,

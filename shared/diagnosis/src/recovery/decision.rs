@@ -149,8 +149,9 @@ impl Evidence {
         }
     }
 
-    /// Whether `log` has the entries that the database of `owner` applied. Above its commit index, `log` may
-    /// differ from them, unless the owner's WAL ends in the same term, or `log` has every write.
+    /// Whether `log` has the entries that `owner`'s database applied, up to index `applied`. Uncommitted
+    /// entries of `log` count only if `owner`'s WAL covers them and ends in the same term, or if `log` has
+    /// every acknowledged write.
     fn log_agrees_with(&self, log: Log, owner: &Candidate, applied: u64) -> bool {
         let confirms = |own: Log| own.end.term == log.end.term && applied <= own.end.index;
         applied <= log.commit || owner.log.is_some_and(confirms) || self.holds_every_write(log)
@@ -326,7 +327,7 @@ impl Evidence {
 
     /// Whether `member` holds entries after `end` that may have been acknowledged.
     fn is_past_replay(&self, member: &Candidate, end: LogPosition) -> bool {
-        // Members that are stopped together can hold one more election, which adds no write.
+        // If members are stopped together, one WAL can end with an extra election, which adds no write.
         if self.is_split() && member.is_log_in_source && has_complete_log(member) {
             return false;
         }

@@ -138,7 +138,7 @@ pub fn count_unreplicated_writes(
     }) {
         return count_writes_outside(ours, cluster);
     }
-    // Otherwise, both can only have committed different entries at one index if they ran separately.
+    // Otherwise, count only indexes that both WALs committed. They differ there only if they ran separately.
     let committed = ours.commit().index.min(cluster.commit().index);
     ours.entries()
         .filter(|(index, entry)| *index <= committed && entry.kind == EntryKind::Write)
@@ -184,7 +184,7 @@ fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
         true => commit.index,
         false => commit.index.min(log.commit().index),
     };
-    // A leader also writes only one entry for each index.
+    // Entries with the same index and term must agree too, because a leader writes each index only once.
     let is_replaced = |(index, ours): (u64, LogEntry)| {
         let theirs = other.entry(index).filter(|theirs| *theirs != ours);
         theirs.is_some_and(|theirs| theirs.term == ours.term || index <= must_agree_until)
@@ -201,8 +201,8 @@ fn share_an_entry(a: &WalHistory, b: &WalHistory) -> bool {
         .any(|(index, entry)| entry.kind != EntryKind::Generic && b.entry(index) == Some(entry))
 }
 
-/// Whether the WALs agree up to an entry that they share, which also covers the entries that they no
-/// longer hold. A restored or forced member can receive shared entries on top of a different past.
+/// Whether the WALs agree from the start of their overlap up to a shared entry, and so also on older entries.
+/// A shared entry alone is not enough: a restored or forced member can receive it on top of a different past.
 fn share_their_past(a: &WalHistory, b: &WalHistory) -> bool {
     a.entries()
         .filter_map(|(index, entry)| Some((entry, b.entry(index)?)))

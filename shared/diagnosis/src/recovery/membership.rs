@@ -175,8 +175,9 @@ impl<'s> Membership<'s> {
     }
 
     /// Whether half of the current voters could all lack a committed write. After a change of voters, the
-    /// previous ones go on committing until the leader applies the change, and only a further change shows
-    /// when that was. Their quorum need not overlap with half of an even number.
+    /// previous voters keep committing until the leader applies the change, and only a later change shows
+    /// when it did. If the number of voters is now even, a quorum of the previous voters may include nobody
+    /// from one half of them.
     pub(super) fn may_miss_previous_quorum(&self) -> bool {
         let voters = self.entries.iter().filter(|entry| !entry.is_learner);
         let has_new_voters = self.changes().last().is_some_and(|change| {
@@ -275,12 +276,12 @@ impl<'s> Membership<'s> {
             // A node without files at a listed address is one from which a member has moved.
             let has_its_address = |entry: &ListedMember| member.has_any_peer_url(&entry.peer_urls);
             let has_moved = !member.has_files && self.entries.iter().any(has_its_address);
-            // Without a sound database, it proves nothing that a member is not listed.
+            // A member's absence from the list proves nothing unless a sound database provided the list.
             if self.entry_of(member).is_some() || has_moved || self.database.is_none() {
                 continue;
             }
-            // An unlisted member was not left behind if a quorum removed the id in its WAL. Without such an
-            // id, it is enough that a logged change has its peer URL, unless `other_entries` has it too.
+            // An unlisted member with a WAL was left behind unless a quorum removed its id. Without a WAL, it
+            // was left behind if `other_entries` has its peer URL, but not if only a logged change does.
             match member.wal_member_id() {
                 Some(id) if self.removed.contains(&id) => {}
                 Some(_) => left_behind.push(position),

@@ -30,7 +30,7 @@ impl Survey<'_> {
         }
     }
 
-    /// Whether every cluster id in the WALs has a member that shows the cluster to be on these nodes.
+    /// Whether each cluster id in the WALs has a member whose files place that cluster on the surveyed nodes.
     pub(super) fn are_clusters_related(&self) -> bool {
         let cluster_id = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
         let related_ids: Vec<_> = (0..self.members.len())
@@ -86,7 +86,7 @@ impl Survey<'_> {
         let (Some(member), Some(source)) = (member.since_restore(), source.since_restore()) else {
             return false;
         };
-        // A write raises the revision by at most one, so the source was restored to at least this one.
+        // This is a lower bound, because each write since the restore raised the revision by at most one.
         let restored_revision = source.revision - source.writes;
         member.writes == 0 && member.revision == restored_revision
     }

@@ -24,7 +24,8 @@ impl<'a> ClusterView<'a> {
         mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        // The settings of a cluster's first member name no peer, but the peers' settings name it.
+        // `is_former_member` can miss a first member, whose settings name no peer. Its peers' settings do
+        // name it, which `is_related` detects.
         let is_removed_peer = member.was_removed() && self.is_related(member);
         let is_unrelated = member.listed().is_none()
             && !is_removed_peer
@@ -35,8 +36,8 @@ impl<'a> ClusterView<'a> {
             return finding
                 .with_remedy("Do not replace it: nothing shows that it belonged to this cluster.");
         }
-        // An unreachable member may be working, unless its failure would explain the silence of its node, or
-        // its log shows that it has left this cluster.
+        // An unreachable member may still be working. That doubt does not apply if a failed member would make
+        // its node unreachable too, or if its log shows that it has left this cluster.
         let may_be_running = member.listed().is_some()
             && member.health.is_unknown()
             && !self.node_fails_with(member)
@@ -261,7 +262,7 @@ impl<'a> ClusterView<'a> {
             flag.contains('{') || flag.trim_end_matches('\'').ends_with(destination)
         };
         let mut flags = access.flags.iter();
-        // A first `--ssh` flag would replace the destinations in the context's settings file.
+        // Only add to existing `--ssh` flags. A lone flag would override the context's saved destinations.
         let has_ssh_flag = flags.clone().any(|flag| flag.starts_with("--ssh "));
         (member.listed().is_none() && has_ssh_flag && !flags.any(names_node)).then_some(destination)
     }

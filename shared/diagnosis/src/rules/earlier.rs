@@ -70,7 +70,7 @@ pub(super) fn from_log(
     let symptom = past_tense_text(&log_finding.id)?;
     let is_old = age_seconds(view, member, log_finding) > Some(CURRENT_LINE_SECONDS);
     let is_current = match log_finding.id.as_str() {
-        // Measured syncs supersede the line. Without any, a recent line or a slow member counts.
+        // Measured fsyncs supersede the line. Without them, it is current if recent or the member is slow.
         "slow-fsync" => {
             Latency::from_member(member).is_none_or(|latency| latency.fsync.is_none())
                 && (!is_old || member.responds_slowly())

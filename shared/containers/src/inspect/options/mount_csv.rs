@@ -12,7 +12,7 @@ const FIELD: &str = "HostConfig.Mounts";
 
 /// The keys of a mount that `--mount` can express.
 const TOP_LEVEL_KEYS: &[&str] = &["Type", "Source", "Target", "ReadOnly", "Consistency"];
-/// The keys that it can express in each nested section of a mount.
+/// The keys that `--mount` can express in each nested section of a mount.
 const SECTION_KEYS: &[(&str, &[&str])] = &[
     (
         "BindOptions",
@@ -40,7 +40,7 @@ pub(super) fn emit(mount: &Value, has_bind_recursive: bool, spec: &mut RunSpec) 
         spec.add_loss(FIELD, format!("--mount has no key for {key} (of {target})"));
     }
     if is_true(&mount["BindOptions"]["CreateMountpoint"]) {
-        // Compose sets this for a bind with a propagation in its short syntax, such as `/a:/b:rslave`.
+        // Compose sets `CreateMountpoint` for a short-syntax bind with a propagation, such as `/a:/b:rslave`.
         // `--mount` can create a missing source only from client 29.3 on, but `--volume` always does.
         if let Some(bind) = as_volume(mount) {
             spec.add_harmless_loss(

@@ -16,7 +16,7 @@ const FIELD: &str = "NetworkSettings.Networks";
 pub(super) fn emit(view: &RequestView<'_>, network_mode: &str, spec: &mut RunSpec) {
     let mut endpoints = view.request.endpoints.iter().peekable();
     let mode_endpoint = endpoints.next_if(|first| first.network == network_mode);
-    // The network was removed, or the saved output lists no networks.
+    // The mode has no endpoint if its network was removed, or if saved inspect output lists no networks.
     if mode_endpoint.is_none() && is_user_defined(network_mode) {
         spec.add_option("--network", network_mode, "HostConfig.NetworkMode");
     }
@@ -80,7 +80,7 @@ fn add_first_endpoint(
     }
 }
 
-/// Returns each fixed IP address of an endpoint, after the option that sets it.
+/// Returns an `(option, address)` pair for each fixed IP address of an endpoint.
 fn address_options(settings: &Map<String, Value>) -> Vec<(&'static str, &str)> {
     let ipam = map_get(settings, "IPAMConfig");
     let mut options = vec![

@@ -134,7 +134,7 @@ fn mask_within_word(word: &str, quote: &str, depth: usize) -> MaskedWord {
     }
 }
 
-/// Masks double-quoted text without its shell escapes, which would keep JSON from being parsed.
+/// Unescapes double-quoted shell text so that JSON in it can be parsed, masks it, and escapes it again.
 fn mask_escaped(text: &str, depth: usize) -> String {
     let mut plain = String::with_capacity(text.len());
     let mut escaped = BTreeSet::new();
@@ -182,7 +182,7 @@ fn split_words(text: &str) -> Vec<(&str, &str)> {
     let mut chars = text.char_indices();
     while let Some((index, c)) = chars.next() {
         match quote {
-            // An escaped quote does not close the text, unless no other can, as in `"C:\dir\"`.
+            // An escaped quote closes the quoted text only if it is the last quote, as in `"C:\dir\"`.
             Some('"') if c == '\\' && last_quote != Some(index + 1) => {
                 chars.next();
             }
