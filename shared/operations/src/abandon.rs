@@ -43,7 +43,7 @@ pub async fn abandon(
     let unlocked_count = match context.cluster.observe_fully().await {
         Ok(observation) => {
             check_not_running(&context, &observation).await?;
-            // If this fails, the key expires with its lease.
+            // If the release fails, the lock key in etcd expires with its lease.
             context.set_peers(&observation, &Target::default());
             let _ = context.release_etcd_lock().await;
             unlock_nodes(&context, &observation).await?
@@ -106,7 +106,8 @@ async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<us
     if !matches!(run.operation, Kind::Node | Kind::Remove | Kind::Recover) {
         return Ok(0);
     }
-    // The run's own member may have neither an entry nor a process. Only it justifies a helper pod.
+    // Try the member that the run was changing first, by name, because it may have neither a member list
+    // entry nor a process. A helper pod may be created only on this member's node.
     if run.operation != Kind::Recover
         && let Ok(resolved) = target::find(observation, &run.named, /* is_node */ true)
     {

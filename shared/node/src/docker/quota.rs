@@ -62,7 +62,7 @@ impl DockerNode {
             }
             QuotaChange::Container { old, kept, bytes } => (old, kept, *bytes),
         };
-        // On a resume or an undo, a new container may already have the name. It must be this run's.
+        // On a resume or an undo, the container may already be re-created. Refuse unless this run did that.
         let new_id = template
             .current_id()
             .filter(|id| Some(*id) != old.id.as_deref());

@@ -131,8 +131,8 @@ impl UnitControl {
         // An empty file name gives the drop-in directory itself.
         let directory = quote(&super::drop_ins::path(&self.name, ""));
         let paths = join(paths.iter().map(String::as_str));
-        // The subshell finishes even if this command is killed, so systemd is not left with files
-        // that no longer exist.
+        // The subshell reloads systemd even if this command is killed. Otherwise systemd could keep using the
+        // settings of deleted files.
         let script = format!(
             "(rm -f {paths} || exit; rmdir {directory} 2>/dev/null; systemctl daemon-reload) & wait $!"
         );
@@ -153,7 +153,7 @@ impl UnitControl {
         self.run(&restart).await.map(drop)
     }
 
-    /// Clears the start rate limit. That fails if the unit is not loaded, which needs no reset.
+    /// Clears the start rate limit. Ignores errors: this fails for an unloaded unit, which needs no reset.
     async fn reset_failed(&self) {
         let _ = self.run(&["systemctl", "reset-failed", &self.name]).await;
     }

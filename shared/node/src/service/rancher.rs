@@ -2,9 +2,9 @@
 
 //! Gives an RKE2 or k3s server a peer and a token to join with, and stops RKE2's etcd pod.
 //!
-//! A server without etcd data joins the cluster that its `server` setting names. Without that
-//! setting it creates a new, empty cluster, and one that reaches itself through a load balancer
-//! never joins (k3s#9661).
+//! A server without etcd data joins the cluster that its `server` setting names. Without that setting it
+//! creates a new, empty cluster. If the setting names a load balancer that leads back to the same server,
+//! that server never joins (k3s#9661).
 
 use std::time::{Duration, Instant};
 

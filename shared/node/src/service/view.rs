@@ -92,7 +92,7 @@ impl ServiceManager {
             let problem = format!("is not {}", self.peer_urls.join(","));
             problems.push(UnitError::new("initial-advertise-peer-urls", problem));
         }
-        // An unfinished operation leaves its lock file, and may have written the unloaded drop-in.
+        // Skip this check if there is a lock file: its operation may have written a drop-in without a reload.
         if service.unit.get("NeedDaemonReload") == "yes" && view.lock.is_none() {
             let problem = "means that its files have changed since systemd loaded them";
             problems.push(UnitError::new("NeedDaemonReload=yes", problem));

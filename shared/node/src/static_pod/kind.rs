@@ -36,7 +36,6 @@ const NAMESPACE: &str = "kube-system";
 /// How long a kubelet that has just started may report its node as NotReady.
 const JUST_STARTED_SECONDS: u32 = 15;
 
-/// Members in static pods that kubeadm made.
 pub struct StaticPod;
 
 #[async_trait(?Send)]

@@ -140,8 +140,8 @@ impl MemberManager for StaticPodNode {
             }
             return Err(self.unexpected_manifest());
         }
-        // Reuse a staged manifest only if it matches the edit of the stopped one. One that an
-        // earlier replacement staged may have an old image and old flags.
+        // Reuse the staged manifest only if it equals the stopped manifest with the join settings applied. A
+        // manifest that an earlier replacement staged may have an old image and old flags.
         let wanted = manifests.stopped.as_ref();
         let wanted = wanted.and_then(|stopped| edit_manifest(stopped, join).ok());
         let is_staged = manifests.staged.as_ref().is_some_and(|staged| {
@@ -168,9 +168,9 @@ impl MemberManager for StaticPodNode {
         self.invalidate_data_cache();
         let manifests = self.manifests().await?;
         if let Some((_, current)) = manifests.active.first() {
-            // The move is already done, unless a different manifest is still staged. In that case
-            // someone else added this one, and with the old settings and no data it would create a new
-            // cluster.
+            // An active manifest means that the move is done, unless a different manifest is still staged. In
+            // that case someone else added the active manifest, and etcd would create a new cluster if it
+            // started with the old settings and no data.
             let differs = |staged: &Manifest| staged.config() != current.config();
             if manifests.staged.as_ref().is_some_and(differs) {
                 return Err(self.unexpected_manifest());
@@ -320,8 +320,8 @@ impl StaticPodNode {
         )
     }
 
-    /// Waits until the pod is gone, and then up to `UNLOCK_DEADLINE` for etcd to unlock the
-    /// database. A lock that the tool's own helper holds shows that etcd has done so.
+    /// Waits until the pod is gone, and then up to `UNLOCK_DEADLINE` for etcd to unlock the database. If this
+    /// tool's lock holder is running, etcd has already released the lock.
     async fn wait_until_stopped(&self, paths: &DataPaths) -> Result<(), NodeError> {
         let began = Instant::now();
         let mut gone_since = None;

@@ -27,7 +27,6 @@ pub struct HostPaths {
     pub mount_dirs: Vec<String>,
 }
 
-/// A path in the pod is not on a hostPath volume.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("\"{path}\" is not in a directory of the node that the pod mounts")]
 pub struct NotOnHostPath {

@@ -31,7 +31,7 @@ pub struct Manifests {
     pub backups: Vec<String>,
     /// The newest backup. It is read only if there is no other manifest.
     pub newest_backup: Option<Manifest>,
-    /// Whether a node helper has locked etcd's database. The request that lists the manifests asks this too.
+    /// Whether a node helper has locked etcd's database. It is read in the request that lists the manifests.
     pub is_database_locked: bool,
     pub api_servers: ApiServers,
     pub obstacles: Vec<Obstacle>,
@@ -199,8 +199,8 @@ fn retain_member_manifests(manifests: &mut Manifests) {
     let active = &mut manifests.active;
     // kubeadm's file comes first, because `false` sorts before `true`.
     active.sort_by_key(|(name, _)| (name != names::MANIFEST_FILE, name.clone()));
-    // The manifest that the tool moved out identifies the member best, because the first active one may
-    // then be a separate etcd for events.
+    // Identify the member by its stopped or staged manifest, if any. While the member's manifest is out of
+    // the kubelet's directory, the first active manifest may belong to a separate etcd for events.
     let moved_out = manifests.stopped.as_ref().or(manifests.staged.as_ref());
     let first = active.first().map(|(_, first)| first);
     if let Some(member) = moved_out.or(first).cloned() {

@@ -126,7 +126,7 @@ impl LocalApiServer {
     }
 }
 
-/// The API server in a kubeconfig. The current context selects among several.
+/// Returns the API server URL of the kubeconfig's current context, or else of its first cluster.
 pub fn kubeconfig_server(kubeconfig: &str) -> Option<String> {
     let config = Kubeconfig::from_yaml(kubeconfig).ok()?;
     let current = config.current_context.as_ref();
@@ -161,7 +161,7 @@ pub async fn obstacle(
         .then(|| kubeconfig_obstacle(tool_server, port, target, nodes))
 }
 
-/// Whether `url` leads only to `port` of `node`, when it is used on another machine with this hosts file.
+/// Whether `url` leads only to `port` of `node`, for a client on another machine with hosts file `hosts`.
 pub async fn leads_to_node(url: &str, hosts: &str, node: &NodeObservation, port: u16) -> bool {
     let (resolved, is_client_on_node) = (resolve_host(url, hosts).await, false);
     leads_only_to_node(url, &resolved, node, port, is_client_on_node)

@@ -82,7 +82,7 @@ impl PodRunner {
         format!("kubectl-etcd-lock-{}", safe_name(&self.node))
     }
 
-    /// Sends a request once. Without a connection, it first creates the pod unless that is running.
+    /// Sends a request without retrying. If no connection is idle, starts the pod if needed and connects.
     async fn send_once(
         &self,
         args: &[&str],
@@ -210,8 +210,8 @@ impl HelperRunner for PodRunner {
     }
 }
 
-/// The name of a helper pod. Processes must not share a pod, because each removes its own when it exits.
-/// The run ID alone is not unique: the `plan` command in a second terminal uses that of the run in progress.
+/// Names a helper pod. Processes must not share a pod, because each removes its own when it exits. The run ID
+/// alone is not unique, because `plan` in a second terminal uses the ID of the run in progress.
 fn pod_name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String {
     let mut hasher = DefaultHasher::new();
     (folders, created).hash(&mut hasher);

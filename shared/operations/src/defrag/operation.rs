@@ -111,11 +111,11 @@ impl Defrag {
         let quota = QuotaRecord::open(&context, &view, quota_bytes)?;
         let resumes_quota_change = quota.has_changed_a_member();
         if !resumes_quota_change {
-            // Take a new snapshot before rewriting the databases. That of an unfinished run may be days old.
+            // Take a new snapshot before rewriting the databases. An unfinished run's may be days old.
             context.run_mut().snapshot = None;
         }
         let had_alarm = view.has_nospace_alarm();
-        // `old_id` is the member that the user named. A smaller gain is enough to select it.
+        // `old_id` is the member that the user named, which needs less reclaimable space to be selected.
         let mut selected: Vec<_> = view
             .voters()
             .filter(|member| match run.old_id {
@@ -373,7 +373,7 @@ impl ClusterOperation for Defrag {
         Candidate::new(self.view(), Target::default())
     }
 
-    /// During a restart, only that restart is checked, because its member is expected to be down.
+    /// While a member restarts for a new quota, it is expected to be down, so only its restart is checked.
     fn refusals(&self) -> Vec<Refusal> {
         let view = self.view();
         if let Some(member) = self.quota.restarting_member() {
@@ -397,7 +397,7 @@ impl ClusterOperation for Defrag {
         self.context.options.mark_overridden(blockers)
     }
 
-    /// Takes the lock on this machine, because during an alarm none can be written to etcd.
+    /// Takes the lock on this machine, because etcd cannot store the lock key during a NOSPACE alarm.
     fn after_first_check(&mut self) -> Result<(), Failure> {
         self.context.lock_locally()
     }
@@ -407,7 +407,7 @@ impl ClusterOperation for Defrag {
         self.recheck_space(&self.members).await
     }
 
-    /// A hash reads the whole database, so only the plan and the last step ask for one.
+    /// Never asks for hashes, which read the whole database. Steps that need them call `Context::observe`.
     async fn observe(&mut self, _with_hashes: bool) -> Result<(), Failure> {
         self.observation = self.context.observe(/* with_hashes */ false).await?;
         Ok(())

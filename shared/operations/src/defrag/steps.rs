@@ -214,9 +214,9 @@ fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
     refusal.map_or(Ok(()), refuse)
 }
 
-/// Checks that several writes succeed. A new database has no free pages, so it grows with each commit
-/// until the first copies of its last page can be reused. With large values, that can reach the quota
-/// again.
+/// Checks that several writes succeed. A defragmented database has no free pages, and each commit copies its
+/// last page, so it grows until the earlier copies can be reused. With large values, that growth can reach
+/// the quota again.
 async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
     // Far below the quota, that growth is harmless and one write is enough.
     let is_small = |m: &MemberView<'_>| {

@@ -106,7 +106,7 @@ pub async fn compare_logs(
     let mut result = LogComparison::default();
     let may_use_pod = false;
     let view = ClusterView::new(observation);
-    // Read every healthy voter: the removal may only be in the WAL of the one that was forced.
+    // Read every healthy voter: only the voter that ran `--force-new-cluster` may have logged `id`'s removal.
     for member in view
         .voters()
         .filter(|it| it.health.is_healthy() && it.id() != id)

@@ -184,7 +184,7 @@ impl MemberFiles {
         Ok(())
     }
 
-    /// Makes the next check read the end of the WAL, which a coarse timestamp may show as unchanged.
+    /// Makes the next check reread the last WAL segment, whose coarse modification time can hide a write.
     pub(crate) fn forget_last_segment(&mut self) {
         // The listing is sorted by path, so the newest file in `wal/` comes last.
         self.listing.pop_last();
@@ -199,7 +199,7 @@ impl MemberFiles {
         Some(MemberId(self.log()?.identity?.member_id))
     }
 
-    /// The check of the database, whether that is sound or not.
+    /// The result of checking the database, even if the check found damage.
     pub fn database(&self) -> Option<&DatabaseSummary> {
         self.summary.as_ref()?.database.as_ref()
     }

@@ -70,7 +70,7 @@ impl Step<LeaderMove> for HandOver {
     }
 
     async fn run(&self, operation: &mut LeaderMove) -> Result<(), Failure> {
-        // An interrupted run may have made the transfer, and so may an election during the check.
+        // The successor may already lead because of an interrupted run, or win an election during `recheck`.
         if !self.successor_leads(operation) {
             operation.recheck().await?;
         }
@@ -91,7 +91,7 @@ impl Step<LeaderMove> for HandOver {
         let problem = ShownError::failed(format!("{name} has not become the leader"))
             .caused_by(cause)
             .with_hint(format!("Check the cluster:\n  {health}"));
-        // Only the members' own view decides, because the response can be lost.
+        // Ask the members who leads, because the response to the transfer request can be lost.
         let began = Instant::now();
         let confirmed = engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
             operation.observe(/* with_hashes */ false).await?;
@@ -123,8 +123,8 @@ impl HandOver {
     fn isolated_voter<'a>(&self, operation: &'a LeaderMove) -> Option<&'a str> {
         let (view, record) = (operation.view(), operation.record.as_ref()?);
         let isolated = view.voters().find(|voter| {
-            // A voter can know its leader without receiving entries. The previous leader has just
-            // reached its successor, and may fail a read only because it is slow.
+            // A voter can know its leader without receiving entries, so it must also be healthy. The previous
+            // leader is exempt: it has just reached the successor, and may fail a read merely by being slow.
             let follows = voter.leader() == Some(self.to)
                 && (voter.health.is_healthy() || voter.id() == record.leader);
             record.healthy_voters.contains(&voter.id()) && voter.answers_as_listed && !follows
@@ -161,7 +161,7 @@ impl HandOver {
     }
 }
 
-/// Says which voters have left since the run with `record` began, if any have.
+/// Says which of the voters in `record` have left the cluster, if any have.
 pub(super) fn describe_lost_voters(
     view: &ClusterView<'_>,
     record: Option<&TransferRecord>,
@@ -181,8 +181,8 @@ pub(super) fn describe_lost_voters(
     ))
 }
 
-/// A member that was wiped or started with `--force-new-cluster` can lead a cluster of its own, which
-/// would look like a finished transfer.
+/// Refuses if a voter has left. A member that was wiped or started with `--force-new-cluster` can lead a
+/// cluster of its own, which would look like a finished transfer.
 fn check_voters_remain(operation: &LeaderMove) -> Result<(), Failure> {
     let Some(sentence) = describe_lost_voters(&operation.view(), operation.record.as_ref()) else {
         return Ok(());
@@ -207,7 +207,7 @@ fn record_cluster(operation: &mut LeaderMove) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Asks the current leader to hand over. Returns the reason if it did not confirm that.
+/// Asks the leader to transfer the leadership. Returns `None` if it confirms, and otherwise the error text.
 async fn request_transfer(operation: &LeaderMove, to: MemberId) -> Result<Option<String>, Failure> {
     let (context, view) = (&operation.context, operation.view());
     let leader = view.current_leader();

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds and verifies backups here and on the nodes, so that a recovery without usable data can suggest
-//! one.
+//! Finds and verifies backups on this machine and the nodes, to suggest one if a recovery has no usable data.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -78,7 +77,7 @@ impl Backup {
 }
 
 impl Recovery {
-    /// Where `--snapshot` is unpacked. Every process does that again, also after a resume.
+    /// Where `--snapshot` is unpacked. The copy is temporary, so a resumed run unpacks the file again.
     pub(super) fn unpacked_snapshot(&self) -> PathBuf {
         self.copy_directory.path.join("unpacked.db")
     }
@@ -236,7 +235,7 @@ impl Recovery {
         refusal.commands.insert(0, command);
     }
 
-    /// Checks a backup's file. One from a node is downloaded, and is left unpacked at `copy`.
+    /// Checks a backup's file. A backup on a node is downloaded, and is left unpacked at `copy`.
     async fn fetch_and_check(
         &self,
         backup: &Backup,
@@ -270,7 +269,7 @@ impl Recovery {
         report
     }
 
-    /// The revision of a backup that can be restored. One from a node is left at `copy`, as a plain snapshot.
+    /// Fails unless the backup can be restored. A backup from a node is left at `copy`, as a plain snapshot.
     async fn verify_and_read_revision(
         &self,
         backup: &Backup,

@@ -198,7 +198,7 @@ impl Recovery {
             salvage: self.salvage_facts(),
             // The survey uses this member list if no database has a usable one.
             live_list: match self.observation.list_source {
-                // This is how a member answers without a quorum. A configured or cached list may be wrong.
+                // A member without a quorum serves its local list. A configured or cached list may be wrong.
                 ListSource::Serializable { .. } => self.observed_list(),
                 _ => Vec::new(),
             },
@@ -265,9 +265,8 @@ impl Recovery {
         }
     }
 
-    /// Whether a database or snapshot belongs to the cluster that is being recovered. A database records no
-    /// cluster id, so it must list a member whose WAL was read, as current or removed. True if no WAL was
-    /// read.
+    /// Whether a database or snapshot belongs to the cluster being recovered. A database has no cluster id,
+    /// so it must list a member whose WAL was read, as current or removed. True if no WAL was read.
     pub(crate) fn is_of_this_cluster(&self, database: &Identity) -> bool {
         let current_ids = database.members.iter().map(|member| &member.id);
         let ids = Vec::from_iter(current_ids.chain(&database.removed_members));

@@ -15,7 +15,7 @@ use super::member::Member;
 use super::record::Choices;
 
 impl Recovery {
-    /// The position in `histories` of the one that `member` belongs to.
+    /// The index of the history that `member` belongs to.
     fn history_index(&self, histories: &[History<'_>], member: &Member) -> Option<usize> {
         let observed = member.find_in(&self.observation)?;
         histories.iter().position(|history| {
@@ -38,7 +38,8 @@ impl Recovery {
         (0..self.members.len()).filter(differs).collect()
     }
 
-    /// The revision of `member`, if the member at `source` has another history with all its writes.
+    /// Returns the revision of `member`'s history, if the member at index `source` is in a different history
+    /// that contains every write of `member`.
     pub(super) fn revision_shared_with_source(
         &self,
         member: &Member,
@@ -74,10 +75,10 @@ impl Recovery {
         }
         // Work out what a recovery from each member would restore and lose.
         let sources = 0..self.members.len();
-        let outcomes: Vec<_> = sources
+        let evidence_by_source: Vec<_> = sources
             .map(|source| self.survey_for(Some(source)).evidence())
             .collect();
-        let choices = choices(&outcomes, |name| {
+        let choices = choices(&evidence_by_source, |name| {
             self.rerun_command("recover --dry-run", |flags| {
                 flags.source = Some(name.to_owned())
             })

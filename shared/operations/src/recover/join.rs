@@ -48,7 +48,7 @@ impl Recovery {
         self.enable_writes(&client, revision).await?;
         let name = self.first_member().name();
         self.context.note(&format!("{name} accepts writes again"));
-        // Download the snapshot. This side task never completes, so the download ends `select!`.
+        // `save_and_remove_scratch` downloads the snapshot and ends `select!`, as this task never completes.
         let end_api_server_backoff = async {
             tokio::time::sleep(SHORT_DOWNLOAD).await;
             node.manager.wait_ready(&self.context.stop).await;
@@ -119,7 +119,7 @@ impl Recovery {
                 id: alarm.member_id,
             })?;
         }
-        // Test a write by taking this tool's lock in etcd. The release also drops a restored lock.
+        // Test a write by taking this tool's lock in etcd. `release` also drops a lock in the restored data.
         let written = async {
             lock::take(client, &self.context.lock_holder, &[]).await?;
             lock::release(client, |_| true).await

@@ -16,8 +16,8 @@ use node::JoinSettings;
 use super::Recovery;
 use super::member::Member;
 
-/// The quorum counts as lost if no member answers for this long. A member that was restarted without a quorum
-/// cannot report that, because it answers nothing.
+/// The quorum counts as lost if no member answers for this long. A timeout is needed because a member that
+/// was restarted without a quorum answers no request, and so cannot report the loss.
 const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The result of the attempt to remove the destroyed members.
@@ -29,8 +29,8 @@ enum Removal {
 }
 
 impl Recovery {
-    /// Removes the destroyed members that had begun to join. If they took the new cluster's quorum
-    /// with them, the run is closed so that another recovery can start.
+    /// Removes the destroyed members that had begun to join. If the new cluster has no quorum without them,
+    /// the run is closed so that another recovery can start.
     pub(crate) async fn remove_destroyed(&mut self) -> Result<(), Failure> {
         let mut has_lost_new_member = false;
         for (position, member) in self.members.iter().enumerate() {

@@ -134,7 +134,7 @@ impl Member {
             self.unreachable_reason = Some(error.message().to_owned());
         }
         let machine = machine.and_then(Result::ok);
-        // The recovery will be refused, so open only what is needed to print that procedure.
+        // The recovery will be refused, so open only what is needed to print the distribution's procedure.
         if distributions::has_own_procedure(request.observation) {
             if let Some(node) = &discovered {
                 self.server = distributions::read_server(node, request.target, stamp).await;
@@ -240,7 +240,7 @@ impl Member {
         pairs.collect::<Vec<_>>().join(",")
     }
 
-    /// The member's advertised peer hosts and its machine's addresses. Empty without such a host.
+    /// The member's advertised peer hosts and its machine's addresses. Empty if no peer host is known.
     pub fn addresses(&self) -> Vec<String> {
         let node = self.node.iter();
         let urls = node.flat_map(|node| node.view.settings.urls("initial-advertise-peer-urls"));

@@ -22,7 +22,7 @@ impl Recovery {
         let mut nodes = self.reached_nodes();
         // A lock file outlasts a manual restore. Once the new cluster has started, only the data of its
         // voters counts, because a member that was still joining cannot run the cluster alone.
-        let is_in_place = nodes.any(|(position, node)| {
+        let has_lock_or_data = nodes.any(|(position, node)| {
             if !self.has_new_cluster_started() {
                 return self.has_new_data(node) || self.has_locked(node);
             }
@@ -30,10 +30,10 @@ impl Recovery {
                 position == self.record.first || self.members[position].record.has_joined;
             is_voter && self.has_new_data(node)
         });
-        // Before the swap, a recovery can begin again, provided that it is still needed.
+        // Until `Swap` puts the restored data in place, a recovery that is still needed can begin again.
         let can_begin_again = self.record.step <= StepId::Lock
             || (self.record.step < StepId::Swap && !has_quorum(&self.observation));
-        if is_in_place || can_begin_again || self.first_member().node.is_none() {
+        if has_lock_or_data || can_begin_again || self.first_member().node.is_none() {
             return Ok(());
         }
         let reason = match self.has_new_cluster_started() {
@@ -81,8 +81,9 @@ impl Recovery {
         Ok(())
     }
 
-    /// Without a quorum, only a recovery can be resumed. Another run can be rolled back if its
-    /// journal shows that it has not changed the member list. Otherwise it must be abandoned.
+    /// Builds the refusal for a node that another run has locked. Without a quorum, that run can be resumed
+    /// only if it is a recovery. Any other kind must be abandoned, or can be rolled back if its journal shows
+    /// that it has not changed the member list.
     fn lock_refusal(&self, holder: &LockHolder, node: &Node) -> Refusal {
         let (options, run) = (&self.context.options, &holder.run);
         let refusal = lock_file_refusal(holder, &node.view, options);
@@ -105,7 +106,7 @@ impl Recovery {
             ])
     }
 
-    /// The options for a printed command about `node`, to which etcd's member list may not lead.
+    /// Adds `node`'s ssh address to the options for a printed command, as etcd's member list may lack it.
     fn options_reaching(&self, node: &Node) -> Options {
         let mut options = self.context.options.clone();
         if let Some(destination) = node.address.strip_prefix("ssh://") {

@@ -100,7 +100,7 @@ impl Recovery {
         let log_owner = source.log.ok_or_else(gap)?;
         let log = self.members[log_owner].files.log().ok_or_else(gap)?;
         let replay = log.replay.as_ref().ok_or_else(gap)?;
-        // This is the last point from which a replay does not skip entries that the base lacks.
+        // Start as late in the WAL as possible without skipping an entry that the base lacks.
         let start = replay.start_for(applied_index).ok_or_else(gap)?;
         let segments = log.segments.get(start.first_segment..).ok_or_else(gap)?;
         let last_segment = segments.last().ok_or_else(gap)?;

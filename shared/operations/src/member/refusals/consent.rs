@@ -64,7 +64,7 @@ fn was_discarded_by_recovery(files: &DivergedFileSummary, cluster_revision: i64)
     had_peers && !files.is_restored && supersedes(cluster_revision, files.revision.unwrap_or(0))
 }
 
-/// Describes what the member wrote in the separate `cluster`, unless the running cluster lacks none of it.
+/// Describes what the member wrote in the separate `cluster`. `None` if the running cluster has all of it.
 fn describe_separate_writes(
     state: &ReplacementState,
     files: &DivergedFileSummary,
@@ -72,8 +72,8 @@ fn describe_separate_writes(
 ) -> Option<String> {
     let name = &state.target.name;
     let live_revision = state.live_revision();
-    // An empty database is at revision 1. An unknown revision (`None`) also counts as empty here. A
-    // restored database never does, because its log does not show what it holds.
+    // An empty database is at revision 1. An unknown revision (`None`) also counts as empty here. A restored
+    // database never counts as empty, because its WAL does not show what the database holds.
     let is_empty = live_revision.max(files.revision) <= Some(1) && !files.is_restored;
     // Comparing the files proves nothing if the running member has since passed their revision.
     let cluster_has_its_data =
@@ -105,7 +105,7 @@ pub(super) fn with_choices(
     };
     let name = quote(&state.target.name);
     let consent_command = options.command_with_flags(&format!("{verb} {name} {flag}"));
-    // The new member would be the second voter, which halts the cluster until it has started.
+    // The new member would be the second voter, so the cluster would have no quorum until that member starts.
     if refusal.id == RefusalId::VoterBesideOne {
         let remedy = format!(
             "{} Or add a learner now, although etcd may not store its promotion:",
