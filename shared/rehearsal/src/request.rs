@@ -16,7 +16,6 @@ pub(crate) const SNAPSHOT_MOUNT_POINT: &str = "/kubectl-etcd-snapshot";
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 
-/// The settings of one member's container.
 pub struct MemberContainerSpec<'a> {
     /// The rehearsal's id.
     pub id: &'a str,
@@ -57,8 +56,6 @@ pub fn mount(volume: &str, target: &str) -> Value {
 }
 
 impl MemberContainerSpec<'_> {
-    /// Returns the container's create request.
-    ///
     /// Members use plain HTTP on a private network. TLS would not change the replacement, and would
     /// add a certificate generator to the binary.
     pub fn request(&self) -> Value {

@@ -85,7 +85,7 @@ impl<'a> Timeline<'a> {
         timeline
     }
 
-    /// Pairs each record with the only entry that puts its value, unless another revision has it too.
+    /// Pairs each record with the only entry that puts its value. Omits entries that match several revisions.
     fn unique_anchors<'r>(&self, records: impl Iterator<Item = &'r Record>) -> Vec<Anchor> {
         let mut anchors = Vec::new();
         for record in records.filter(|record| !record.revision.is_tombstone) {
@@ -195,8 +195,8 @@ fn precedes(a: Anchor, b: Anchor) -> bool {
     (1..=entries).contains(&(b.revision - a.revision))
 }
 
-/// Returns exclusive bounds for the revision that the entry at `position` wrote, if it wrote one.
-/// `end` acts as the last anchor, and stands for the entry after those of interest.
+/// Returns exclusive bounds for the revision that the entry at `position` may have written. `end` holds the
+/// first entry and revision after those of interest, and acts as the last anchor.
 pub(crate) fn revision_bounds(anchors: &[Anchor], end: Anchor, position: usize) -> (i64, i64) {
     let index = anchors.partition_point(|anchor| anchor.entry < position);
     let next = anchors.get(index).filter(|next| next.entry < end.entry);

@@ -87,9 +87,10 @@ fn auth_copies(database: &Database) -> impl Iterator<Item = AuthCopy<'_>> {
     all.filter(|copy| copy.buckets.has_auth_data())
 }
 
-/// Chooses among copies that should be equal, given with the most trusted first. The first wins if it has
-/// equally trusted copies that all agree, or if no rival differs. Otherwise a copy needs both a majority and
-/// a meta page that points to it, because a client's value can imitate any number of bucket lists.
+/// Chooses among copies that should be equal, given with the most trusted first. The first copy wins if the
+/// most trusted copies are several and all agree, or if no rival (a copy of equal trust or version) differs.
+/// Otherwise the winner needs a majority, and a meta page that points to it. A majority alone proves nothing,
+/// because a client's value can imitate any number of bucket lists.
 fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     let first = copies.first()?;
     // `min` makes the copies of both meta pages equally trusted.
@@ -217,13 +218,13 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
         .filter(|other| is_same_version(best, other))
         .collect();
     let mut all_copies = inputs.databases.iter().flat_map(auth_copies);
-    // `best` needs a meta page, or must be its file's newest version and match a current copy.
+    // A meta page confirms `best`. So does an equal `CurrentMeta` copy, if `best` is newest in its file.
     let mut versions = own_copies.iter().map(|copy| auth_version(&copy.buckets));
     let is_confirmed = best.list.trust >= Trust::PreviousMeta
         || (versions.all(|version| version <= auth_version(&best.buckets))
             && all_copies
                 .any(|other| other.list.trust == Trust::CurrentMeta && other.agrees_with(best)));
-    // Without a meta page, nothing shows which of two versions is real.
+    // If `best` is unconfirmed, any version in its file may be the real one, so all of them are compared.
     let must_agree = own_copies
         .iter()
         .filter(|other| !is_confirmed || is_same_version(best, other));
@@ -312,7 +313,7 @@ impl AuthRequirements {
         }
         let is_enabled = result.is_some_and(SmallBuckets::is_auth_enabled);
         let revision = result.map_or(0, SmallBuckets::auth_revision);
-        // Disabling raises the revision, so data that is on at the same revision is newer.
+        // `auth disable` raises the revision, so an enabled copy postdates a disabled one of its revision.
         let was_on = self.is_enabled_in_log || self.enabled_revision >= Some(revision);
         let has_newer_request = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
         let is_current = !self.is_lost && !has_newer_request;

@@ -201,7 +201,7 @@ impl<'a> RecordSelector<'a> {
         !self.has_auth && (is_certain || (!self.inputs.is_complete && self.may_be_lost(put.entry)))
     }
 
-    /// The WAL has no revisions, so a put gets that of the key's damaged record, or else the lowest possible.
+    /// Estimates a logged put's revision: that of the key's damaged record, or else the lowest possible.
     fn revision_of_put(&self, key: KeyId, guess: Guess, put: LoggedPut) -> i64 {
         let anchors = &self.inputs.history.timeline.anchors;
         let (before_entry, _) = revision_bounds(anchors, self.end, put.entry);
@@ -210,8 +210,9 @@ impl<'a> RecordSelector<'a> {
         main.clamp(1, self.inputs.revision)
     }
 
-    /// Returns a record with the revision that a replayed transaction expects, to use instead of `selected`.
-    /// If the comparison failed, all later revisions would shift. The transaction then replaces the value.
+    /// Returns a record to use instead of `selected`, at the revision that a replayed transaction expects.
+    /// Without this placeholder, the transaction's comparison would fail and shift all later revisions. The
+    /// placeholder's value does not matter, because the transaction replaces it.
     fn placeholder_for_replay(
         &self,
         key: KeyId,

@@ -34,7 +34,7 @@ pub(crate) enum RecordEvidence {
     Logged,
     /// A verified tree links the record.
     Linked,
-    /// That tree is intact up to the compact revision, so it holds no key that was deleted by then.
+    /// Like `Linked`, but the tree is intact up to the compact revision, so it holds no key deleted by then.
     Complete,
 }
 
@@ -187,8 +187,8 @@ impl<'a> Variant<'a> {
         }
     }
 
-    /// Whether the two can be copies of one record. A changed byte alters the key or the value, but
-    /// not both. All deletions have the same value, so their keys must have the same length.
+    /// Whether the two can be copies of one record: a changed byte alters the key or value, not both.
+    /// All deletions have the same value, so only the length of their keys (in `bytes`) tells them apart.
     fn resembles(&self, other: &Self) -> bool {
         let without_key = |r: &Record| (r.revision, r.content, r.counters_checksum, r.bytes);
         self.revision_and_key() == other.revision_and_key()

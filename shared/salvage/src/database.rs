@@ -134,7 +134,7 @@ impl Database {
         self.has_comparable_indexes = has_comparable_indexes(self, &logged_at, evidence.logs);
     }
 
-    /// Returns the pages that begin inside those records whose value seems to imitate one (`Flaw::Likely`).
+    /// Returns the pages that begin inside `records` whose value seems to imitate a page (`Flaw::Likely`).
     fn pages_inside_values(&self, records: impl Iterator<Item = usize>) -> BTreeSet<u64> {
         let records = records
             .map(|position| &self.pages.records[position])
@@ -165,7 +165,7 @@ impl Database {
         let pages = self.pages.bucket_lists.iter();
         let lists = pages.filter_map(|page| BucketList::read(&self.bolt, *page, trust(*page)));
         self.bucket_lists = lists.take(MAX_LISTS).collect();
-        // If one list names a member that wrote a WAL, lists without one are older or imitated.
+        // If any list names one of `owners`, the lists that name none of them are older or imitated.
         if self.has_any_member(owners) == Some(true) {
             self.bucket_lists.retain(|list| {
                 list_has_any_member(list, &self.bolt, owners)

@@ -216,11 +216,11 @@ impl KeyWrite<'_> {
             (Condition::None, _) => succeeded(self.lower_bound + 1, follows_record),
             (Condition::Absent, _) if creates_key => succeeded(before.min_revision, follows_record),
             (Condition::Absent, _) => before,
-            // A key that was deleted in any case has no revision to match.
+            // After an unconditional deletion, the key has no revision to match.
             (_, Outcome::Deleted { is_unconditional }) if is_unconditional => before,
             (Condition::Revision(expected), _) => {
-                // A write that expects an older revision than the newest record's matters only if
-                // that record is a deletion, to which the write led.
+                // A write that expects a revision before the newest record's is stale, unless that record is
+                // a deletion and the write may have come before it.
                 let may_precede_deletion = stored_put.is_none() && !follows_record;
                 let is_stale = expected < record_revision && !may_precede_deletion;
                 if is_stale || !(before.min_revision..self.upper_bound).contains(&expected) {

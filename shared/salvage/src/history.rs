@@ -2,10 +2,10 @@
 
 //! Merges the records of all pages into one history, in which each record has its evidence.
 //!
-//! A record is *linked* if a verified tree (see `roots`) leads to it. It is *confirmed* if it
-//! matches a WAL entry or is linked in a file that is no mere backup, and *torn* if its content is
-//! taken to be wrong. An *anchor* ties a WAL entry to a revision. The history shows up to which
-//! revision the data is complete, and which revisions may be lost.
+//! A record is *linked* if a verified tree, which etcd evidently wrote (see `roots`), leads to it. It is
+//! *confirmed* if it matches a WAL entry, or is linked in a file that does not predate the last compaction or
+//! restore. It is *torn* if its content is taken to be wrong. An *anchor* ties a WAL entry to a revision. The
+//! history shows up to which revision the data is complete, and which revisions may be lost.
 
 use std::ops::RangeInclusive;
 
@@ -160,15 +160,15 @@ impl<'a> History<'a> {
     }
 
     /// Drops the records that cannot be real: unlinked ones after the end of their transaction, and
-    /// unconfirmed ones at a revision that the WAL covers. Marks the values that the WAL
-    /// contradicts as torn, and marks the records that it shows to end their transaction.
+    /// unconfirmed ones at a revision that the WAL covers. Sets `is_torn` where the WAL contradicts a value,
+    /// and `ends_revision` where the WAL shows that a record is the last of its transaction.
     fn compare_with_log(&mut self) {
         let (timeline, mut ended_revision) = (&self.timeline, 0);
         self.records.retain_mut(|found| {
             let Revision { main, sub, .. } = found.record.revision;
-            let follows_its_transaction =
+            let is_past_transaction_end =
                 main == ended_revision && found.evidence < RecordEvidence::Linked;
-            if follows_its_transaction || (timeline.covers(main) && !found.is_confirmed()) {
+            if is_past_transaction_end || (timeline.covers(main) && !found.is_confirmed()) {
                 return false;
             }
             found.is_torn |= timeline.contradicts(found.record);
@@ -243,7 +243,7 @@ impl<'a> History<'a> {
         for found in &self.records[self.position(Revision::first_of(revision))..] {
             let main = found.record.revision.main;
             let is_deletion = found.record.revision.is_tombstone;
-            // A deletion does not repeat its revision, so a flipped bit could have raised it.
+            // Only a put repeats its revision in its value, so a deletion's revision may have a flipped bit.
             let max_gap = if is_deletion { 1 } else { MAX_REVISION_GAP };
             let is_plausible = found.evidence == RecordEvidence::Logged
                 || (found.evidence != RecordEvidence::Fragment && main - revision <= max_gap);
@@ -299,7 +299,7 @@ impl<'a> History<'a> {
 
     /// The revisions of which records may be lost, sorted and without overlap.
     pub fn lost_revisions(&self) -> Vec<RangeInclusive<i64>> {
-        // Compaction leaves gaps in the revisions, so up to it only gaps in the tree show a loss.
+        // Up to the compact revision, missing revisions are normal, so only gaps in the tree show a loss.
         let mut lost = Vec::new();
         let mut until = self.primary.verified.tree.intact_until();
         for run in &self.primary.verified.tree.runs {

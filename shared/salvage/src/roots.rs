@@ -21,7 +21,7 @@ use crate::tree::{MAX_DEPTH, Tree};
 /// The roots that are tried in one file. Each commit frees one, but bbolt soon reuses those pages.
 const MAX_ROOTS: usize = 64;
 /// A lower bound on the leaves below a real inner branch, as bbolt keeps branches a quarter full. So a
-/// branch with fewer leaves before it has no left sibling. Also sizes the rival in `candidate_roots`.
+/// branch with fewer leaves before it has no left sibling.
 const MIN_SIBLING_LEAVES: usize = 16;
 
 /// What the verified trees of one file show.
@@ -160,10 +160,10 @@ impl RootVerifier<'_> {
         requested.filter(move |revision| *revision <= reached && !self.is_sound)
     }
 
-    /// Extends the revisions covered by the tree's last run (consecutive readable records of one leaf)
-    /// to the end of the last transaction, as a commit holds only whole ones. Applies only if a list
-    /// names the root and the run ends the rightmost leaf (`has_end`). A compaction can remove the newest
-    /// records, so the run also covers the list's compact revision, unless the list may be outdated.
+    /// Extends the tree's last run (consecutive readable records of a leaf) if a list names the root and the
+    /// run ends the rightmost leaf (`has_end`). A commit holds only whole transactions, so the run covers the
+    /// rest of its last revision. A compaction can remove the newest records, so the run also covers the
+    /// list's compact revision, unless the list may be outdated.
     fn extend_last_run(&self, tree: &mut Tree, stored_compaction: i64) {
         let lists = self.lists_with_root(tree.root);
         let listed_compaction = lists.map(|list| list.compact_revision).max();
@@ -346,9 +346,9 @@ impl RootVerifier<'_> {
             .fold(0, i64::max)
     }
 
-    /// Returns the first revision of `tree`, or `None` if its top page may be just an inner page, which an
-    /// outdated list can name too. `live_puts` has each leaf's oldest put that is not known to be
-    /// replaced or deleted. The page counts as a root in any of these cases:
+    /// Returns the first revision of `tree`, or `None` if its top page may be an inner page. An outdated list
+    /// can name an inner page, so a list is no proof. `live_puts` has each leaf's oldest put that is not
+    /// known to be replaced or deleted. The top page counts as a root in any of these cases:
     /// - A list names it, and it is a branch with too few `live_puts` before it to have a left sibling.
     /// - A list of the same commit names it, and everything below it is readable (`!has_gap`).
     /// - No live put comes before it, and no branch starts earlier.

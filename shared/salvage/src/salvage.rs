@@ -31,7 +31,7 @@ pub enum Replay {
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     pub replay: Replay,
-    /// The user's statement that authentication was off. It counts only where the files do not show it.
+    /// The user's statement that authentication was off. Ignored if the files show that it was on.
     pub auth_was_off: bool,
 }
 
@@ -92,9 +92,9 @@ impl Salvage {
         }
     }
 
-    /// Plans again after a replay failed its verification, from the newest record that matches a
-    /// WAL entry. Returns `false` and keeps the old plan if there is no new one, or if that would
-    /// change nothing, fail the authentication check or need a newer etcd.
+    /// Plans again after a replay failed verification. The new base ends at the newest record that matches
+    /// a WAL entry. Returns `false` and keeps the old plan if planning fails, or if the new plan would change
+    /// nothing, fail the authentication check or need a newer etcd.
     pub fn retry(&mut self) -> bool {
         let is_retry = true;
         let mut plan = match self.planner().plan_from_pages(is_retry) {

@@ -244,8 +244,8 @@ impl Salvage {
         Ok(record.encode_to_vec())
     }
 
-    /// Encodes the requests to replay. One that read a compacted revision failed in the cluster, so
-    /// it is made to fail again.
+    /// Encodes the requests to replay. A request that read a compacted revision failed in the cluster. The
+    /// replay omits compactions, so such a request gets an extra read that makes it fail again.
     fn requests(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
         let to_replay = self.entries_to_replay().into_iter();
         to_replay.flat_map(move |(log, entries)| {
@@ -272,8 +272,8 @@ impl Salvage {
         })
     }
 
-    /// Returns the base's compact revision, or 0 if one of the replayed `entries` requests that
-    /// compaction, which then must not affect earlier reads.
+    /// Returns the base's compact revision, or 0 if one of the replayed `entries` requests that compaction.
+    /// The compaction must not affect the reads that come before that entry.
     fn compact_revision_before(&self, entries: &[Entry]) -> i64 {
         let stored = self.plan.compact_revision;
         let mut requests = entries.iter().map(|entry| &entry.request);

@@ -121,7 +121,7 @@ impl Tree {
         (self.first_revision).map_or(start, |oldest| self.contiguous_until(oldest).max(start))
     }
 
-    /// Returns the revision at which the first gap from `until` on begins.
+    /// Advances `until` over consecutive runs, and returns the revision at which the first gap begins.
     fn contiguous_until(&self, mut until: Revision) -> Revision {
         for run in &self.runs {
             if is_before(until, run.first) {

@@ -23,7 +23,7 @@ const HISTORY_SECONDS: f64 = 600.0;
 const FORECAST_SECONDS: f64 = 4.0 * 3600.0;
 /// History of this age, three times [`HISTORY_SECONDS`], shows that compaction has stopped.
 const STALE_HISTORY_SECONDS: u64 = 1800;
-/// With this many objects, a resource counts as large from `notable_bytes` instead of a tenth of the quota.
+/// A resource with this many objects is large at `notable_bytes`. Others need a tenth of the quota.
 const MANY_OBJECTS: u64 = 10_000;
 /// Fewer than three writes in a sample do not show a rate. Counts are recomputed from rates, so this
 /// and the next threshold are 0.5 below the intended count, to allow for rounding.
@@ -265,7 +265,7 @@ impl Report {
             _ => return None,
         };
         let command = "kubectl etcd-health";
-        // If one object has most of the history, subtract it, so that its rewrites rank first.
+        // If one object has most of the history, subtract its share, so that `rewritten_object` ranks first.
         let dominant_bytes = most_history.first().and_then(|it| it.history_bytes);
         let dominant_bytes = dominant_bytes.filter(|it| *it > history / 2);
         Some((

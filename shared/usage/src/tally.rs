@@ -270,8 +270,8 @@ impl ResourceSums {
 }
 
 impl Sums {
-    /// Counts a key. Once the bytes since the last decoded value reach a sixteenth of the total, returns
-    /// them: the caller then decodes this value, and gives it that weight in each `MajorityVote`.
+    /// Counts a key. Once `undecoded_bytes` reaches a sixteenth of the total, returns and resets that count.
+    /// The caller then decodes this key's value, and uses the count as its weight in each `MajorityVote`.
     fn add(&mut self, key_usage: KeyUsage) -> Option<u64> {
         self.objects += u64::from(key_usage.current_bytes > 0);
         self.current_bytes += key_usage.current_bytes;

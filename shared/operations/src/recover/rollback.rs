@@ -24,8 +24,8 @@ impl Recovery {
         self.record.step >= StepId::Start
     }
 
-    /// Refuses a rollback from the step `Start` on, unless the new cluster's only member was destroyed. This
-    /// does not look for writes. `undo_as_requested` does, and first undoes an unfinished start without any.
+    /// Refuses a rollback from step `Start` on, unless the new cluster's only member was destroyed. For an
+    /// unfinished start without writes, `undo_as_requested` resets the step before it calls this.
     pub(super) fn too_late_refusal(&self) -> Option<Refusal> {
         (self.has_new_cluster_started() && !self.is_new_cluster_destroyed()).then(|| {
             Refusal::new(
@@ -128,7 +128,7 @@ impl Recovery {
         }
         self.too_late_refusal().map_or(Ok(()), refuse)?;
         let changed_members = self.undo().await?;
-        // A started cluster only gets here if its only member was destroyed.
+        // `too_late_refusal` allows a started cluster only if its sole member was destroyed.
         if self.has_new_cluster_started() {
             let name = self.first_member().name();
             let snapshot = &self.recovered_data()?.snapshot;
@@ -215,7 +215,7 @@ impl Recovery {
             if self.has_new_data(node) {
                 // The restored data is kept, because somebody may have started etcd and written to it.
                 node.manager.stop().await?;
-                // Names carry a timestamp in seconds. Adding one avoids the name of the old data.
+                // Names carry a timestamp. The extra second keeps this name distinct from the old data's.
                 let later = Timestamp::now() + SignedDuration::from_secs(1);
                 node.manager.set_aside(&stamp(later)).await?;
             }

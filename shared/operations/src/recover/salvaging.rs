@@ -116,8 +116,8 @@ impl Recovery {
         summary
     }
 
-    /// Returns the refusal to show: that of a failed salvage, or else `blocker`. If `--salvage`
-    /// could help, it is suggested. A blocker that is not about missing data always wins.
+    /// Returns the refusal to show: a `blocker` that is not about missing data, or else a failed salvage's
+    /// refusal, or else `blocker` with a suggestion of `--salvage` if that flag could help.
     pub(super) fn with_salvage_advice(
         &self,
         blocker: Option<Refusal>,
@@ -241,7 +241,7 @@ fn facts_of(salvage: &Salvage, summary: &Summary) -> SalvageFacts {
     }
 }
 
-/// Rewords a salvage error as a refusal without temporary paths. One that has no remedy here stays an error.
+/// Rewords a salvage error as a refusal without temporary paths. Returns `Err` if there is no remedy here.
 fn refusal_of(error: SalvageError) -> Result<Refusal, ShownError> {
     match error {
         SalvageError::DifferentClusters { .. } => Ok(Refusal::new(

@@ -112,11 +112,11 @@ impl Operation for Removal {
     /// Refuses once the member (`old_id`) may have left the list, or its data may be set aside.
     fn rollback_refusal(&self) -> Option<Refusal> {
         let run = self.context.run();
-        // A list that no quorum confirmed may be older than the removal.
-        let is_confirmed =
+        // Once `Remove` has begun, a member list that no quorum confirmed may predate the removal.
+        let is_list_reliable =
             self.state.observation.has_current_list() || run.furthest < Some(StepId::Remove);
         let is_nothing_removed =
-            run.old_id.is_none() || (is_confirmed && !self.removals().is_empty());
+            run.old_id.is_none() || (is_list_reliable && !self.removals().is_empty());
         let sentence = "the member may already be removed, and etcd never accepts its id again";
         let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the removal instead.");
         (!is_nothing_removed || run.furthest >= Some(StepId::SetAside)).then_some(refusal)
@@ -227,7 +227,7 @@ impl MemberOperation for Removal {
         self.state.join_settings(&self.context.options)
     }
 
-    /// Whether somebody has added a new member in the place of the removed one. It must be left alone.
+    /// Whether somebody has added a member in the removed member's place. This run must not touch its etcd.
     fn runs_successor(&self) -> bool {
         let (entry, old_id) = (self.state.entry(), self.context.run().old_id);
         self.removals().is_empty() && entry.is_some_and(|entry| Some(entry.id) != old_id)

@@ -171,7 +171,7 @@ impl Step<Replacement> for Wait {
         let mut effect = "Wait until the new member has started and received the data.".to_owned();
         if replacement.candidate().adds_learner() {
             effect.push_str(" Then promote it to a voting member.");
-            // Send the promotion to the leader or, if that is no survivor, the most advanced one.
+            // Send the promotion to the leader if it is a survivor, or else to the most advanced survivor.
             let mut survivors = state.survivors().into_iter();
             let leader = survivors.find(|peer| Some(peer.id()) == state.leader());
             let leader = leader.or_else(|| state.most_advanced());

@@ -95,7 +95,7 @@ impl LocatedMember {
         let cluster = environment.cluster();
         let resumed_run = if takes_over { same_name().next() } else { None };
         let hint = |observation: &Observation| {
-            // A resumed run's member can be unlisted and have no container, as after a prune.
+            // A resumed run's member can be unlisted and have no container, as after a Docker prune.
             if let Some(run) = resumed_run
                 && observation.has_current_list()
                 && matches_cluster(&run.cluster, observation.cluster_id)
@@ -127,7 +127,7 @@ impl LocatedMember {
 }
 
 impl Replacement {
-    /// Opens the replacement of the member `name`. If one is unfinished, that one is continued.
+    /// Opens a new replacement of the member `name`, or continues that member's unfinished replacement.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
         let replacement = Self::find(environment.clone(), name, /* takes_over */ false).await?;
         replacement
@@ -135,7 +135,7 @@ impl Replacement {
             .await
     }
 
-    /// Closes a run that another machine has finished, and opens a new one.
+    /// If another machine has finished this run, closes it and opens a new run. Otherwise returns `self`.
     async fn restart_if_finished_elsewhere(
         self,
         environment: Environment,
@@ -321,8 +321,8 @@ async fn open_node(
     run: &Run,
     options: &mut Options,
 ) -> Result<Box<dyn MemberManager>, ShownError> {
-    // Opening a node takes over the node helpers with the same run id. If another process is still
-    // executing this run, use a new id, so that a read-only command does not disturb it.
+    // Opening a node takes over the node helpers with the same run id. If another process is still executing
+    // this run, use a new id, so that a read-only command leaves that process's helpers alone.
     let helper_run_id = match is_in_use(&options.runs_dir, &run.run)? {
         true => Run::new(Kind::Node, member_name).run,
         false => run.run.clone(),
@@ -363,7 +363,7 @@ async fn retry_incomplete_probes(
     state: &mut ReplacementState,
 ) -> Result<(), ShownError> {
     if state.has_handshake_timeout() {
-        // A busy machine responds late, and a frozen one does not respond at all.
+        // A longer timeout tells a busy machine, which responds late, from a frozen machine.
         state.observation = cluster.observe_with_long_timeout().await?;
     }
     for _ in 1..HASH_ATTEMPTS {

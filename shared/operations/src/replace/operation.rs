@@ -85,15 +85,15 @@ impl Operation for Replacement {
         ]
     }
 
-    /// Saves the old member's definition in the local journal if it is missing there, as it is when
-    /// the definition came from the `RunRecord` on the node.
+    /// Saves the old member's definition in the local journal. The journal lacks a definition that was read
+    /// from the `RunRecord` on the node.
     fn checkpoint(&mut self, _: StepId) -> Result<(), ShownError> {
         let run = self.context.run();
-        // The journal has a restart policy once the definition is saved. A recovery saves its own.
+        // `restart_policy` is set once the definition is saved. For a rejoin, the recovery has saved it.
         let is_stored = run.restart_policy.is_some() || self.is_rejoin;
         if let Some(definition) = self.definition.as_ref().filter(|_| !is_stored) {
             self.context.journal()?.save_definition(definition)?;
-            // A run taken over from another machine has no local events yet to append this one to.
+            // Skip the event while the local journal is empty, as in a run taken over from another machine.
             if run.last_at.is_some() {
                 self.context.write_event(Event::saved(definition))?;
             }

@@ -17,9 +17,9 @@ use super::{ClusterOperation, MemberOperation};
 
 /// How long a removal is repeated if its response is lost or etcd rejects it.
 const REMOVAL_SECONDS: u32 = 15;
-/// A leader sends no heartbeats while it closes its connections to a machine that has vanished, so a
-/// removal can cause an election. If that needs every remaining vote, it can take several rounds,
-/// each of up to 10 s on RKE and kubespray clusters.
+/// How long the members may take to agree on their list after a removal, which can cause an election: a
+/// leader sends no heartbeats while it closes its connections to a vanished machine. An election that needs
+/// every remaining vote can take several rounds, each of up to 10 s on RKE and kubespray clusters.
 const CONFIRMATION_SECONDS: u32 = 60;
 
 /// Stops the member, keeps it from restarting, and locks its database.
@@ -78,7 +78,6 @@ impl<O: MemberOperation> Step<O> for Stop {
     }
 }
 
-/// Removes entries from the member list.
 pub struct RemoveMembers {
     /// The earlier step that stopped the member. It is repeated if its effect has been undone.
     pub after: Option<Stop>,
