@@ -155,8 +155,8 @@ async fn refuse_references(
     )
 }
 
-/// Warns that files outside the volumes are not carried over. With `--rm` (`plan.auto_removed`), they are
-/// deleted as soon as the old container stops, even after a rollback, so the user must confirm that.
+/// Warns that files outside the volumes are not carried over. A container with `--rm` loses them as soon as
+/// it stops, and no rollback restores them. For such a container, `--yes` without `--remove-old` is refused.
 async fn warn_of_data_loss(
     engine: &Engine,
     container: &Value,

@@ -80,7 +80,7 @@ impl ModeArgs {
     }
 }
 
-/// Adds the flags of [`ReplaceArgs`] that `command` lacks, hidden, because earlier releases accepted them.
+/// Adds the missing [`ReplaceArgs`] flags to `command` as hidden flags. Earlier releases accepted them.
 pub fn accept_legacy_flags(command: clap::Command) -> clap::Command {
     let all = ReplaceArgs::augment_args(clap::Command::new("node"));
     let mut missing: Vec<_> = all.get_arguments().cloned().collect();
@@ -100,7 +100,7 @@ impl ReplaceArgs {
 
 impl RunArgs {
     pub fn options(&self) -> Result<Options, ShownError> {
-        // `resume` may be run in another directory.
+        // Store absolute paths, because `resume` may be run in another directory.
         let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
         Ok(Options {
             choices: Choices {

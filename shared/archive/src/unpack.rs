@@ -143,7 +143,7 @@ pub(crate) fn open_zip_entry(zip: &Zip, (wayfinder, method): Entry) -> io::Resul
 
 fn copy_snapshot(mut from: impl Read, to: &mut File, space: &FreeSpace<'_>) -> io::Result<()> {
     let head = read_head(&mut from)?;
-    // A gzip file does not record a size above 4 GiB, but the database does.
+    // Take the size from the database's meta pages, because gzip cannot record a size above 4 GiB.
     space.check(declared_bytes(&head).ok_or_else(no_snapshot)?)?;
     let limit = space.free.map_or(MAX_BYTES, |free| free.min(MAX_BYTES));
     let mut to = BufWriter::with_capacity(1 << 20, to);
@@ -159,8 +159,8 @@ fn read_head(from: &mut impl Read) -> io::Result<Vec<u8>> {
     Ok(head)
 }
 
-/// Returns the database size that the meta pages in `head` declare, if there are any. One may be
-/// damaged, so the smaller size counts.
+/// Returns the database size that bbolt's meta pages declare, or `None` if `head` has no meta page. Either of
+/// the two pages may be damaged, so the smaller size counts.
 fn declared_bytes(head: &[u8]) -> Option<u64> {
     // The second page starts at the page size, which is unknown, so every size from 4 to 64 KiB is tried.
     let offsets_kib: [usize; 6] = [0, 4, 8, 16, 32, 64];

@@ -72,8 +72,8 @@ pub async fn assess_cluster(
             None => recheck::combine(&observation, second_observation),
         };
     }
-    // Cache only a member list that a quorum confirmed, and not the incomplete list during a
-    // recovery. If a smaller cluster has replaced the cached one, the cached list stays.
+    // Cache only a member list that a quorum confirmed, and not the incomplete list during a recovery. Keep
+    // the cached list if a smaller cluster, possibly created by mistake, now answers at its addresses.
     if observation.has_current_list()
         && observation.unfinished_recovery().is_none()
         && observation.access.replaced_cluster_note().is_none()
@@ -95,7 +95,6 @@ pub async fn assess_cluster(
     Ok(assessment)
 }
 
-/// Builds a single-threaded Tokio runtime.
 pub fn runtime() -> Result<tokio::runtime::Runtime, ShownError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

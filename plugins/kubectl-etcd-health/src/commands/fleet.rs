@@ -77,7 +77,7 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     Ok(worst_failure.unwrap_or(exit::HEALTHY))
 }
 
-/// Classifies the result of one check.
+/// Converts a check's result for the report. A control plane that a provider manages is not a failure.
 pub fn outcome(result: Result<Assessment, ShownError>) -> Outcome {
     match result {
         Ok(assessment) => Outcome::Assessed(Box::new(assessment)),
@@ -217,7 +217,7 @@ async fn check_in_thread(
         Ok(result) = &mut receiver => return result,
         error = wait_for_stop(limit, cancelled) => error,
     };
-    // The thread stops for the same reason. Give it time to clean up.
+    // The thread waits for the same timeout and cancellation. Give it time to clean up.
     match timeout(CLEANUP_TIMEOUT, receiver).await {
         Ok(Ok(result)) => result,
         _ => Err(error),
@@ -241,7 +241,7 @@ fn interrupted() -> ShownError {
     )
 }
 
-/// Raises the soft limit, which is 256 on macOS, because one check holds about 30 connections.
+/// Raises the soft limit on open files. macOS sets it to 256, and one check holds about 30 connections.
 fn raise_open_file_limit() {
     #[cfg(unix)]
     {

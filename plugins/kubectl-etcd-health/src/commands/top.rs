@@ -33,7 +33,7 @@ Examples:
 Exit codes:
   0 nothing unusual, 1 unreadable, 2 usage error, 3 any other conclusion";
 
-/// A watch pauses for at least this multiple of the time that it spent reading keys.
+/// `--watch` pauses for at least this multiple of the time that it spent reading keys.
 const PAUSE_FACTOR: u32 = 4;
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
@@ -64,7 +64,7 @@ pub struct TopArgs {
     access: AccessArgs,
 }
 
-/// Reports on a file or on the running cluster. An interrupted watch returns its last exit code.
+/// Reports on a file or on the running cluster. An interrupted `--watch` returns its last exit code.
 pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
     if let Some(path) = &args.file {
         let spinner = printer.progress("reading the file", None);
@@ -132,7 +132,7 @@ async fn run_rounds(
         let result = read_cluster(settings.clone(), args.sample, &progress).await;
         spinner.finish_and_clear();
         let result = result.map(|report| print(report, &settings.flags, args, printer));
-        // A watch continues after any error except a usage error, which every round would repeat.
+        // `--watch` continues after any error except a usage error, which every round would repeat.
         let is_usage_error = matches!(&result, Err(error) if error.kind() == Kind::Usage);
         let Some(seconds) = args.watch.filter(|_| !is_usage_error) else {
             return result;

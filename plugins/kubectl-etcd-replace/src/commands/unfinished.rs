@@ -105,7 +105,8 @@ fn environment_of(
     environment(options, access, printer)
 }
 
-/// Selects an unfinished run, or any run by its id. Returns `None` if it may be another machine's.
+/// Selects the unfinished run called `name`, any run with that id, or without `name` the only unfinished run.
+/// Returns `None` if no local run matches `name`, because another machine may have started the run.
 fn select_run(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, ShownError> {
     match name {
         Some(name) => runs.retain(|run| run.is_unfinished_with_name(name) || run.run == name),

@@ -132,7 +132,7 @@ fn take_member_answers(
         list.members.len() == 1
             && reported.is_some_and(|members| members.len() == 1 && *members != list.members)
     };
-    // Any other answer that is left came from a member's second address, such as a load balancer.
+    // Drop other answers with a member's id. They came from its second address, such as a load balancer.
     probes.retain(|result| {
         is_separate_restore(result) || !list.members.iter().any(|member| has_id_of(member, result))
     });
@@ -247,8 +247,8 @@ fn common_client_port(list: &[ListedMember]) -> u16 {
     }
 }
 
-/// Returns the endpoints of each member, without shared ones if it also has its own. Helm charts let
-/// every member advertise the Service, which leads to any of them.
+/// Returns each member's endpoints. An endpoint that several members advertise is dropped if the member also
+/// has a unique endpoint. Helm charts let every member advertise the Service, which leads to any member.
 pub(crate) fn endpoints_by_member(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
     let port = common_client_port(list);
     let mut by_member: Vec<Vec<Endpoint>> =

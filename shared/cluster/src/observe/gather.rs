@@ -96,8 +96,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     );
     let notes = named::unresponsive_url_notes(&unresponsive, &members);
     collector.notes.extend(notes);
-    // Add the nodes that the user named and that match no member. This needs a member's answer.
-    // Without one, only the notes report those nodes' failures.
+    // Add the nodes that the user named and that match no member. If no member answered, the nodes cannot be
+    // matched, and their failures appear only in the notes.
     if members.iter().any(MemberObservation::answered) {
         members.extend(named::unmatched_nodes(
             &expected.named.nodes,
@@ -146,6 +146,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         kubernetes: collector.kubernetes,
         manifest_folders,
     };
+    // Check that the leader has what each stopped member had committed.
     super::stopped_logs::compare(&mut observation, &settings.nodes).await;
     // Measure the members if `options` calls for it. If their data differs, request more hashes.
     super::window::add(&mut observation, &listeners, &collector.responses, options).await;
@@ -175,7 +176,7 @@ struct Collector {
     hash_deadline: Option<Instant>,
     /// The revision for HashKV of each cluster that answers, once they are fixed.
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
-    /// Whether the endpoints come from processes, so that a late process can add more.
+    /// Whether to probe the endpoints in each etcd process's flags, even if the process is found late.
     probes_process_endpoints: bool,
     peer_handshakes: Vec<PeerTls>,
     processes: Vec<ProcessObservation>,
@@ -360,7 +361,6 @@ impl Collector {
         list
     }
 
-    /// Probes the members again and replaces their results.
     async fn recheck(&mut self, reason: RecheckReason) {
         let result = recheck::run(&self.prober, &self.probes, reason).await;
         self.notes.extend(result.note);

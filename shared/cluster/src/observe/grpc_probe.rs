@@ -121,12 +121,12 @@ async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>
     }
 }
 
-/// Handles a login that timed out, as it does without a quorum, by making only the calls that need
-/// no quorum. Even a rejection shows that etcd runs.
+/// Makes only the calls that need no quorum, after a login that timed out or found no leader. A login needs a
+/// quorum. Even if etcd rejects these unauthenticated calls, the rejection shows that it runs.
 async fn without_login(
     endpoint: &Endpoint,
     client: EtcdClient,
-    timeout: &EtcdError,
+    login_error: &EtcdError,
 ) -> EndpointProbes {
     let short_timeout_client = client.with_timeout(HEDGE_DELAY);
     let (status, serializable_read, member_list) = tokio::join!(
@@ -139,7 +139,7 @@ async fn without_login(
         serializable_read,
         member_list,
         client: Some(client),
-        ..all_failed(endpoint, timeout)
+        ..all_failed(endpoint, login_error)
     }
 }
 

@@ -42,7 +42,7 @@ pub fn choose(
     let mut ineligible: Vec<ClusterId> = Vec::new();
     for (id, cluster) in &clusters {
         for (_, rival) in clusters.iter().filter(|(other, _)| *other != id) {
-            // A recovery also leaves one member alone, but its cluster then supersedes the rival.
+            // A one-member cluster is no mistake if a recovery created it from `rival`.
             let is_mistake =
                 is_lone_former_member(cluster, rival) && !is_superseded(rival, cluster);
             if is_mistake || is_superseded(cluster, rival) {
@@ -77,8 +77,8 @@ pub fn choose(
     from_configuration(processes)
 }
 
-/// Whether `old` are members that came back after their cluster was recovered as `new`. The two
-/// then share a peer URL, and `supersedes` detects the jump in revision that a recovery adds.
+/// Whether cluster `new` was recovered from cluster `old`, whose members have since come back. Such clusters
+/// share a peer URL, and `supersedes` detects the jump in revision that a recovery adds.
 fn is_superseded(old: &[&EndpointProbes], new: &[&EndpointProbes]) -> bool {
     let revision = |answers: &[&EndpointProbes]| {
         let revisions = answers.iter().filter_map(|a| Some(a.header()?.revision));
@@ -154,11 +154,11 @@ fn most_advanced_list(
     })
 }
 
-/// Returns a warning if a larger, different cluster was cached at the same addresses. A member that was
-/// bootstrapped again by mistake reports itself as healthy.
+/// Returns a warning if a larger, different cluster was cached at the same addresses. Without the warning, a
+/// member that was bootstrapped again by mistake would look like a healthy cluster.
 ///
-/// A first member that was bootstrapped alone, as with kubeadm, gets its old ids again. It is then
-/// recognised by a revision below the cached one.
+/// If the cluster began with one member, as with kubeadm, bootstrapping that member again yields the old ids.
+/// The new cluster is recognised by a revision below the cached revision.
 pub(crate) fn replaced_cluster_note(
     list: &ReferenceList,
     probes: &[EndpointProbes],

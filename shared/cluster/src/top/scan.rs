@@ -89,14 +89,13 @@ async fn read_versions_at_compaction(
     pairs: &[KeyValue],
     compact_revision: i64,
 ) -> Result<Vec<KeyValue>, ShownError> {
-    // A key at version 2 that changed since the compaction has exactly one old revision, so it needs no
-    // read.
-    let is_needed = |pair: &KeyValue| {
+    // A key at version 2 that changed since the compaction has exactly one old revision, so it is not read.
+    let needs_old_version = |pair: &KeyValue| {
         pair.version > 2 && (pair.create_revision..pair.mod_revision).contains(&compact_revision)
     };
     let (Some(first), Some(last)) = (
-        pairs.iter().position(is_needed),
-        pairs.iter().rposition(is_needed),
+        pairs.iter().position(needs_old_version),
+        pairs.iter().rposition(needs_old_version),
     ) else {
         return Ok(Vec::new());
     };
@@ -113,7 +112,7 @@ async fn read_versions_at_compaction(
 /// Counts a key's stored old revisions: the growth of its version since the compaction.
 fn old_revisions(pair: &KeyValue, pairs_at_compaction: &[KeyValue], compact_revision: i64) -> u64 {
     match pairs_at_compaction.binary_search_by(|old| old.key.cmp(&pair.key)) {
-        // A key starts at version 1, and nothing of this one has been compacted.
+        // The key was created after the compaction, so every version since 1 is still stored.
         _ if pair.create_revision > compact_revision => pair.version.abs_diff(1),
         Ok(index) => pair.version.abs_diff(pairs_at_compaction[index].version),
         // The old version was not read. A changed key has at least one old revision.

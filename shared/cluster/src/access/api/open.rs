@@ -139,8 +139,8 @@ pub async fn open(
     Ok(access)
 }
 
-/// Falls back to the etcdctl in the pods, which alone can query the members without a certificate.
-/// If that is impossible or `--via` rules it out, it explains how to supply a certificate.
+/// Falls back to the etcdctl in the pods, the only method that needs no client certificate on this machine.
+/// If etcdctl cannot run or `--via` rules it out, a note or an error says how to supply a certificate.
 fn without_certificate(
     settings: &Settings,
     etcd: &EtcdDeployment,
@@ -169,7 +169,7 @@ fn without_certificate(
     Ok(access.advise_if_no_certificate(settings, advice))
 }
 
-/// Starts a helper pod, which supplies its node's certificates and reaches members without a pod.
+/// Starts a helper pod. It supplies its node's certificates, and connects to members that have no etcd pod.
 async fn with_helper_pod(
     settings: &Settings,
     target: &Arc<KubeTarget>,

@@ -28,8 +28,9 @@ pub struct PodStreams {
     pods: BTreeMap<String, (String, String)>,
     /// Pods that do not exist yet, such as that of a member that is being replaced.
     expected_pods: BTreeMap<String, (String, String)>,
-    /// Connects to addresses that have no pod. A port-forward is tried first, because it costs much less
-    /// than an exec.
+    /// The helper pod of `--via api-helper`, which connects to addresses that have no etcd pod. For one of
+    /// the `expected_pods`, a port-forward is tried first, because it costs much less than an exec in the
+    /// helper.
     helper: Option<HelperPod>,
 }
 

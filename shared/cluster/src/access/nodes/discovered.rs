@@ -23,7 +23,8 @@ pub struct DiscoveredNode {
     pub installation: Option<Installation>,
     /// The node name, member name and addresses, as far as they are known.
     pub(crate) names: Vec<String>,
-    /// Whether only etcd's member list led to this node, so that discovery misses it once its member is gone.
+    /// Whether this node was found only through etcd's member list. If so, a later discovery will miss the
+    /// node once its member has been removed.
     pub is_from_member_list: bool,
 }
 
@@ -105,7 +106,7 @@ impl fmt::Debug for DiscoveredNodes {
     }
 }
 
-/// Connects to a member from its own node or, if that is unreachable, from another.
+/// Connects to a member from the member's own node or, if that node is unreachable, from another node.
 #[async_trait]
 impl StreamFactory for DiscoveredNodes {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
@@ -125,7 +126,6 @@ impl StreamFactory for DiscoveredNodes {
         stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
     }
 
-    /// Returns the extra time that a connection through a node may take.
     fn overhead(&self) -> Duration {
         Duration::from_millis(500)
     }

@@ -98,7 +98,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     }
 }
 
-/// Returns the choice. It reports a broken kubeconfig only if no method applies or the chosen one needs it.
+/// Returns `choice`, but fails with `kubeconfig_error` if no method applies or the method needs a kubeconfig.
 fn check_kubeconfig(
     choice: Result<Via, ShownError>,
     kubeconfig_error: Option<KubeError>,

@@ -41,8 +41,8 @@ impl Opener {
     /// Finds the members through the API, or else connects directly to the cached ones. `local`,
     /// the etcd on this machine, only supplies certificates.
     pub(super) async fn open_api(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
-        // Cached endpoints are useless without a certificate. The pods have one, so it is worth waiting
-        // for a slow API server, such as one whose etcd has just recovered.
+        // Cached endpoints are useless without a client certificate. If only the pods can supply it, wait
+        // longer for the API server, which may be slow because its etcd has just recovered.
         let has_certificate = local.is_some() || self.settings.cert.is_some();
         let timeout =
             self.settings.command_timeout * if has_certificate { 1 } else { SLOW_API_FACTOR };

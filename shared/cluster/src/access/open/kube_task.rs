@@ -28,7 +28,8 @@ pub(super) type ApiResponse = (Arc<KubeTarget>, ApiDiscovery);
 pub(super) struct KubeTask {
     pub server: String,
     result: JoinHandle<Result<ApiResponse, KubeError>>,
-    /// Caps the timeouts of `into_receiver` and `list_nodes`. `early_visits` lowers it if etcd has no quorum.
+    /// Caps the timeouts of `into_receiver` and `Opener::list_nodes`. `Opener::visit_cached_nodes` lowers it
+    /// if too few members are running for a quorum.
     pub max_wait: Duration,
     /// The time from which a new wait measures its timeout. See [`Self::spawn`].
     started_at: watch::Receiver<Option<Instant>>,
@@ -37,8 +38,8 @@ pub(super) struct KubeTask {
 impl KubeTask {
     /// Logs in, and lists the nodes and the etcd pods, optionally in one namespace.
     ///
-    /// Timeouts count from the end of the login, which may be interactive. Unless it `is_required`, the
-    /// result only adds to the report, so a wait that begins during the login counts from this call instead.
+    /// Timeouts count from the end of the login, which may be interactive. A query without `is_required` only
+    /// adds to the report, so a wait that begins during its login counts from the call to `spawn` instead.
     pub fn spawn(login: KubeLogin, namespace: Option<String>, is_required: bool) -> Self {
         let server = login.server.clone();
         let (start_sender, started_at) = watch::channel((!is_required).then(Instant::now));

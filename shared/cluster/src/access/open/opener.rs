@@ -29,7 +29,6 @@ pub(super) struct Opener {
     pub settings: Arc<Settings>,
     /// The certificates that the user gave.
     pub given_tls: TlsMaterial,
-    /// The chosen access method.
     pub via: Via,
     /// The selected kubeconfig context, which need not describe the same cluster.
     pub context: Option<CurrentContext>,
@@ -55,7 +54,7 @@ impl Opener {
         TopologyCache::in_home()?.find(keys)
     }
 
-    /// Returns this cluster's cache keys. The kubeconfig context is one only if it selected the cluster.
+    /// Returns the cache keys. They include the kubeconfig context only if it selected the cluster.
     pub(super) fn cache_keys(&self, seeds: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
         let context = self.context.as_ref();
         let context = context.filter(|_| self.settings.is_selected_by_context(self.via));

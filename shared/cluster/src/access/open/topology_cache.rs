@@ -173,7 +173,7 @@ impl TopologyCache {
             .collect()
     }
 
-    /// Saves the observed topology if it has a key. A write error is harmless, and only needs a note.
+    /// Saves the observed topology if `keys` has a context or a CA. Callers may ignore a write error.
     pub fn save(&self, observation: &Observation, keys: &CacheKeys) -> std::io::Result<()> {
         let Some(cluster_id) = observation.cluster_id else {
             return Ok(());
@@ -188,9 +188,9 @@ impl TopologyCache {
         let member_keys = urls
             .filter_map(|url| endpoint_key(&Endpoint::parse(url, /* default_tls */ true).ok()?));
         keys.endpoints.extend(member_keys);
-        // If no node has a member, the nodes belong to another cluster.
-        let has_members = observation.members.iter().any(|m| m.node.is_some());
-        let kubernetes = observation.kubernetes.iter().filter(|_| has_members);
+        // Save the Kubernetes nodes only if a member runs on one. Otherwise they belong to another cluster.
+        let is_on_nodes = observation.members.iter().any(|m| m.node.is_some());
+        let kubernetes = observation.kubernetes.iter().filter(|_| is_on_nodes);
         let nodes = kubernetes.flat_map(|k| &k.nodes);
         let headers = observation.members.iter().filter_map(|m| m.status.value());
         let headers = headers.map(|status| status.header);

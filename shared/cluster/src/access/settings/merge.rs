@@ -70,7 +70,7 @@ pub struct Settings {
     /// Whether the cluster may be changed. Unlike a check, a repair waits for every source, such as the
     /// login to a node whose etcd ports do not respond.
     pub is_repair: bool,
-    /// Prints the name of a node that is slow to accept the ssh connection.
+    /// Shows progress, such as a spinner or the name of a node that is slow to accept the ssh connection.
     pub progress: Option<Printer>,
 }
 
@@ -216,7 +216,7 @@ pub(crate) fn override_tls(discovered: TlsMaterial, given: &TlsMaterial) -> TlsM
     tls
 }
 
-/// Whether a kubectl, ssh or Docker flag was given. etcd's variables then describe another cluster.
+/// Whether a kubectl, ssh or Docker flag was given. If so, `ETCDCTL_*` may describe another cluster.
 fn has_non_etcd_flag(args: &AccessArgs) -> bool {
     args.kube.any_given()
         || !args.ssh.is_empty()
@@ -224,8 +224,8 @@ fn has_non_etcd_flag(args: &AccessArgs) -> bool {
         || args.docker.docker_context.is_some()
 }
 
-/// Whether the kubeconfig context is the target, so that its settings file applies. It is not if the
-/// user named endpoints, an engine or a machine, and gave no kubectl flag.
+/// Whether the command targets the kubeconfig context's cluster, so that the context's settings file applies.
+/// False if the user named endpoints, a Docker engine or a machine, and gave no kubectl flag.
 pub fn targets_kube_context(args: &AccessArgs, environment: &Environment) -> bool {
     // A pattern stands for the nodes of the context.
     let mut hosts = args.docker.docker_host.iter();

@@ -39,10 +39,10 @@ pub struct PodEtcdctl {
     batch: Arc<BatchCache>,
 }
 
-/// etcdctl's timeouts for a batch, which is one command for several members. They are short,
+/// etcdctl's dial and command timeout for a batch, which is one command for several members. It is short,
 /// because etcdctl waits for each member in turn.
 const BATCH_TIMEOUT: Duration = Duration::from_millis(700);
-/// Limits the whole exec of a batch, because the pod's node may be the one that has failed.
+/// Limits the whole exec of a batch, because the pod that runs it may be on a failed node.
 const BATCH_EXEC_TIMEOUT: Duration = BATCH_TIMEOUT.saturating_mul(4);
 
 /// The output of commands that queried all running members at once, because an exec costs far more
@@ -86,7 +86,6 @@ impl PodEtcdctl {
         }
     }
 
-    /// Returns a copy without the cached batch output.
     #[must_use]
     pub fn without_cache(&self) -> Self {
         Self {
@@ -183,14 +182,14 @@ impl PodEtcdctl {
         }
     }
 
-    /// Queries the status, a linearizable read and the alarms of one endpoint.
     async fn query_status_read_and_alarms(
         &self,
         endpoint: &Endpoint,
     ) -> (Probe<Status>, Probe<ReadProbe>, Probe<Vec<Alarm>>) {
         let url = endpoint.to_string();
         let began = Instant::now();
-        // For a healthy member, the batch answers all three, because a status lists the alarms.
+        // For a healthy member, the batch gives all three results: `endpoint health` is a linearizable read,
+        // and the status lists the alarms.
         if let Some(status) = self.batched_status(&url).await
             && let Some(alarms) = alarms_from_status(&status)
         {

@@ -285,7 +285,7 @@ pub async fn collect_endpoints(
             }
         }
         certificates.extend(container.tls);
-        // Set no deadline until a connection is possible, which takes an endpoint and, with TLS, a certificate.
+        // Set no deadline until a connection is possible: it needs an endpoint and, with TLS, a certificate.
         if seeds.is_empty() {
             continue;
         }
@@ -333,7 +333,7 @@ async fn observe_container(
     let _ = processes.send(SourceResult::Found(process));
 }
 
-/// Returns the settings in a readable `--config-file`, because etcd then ignores its flags and environment.
+/// Replaces `config` with its `--config-file`, if readable. With that flag, etcd ignores all other settings.
 async fn resolve_config_file(engine: &Engine, container: &str, config: EtcdConfig) -> EtcdConfig {
     let Some(path) = config.config_file.clone() else {
         return config;

@@ -34,7 +34,7 @@ impl Displaced {
     }
 }
 
-/// Checks every etcd process. Whatever cannot be read counts as being in place.
+/// Checks every etcd process. A database that cannot be examined does not count as displaced.
 pub(super) async fn find_displaced(machine: &dyn Machine) -> Vec<Displaced> {
     let ids = machine.process_ids(&["etcd"]).await.unwrap_or_default();
     let checks = join_all(ids.into_iter().map(|pid| check_process(machine, pid))).await;
@@ -71,8 +71,9 @@ async fn is_directory_missing(machine: &dyn Machine, pid: u32, config: &EtcdConf
     matches!(kind_and_inode(machine, snap).await, Some((Kind::Absent, _)))
 }
 
-/// Returns the database in `/proc/PID/maps`. After a snapshot from the leader, the deleted one stays
-/// mapped beside the new one until its readers finish. A defragmentation unmaps it before the swap.
+/// Returns the database's path in `/proc/PID/maps`, preferring a file that is not deleted. After a snapshot
+/// from the leader, the deleted database stays mapped beside the new database until its readers finish. A
+/// defragmentation unmaps the old file before replacing it.
 fn mapped_database(maps: &str) -> Option<&str> {
     maps.lines()
         .filter_map(|line| line.get(line.find('/')?..))
@@ -107,7 +108,6 @@ async fn was_renamed(
     Some(is_comparable && is_file_or_absent && configured_file != mapped_file)
 }
 
-/// Returns the kind and the inode of a file.
 async fn kind_and_inode(machine: &dyn Machine, path: String) -> Option<(Kind, u64)> {
     let output = machine.run_helper(&["stat", &path], &[]).await.ok()?;
     let lines = node_helper::parse(&String::from_utf8_lossy(&output.stdout)).ok()?;

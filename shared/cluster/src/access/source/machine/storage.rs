@@ -192,8 +192,8 @@ async fn container_context(
 ) -> Option<ProcessContext> {
     let engine = machine.docker_engine().await?;
     let container = engine.inspect_container(process.id.as_ref()?).await.ok()?;
-    // A user name only has a meaning inside the image. With `userns-remap`, the same holds for an
-    // id, and the engine keeps its files in a directory named `UID.GID`, such as `100000.100000`.
+    // A user name only has a meaning inside the image, and so does a user id under `userns-remap`. Remapping
+    // shows in the engine's paths, which contain a directory `UID.GID` such as `100000.100000`.
     let engine_file = container["HostnamePath"].as_str().unwrap_or_default();
     let mut directories = engine_file.split('/');
     let is_non_root_id = |text: &str| text.parse::<u32>().is_ok_and(|id| id != 0);
@@ -240,8 +240,8 @@ async fn ownership(
     etcd_dirs: Vec<String>,
     user: String,
 ) -> Option<Ownership> {
-    // These `find` expressions follow `! -user USER`. The first adds the files that their owner cannot read
-    // and write, and the directories that it cannot enter.
+    // `find_first` appends each of these expressions to `! -user USER`. The first also matches files that
+    // their owner cannot read and write, and directories that their owner cannot enter.
     const OWNER_LACKS_ACCESS: &str = "-o ! -perm -600 -o -type d ! -perm -700";
     // This matches if neither everyone nor a group other than root's may enter the directory.
     const OTHERS_CANNOT_ENTER: &str = "! -perm -001 ( ! -perm -010 -o -gid 0 )";

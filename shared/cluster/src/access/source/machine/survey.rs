@@ -113,7 +113,7 @@ async fn find_processes(
         .map(Installation::endpoints)
         .unwrap_or_default();
     options.ports = configured.iter().map(|endpoint| endpoint.port).collect();
-    // An installation has its own certificates, so the containers' are only read without one.
+    // Read certificates from the containers only if there is no installation to supply them.
     options.read_certificates &= installation.is_none();
     let (engine, tls, manifest_folder) = tokio::join!(
         machine.docker_engine(),
@@ -125,7 +125,6 @@ async fn find_processes(
             manifest_folder::load(machine.as_ref(), installation?.manifest_directory()?).await
         },
     );
-    // Ask the Docker engine.
     let target = engine.map(|engine| EngineTarget {
         node: None,
         is_named: false,

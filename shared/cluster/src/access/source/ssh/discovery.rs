@@ -113,8 +113,8 @@ impl SshDiscovery<'_> {
                 let host = address.as_deref().unwrap_or(&destination.host);
                 // Abandon the login if a node that was reached finds this host's etcd ports timing out.
                 let ports_time_out = port_probe.wait_until_unreachable(self.settings, host);
-                let wait = announce_wait(&destination, self.settings.progress);
-                let give_up = async { tokio::join!(ports_time_out, wait).0 };
+                let notice = announce_wait(&destination, self.settings.progress);
+                let give_up = async { tokio::join!(ports_time_out, notice).0 };
                 let helper = &self.settings.helper;
                 log_in(&destination, helper, self.connect_timeout, give_up).await
             }
@@ -312,8 +312,8 @@ pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMateri
 /// Guesses the other members' endpoints from the peer URLs in a stopped member's database. The
 /// configuration of kubeadm's first node names no other member.
 ///
-/// A client's value could imitate a peer URL, so the result is only used over verified TLS, and
-/// never as an ssh destination.
+/// A value that a client stored in etcd could imitate a peer URL, so the result is only used over verified
+/// TLS, and never as an ssh destination.
 async fn peers_from_database(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
     let survey = visit.survey.as_ref()?;
     let (tls, own_endpoint) = (survey.tls.as_ref().ok()?, survey.endpoints.first()?);
@@ -355,8 +355,8 @@ async fn connected_peers(visit: &NodeVisit) -> Option<Vec<String>> {
     Some(addresses.collect())
 }
 
-/// Without Kubernetes, a node is called by its host name, as the kubelet does by default, unless
-/// that could also mean another node.
+/// Names each node after its host name, as the kubelet does by default, for use without Kubernetes. Skips a
+/// host name that also matches another node.
 fn use_host_names(visits: &mut [NodeVisit]) {
     let count_nodes_named = |name: &str| {
         visits
