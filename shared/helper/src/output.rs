@@ -68,7 +68,7 @@ pub enum Outcome {
     Stat(Stat),
     /// An entry that `tree` found.
     Entry(Stat),
-    /// The totals of a tree.
+    /// The totals of the directory that `tree` walked.
     Tree {
         path: String,
         /// Number of entries below it.
@@ -176,6 +176,7 @@ pub enum Outcome {
     Connect {
         path: String,
     },
+    /// A command failed. `parse_line` builds this from any line that has `"ok":false`.
     #[serde(skip)]
     Failed {
         command: String,

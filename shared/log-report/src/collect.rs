@@ -134,7 +134,7 @@ impl Collector<'_> {
         Ok(())
     }
 
-    /// Prepends the argument's own path, because it can be a subdirectory of a bundle.
+    /// Prepends the argument's path. If it is a subdirectory of a bundle, its name helps to classify files.
     fn full_path(&self, path: &str) -> String {
         format!("{}/{path}", self.name.trim_end_matches('/'))
     }
@@ -172,8 +172,8 @@ impl Collector<'_> {
             platform: platform(&name),
         };
         let mut output = None;
-        // The scanner calls this first. It moves etcdctl's results to `output`, and returns the text that
-        // is left to scan as a log, or `None` to have all of it scanned.
+        // `logs.read` calls this closure on the first and last block. It moves etcdctl's results to
+        // `output`, and returns the text that is left to scan, or `None` to have the whole block scanned.
         let mut take_etcdctl_results = |text: &str| match kind {
             BundleFileKind::Unknown => etcdctl::extract(text, &mut output),
             BundleFileKind::Etcdctl => {

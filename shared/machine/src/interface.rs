@@ -16,7 +16,7 @@ use jiff::Timestamp;
 pub const HELPER_NAME: &str = "kubectl-etcd-node-helper";
 /// The path at which the node helper reads the input of [`Machine::run_helper`].
 pub const HELPER_INPUT: &str = "/proc/self/fd/0";
-/// The kubelet reads no larger manifest, and nothing else that is read whole comes close.
+/// The limit of `read_text`. It is the kubelet's limit for a manifest, and our other files are far smaller.
 const MAX_FILE_BYTES: u64 = 10 << 20;
 const DOCKER_SOCKET: &str = "/var/run/docker.sock";
 

@@ -55,7 +55,7 @@ pub struct TlsMaterial {
     /// The client's certificate (with `key`).
     pub cert: Option<Pem>,
     pub key: Option<Pem>,
-    /// Accept any certificate of the server. Only where the user asked for it.
+    /// Whether to accept any server certificate. Set it only at the user's request.
     pub insecure: bool,
 }
 
@@ -124,7 +124,6 @@ pub fn client_config(material: &TlsMaterial) -> Result<ClientConfig, TlsError> {
     }
 }
 
-/// Builds the verifier of the server's certificate.
 pub fn server_verifier(material: &TlsMaterial) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
     let provider = Arc::new(ring::default_provider());
     Ok(match (&material.ca, material.insecure) {

@@ -42,7 +42,7 @@ impl CommandLine {
     /// Fails if etcd's flags are inside one word, or if `sh -c` would not pass new flags on.
     fn check_editable(&self) -> Result<(), ShellCommandError> {
         let all_words: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
-        let inline_script = shell_script(&all_words);
+        let inline_script = script_that_drops_flags(&all_words);
         let embeds_flags = |word: &&String| word.contains(" --") || word.contains("etcd -");
         let Some(script) = all_words.into_iter().find(embeds_flags).or(inline_script) else {
             return Ok(());
@@ -99,8 +99,8 @@ impl CommandLine {
     }
 }
 
-/// Returns the script of `sh -c` if it does not pass its arguments on, so that etcd would miss added flags.
-fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
+/// Returns the script of `sh -c` if it would not pass added flags on to etcd.
+fn script_that_drops_flags<'a>(words: &[&'a String]) -> Option<&'a String> {
     const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ash", "ksh"];
     let is_shell = |word: &&String| SHELLS.contains(&file_name(word));
     let shell = words.iter().position(is_shell)?;
@@ -111,7 +111,7 @@ fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
     let rest = arguments.iter().skip_while(|word| !is_script_option(word));
     let mut rest = rest.skip_while(|word| is_flag(word));
     let script = *rest.next()?;
-    // The word after the script becomes `$0`, so without one the first added flag would be lost.
+    // The word after the script becomes `$0`. If that word is missing, the first added flag takes its place.
     let has_program_name = rest.next().is_some();
     let forwards_arguments = script.contains("$@") || script.contains("$*");
     (!forwards_arguments || !has_program_name).then_some(script)

@@ -52,7 +52,7 @@ impl MemberLog {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LogFile<'a> {
     pub name: &'a str,
-    /// Whether other files are read too. Only then does a quoted line name its file.
+    /// Whether other files are read too. If so, each line that is quoted as evidence names its file.
     pub is_one_of_several: bool,
     /// The pod or node, if the file's place in a bundle shows it.
     pub member: Option<&'a str>,
@@ -85,7 +85,7 @@ impl<'c> SavedLogs<'c> {
         self.segments.extend(other.segments);
     }
 
-    /// Reads one file to its end.
+    /// Reads one file to its end. `filter` can remove pasted command output from its first and last block.
     ///
     /// # Errors
     /// If the file is unreadable, is not an etcd log, or exceeds a limit.

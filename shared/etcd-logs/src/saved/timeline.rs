@@ -149,12 +149,12 @@ impl<'c> Timeline<'c> {
         }
         // The next batch is older, so it may continue into this batch's oldest segment.
         self.newer = (batch_start < self.finished.len()).then(|| self.finished.remove(batch_start));
-        // Keep only a slight trend, so that one oldest-first batch can change the direction.
+        // Reset to the smallest newest-first trend, so that one oldest-first batch can change the direction.
         self.trend = -1;
     }
 
-    /// Decides the direction of lines whose times do not show it, from the order in which etcd logs
-    /// an election and a start.
+    /// Whether a batch is newest first, when its times do not show that. Raft's terms decide, or else the
+    /// order in which etcd logs the stages of an election and of a start.
     fn is_backwards(&self, batch: &[BufferedLine]) -> bool {
         let elections = Vec::from_iter(batch.iter().filter_map(|line| election_order(&line.text)));
         let term_trend = trend(elections.iter().map(|(term, _)| term));

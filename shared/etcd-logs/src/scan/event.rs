@@ -78,8 +78,8 @@ impl Scanner<'_> {
         None
     }
 
-    /// Applies an event to the current run if `record` contains its text. Returns whether that
-    /// explains the line. A hint at the platform or at a leader is recorded, but explains nothing.
+    /// Applies an event to the current run if `record` contains its text. Returns whether the line counts as
+    /// matched. An event that only hints at the platform or at a leader is recorded, but returns false.
     pub(super) fn apply_event(
         &mut self,
         event_index: usize,
@@ -193,7 +193,7 @@ impl Scanner<'_> {
                     .resolve(catalogue, ResolvingEvent::Peer, peer, time);
             }
             EventKind::Disarmed => self.resolve(ResolvingEvent::Disarm),
-            // k3s and RKE2 force a temporary copy of the data at every start.
+            // Ignore k3s and RKE2, which use `--force-new-cluster` on a temporary copy at every start.
             EventKind::EntriesDiscarded if !self.has_rancher_starts => {
                 self.identity.has_discarded_entries = true;
             }
@@ -209,8 +209,8 @@ impl Scanner<'_> {
         }
     }
 
-    /// Records a start without data. If an earlier run had the same ID, the member was wiped, because a
-    /// member that is added again gets a new one.
+    /// Records a start without data. If an earlier run had the same ID, the member was wiped: removing it and
+    /// adding it again would have given it a new ID.
     fn note_empty_start(&mut self, id: &str) {
         // Some log collectors store each line twice.
         if std::mem::replace(&mut self.run.has_started_empty, true) {
@@ -225,8 +225,9 @@ impl Scanner<'_> {
         self.identity.has_discarded_entries = false;
     }
 
-    /// A leader that stops hands over its role. If this member is stopped during that election, nothing
-    /// shows that it lacked a quorum.
+    /// At a shutdown, drops a "no quorum" problem that has only just begun. A leader that stops hands over
+    /// its role, and being stopped during the resulting election does not show that this member lacked a
+    /// quorum.
     fn forget_unfinished_election(&mut self) {
         let (active, no_quorum) = (&mut self.run.active.0, self.catalogue.no_quorum_index);
         if let Some(since) = active.get(&no_quorum).and_then(Tally::first_time)
@@ -281,7 +282,7 @@ impl Scanner<'_> {
         }
         let leadership = &mut self.run.leadership;
         leadership.mark_leaderless(self.time);
-        // A request for votes already has the term of the leader that it may elect.
+        // Skip `MsgVote`: it carries the term of the leader that it may elect, not a term without a leader.
         if let Some(term) = parse_term(&record.message)
             && !record.message.contains("MsgVote")
         {

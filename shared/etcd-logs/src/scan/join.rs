@@ -125,8 +125,8 @@ impl Scanner<'_> {
         }
     }
 
-    /// Returns a scanner for another member, and moves the current run to it if etcd is still starting. etcd
-    /// logs its name a few lines into a start, so only then can the run turn out to be another member's.
+    /// Returns a scanner for another member, whose name was just logged. etcd logs its name a few lines into
+    /// a start. If a start is in progress, the current run is therefore that member's, and is moved there.
     pub(crate) fn split_off_start(&mut self) -> Self {
         let mut other = self.empty_clone();
         if !self.run.is_same_start(Event::NAME_STEP) {

@@ -74,8 +74,8 @@ fn is_excluded(text: &MessagePattern, record: &Record<'_>) -> bool {
         || !text.steps.is_empty() && !record.is_mostly_spent_in_steps(&text.steps)
 }
 
-/// Whether a zap record that lost its start or its tabs has `text` as its message. Only problems
-/// are matched this way. Matching normal events too could make a garbled log look healthy.
+/// Whether a zap record that lost its start or its tabs has `text` as its message. Use this only for
+/// signatures: matching normal events in such fragments could make a garbled log look healthy.
 pub(super) fn matches_fragment(text: &MessagePattern, record: &Record<'_>) -> bool {
     let is_message = |piece: &str| {
         // Drop everything up to the end of a source location such as `server.go:123`.
@@ -102,7 +102,7 @@ pub(super) fn matches_record<'p>(
         return false;
     }
     let mut matches_in = |haystack: &str| {
-        // zap's messages are constant, so a longer one is a different message.
+        // zap's messages have no variable parts, so the pattern must match the whole message.
         if text.whole || text.kind == TextKind::ZapMsg {
             let bare = haystack
                 .strip_prefix("panic: ")

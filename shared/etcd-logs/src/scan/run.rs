@@ -18,7 +18,7 @@ use super::types::{Evidence, PanicTrace, RunSummary};
 use super::unknown_errors::UnknownErrors;
 use crate::catalogue::{Catalogue, ResolvingEvent, Signature};
 
-/// etcd probes a peer every four seconds, and the result can be older by the response time.
+/// How outdated a logged probe can be: etcd probes a peer every four seconds, plus the response time.
 const PROBE_LAG: SignedDuration = SignedDuration::from_secs(6);
 
 /// The catalogue's group of signatures about performance and peers.
@@ -139,7 +139,7 @@ impl Run {
             if let Some(resolution) = self.resolution(event) {
                 earlier.resolve(catalogue, event, /* peer */ None, resolution.time);
             } else if let Some(resolution) = earlier.resolution(event) {
-                // The run before `earlier` may be in a segment that is joined later.
+                // Keep the event. It may end an alarm of a still older run, whose segment is joined later.
                 self.resolutions.push(resolution.clone());
             }
         }
@@ -219,7 +219,8 @@ impl Run {
         }
     }
 
-    /// Whether this etcd logs alarms, as releases up to 3.5 do. Without a version, a logged alarm shows it.
+    /// Whether this etcd logs alarms, as releases up to 3.5 do. If the version is unknown, an active
+    /// `alarm-raised` problem is the proof.
     fn logs_alarms(&self, catalogue: &Catalogue) -> bool {
         let mut active = self.active.signature_indexes();
         match self.version {

@@ -26,8 +26,8 @@ const MAX_FUNCTIONS: usize = 8;
 const REPEATED_WARNINGS: u64 = 5;
 /// A member without a leader starts an election at least this often, with usual timeouts.
 const ELECTION_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
-/// Routine messages that only a member with a leader writes. They make up most of a quiet log, so
-/// they are not events: they are searched for only until one is found.
+/// Routine messages that only a member with a leader writes. As catalogue events they would cause most of a
+/// quiet log to be parsed, so `scan_line` searches for them only while the member's state is in doubt.
 const SIGNS_OF_WORK: &[&str] = &[
     "compact tree index",
     "store.index: compact",
@@ -54,7 +54,7 @@ impl Catalogue {
             } else {
                 Some(unwrapped)
             };
-            // Skip the supervisor's lines too: a live check asks it for the exit status directly.
+            // Also skip systemd's exit lines (`Supervisor`): a live check asks systemd for the exit status.
             if let Some(line) = whole.filter(|line| {
                 !line.meta.is_foreign()
                     && line.meta.producer != Producer::Supervisor
@@ -113,7 +113,7 @@ pub(crate) struct Scanner<'c> {
     pub(super) last_bare_message: String,
     /// The value of `stats.lines` at that message.
     pub(super) last_bare_line: u64,
-    /// The functions of a crash are being collected.
+    /// Whether the current lines are the stack trace of the last panic in `run.panics`.
     pub(super) is_in_stack_trace: bool,
     /// The current line's matches. The buffer is reused.
     pub(super) line_matches: Vec<SignatureMatch>,
@@ -166,7 +166,6 @@ impl<'c> Scanner<'c> {
             self.run.continued_after_failure = true;
             let run = &self.run.summary;
             let has_unknown_problem = run.unmatched_error.is_some() || run.unmatched_warnings > 0;
-            // The search for signs of work is needed only while there is a doubt for it to remove.
             if !run.works || has_unknown_problem || self.run.leadership.is_leaderless() {
                 self.check_signs_of_work(line.text);
             }
@@ -181,8 +180,8 @@ impl<'c> Scanner<'c> {
         if SIGNS_OF_WORK.iter().any(|sign| text.contains(sign)) {
             self.run.mark_working();
         }
-        // A compaction goes through raft, but a starting member replays old ones, and one that is in
-        // progress can finish after the leader was lost.
+        // A compaction goes through raft, so it proves a leader, with two exceptions. A starting member
+        // replays old compactions, and a running compaction can finish after the leader was lost.
         let is_starting = self.run.summary.number > 0 && self.run.summary.ready_line.is_none();
         let since_leaderless = self.time.zip(self.run.leadership.leaderless_at);
         let is_new_compaction = text.contains("compact tree index")
@@ -380,7 +379,7 @@ impl<'c> Scanner<'c> {
         Some(crashed_run)
     }
 
-    /// Chooses the run to diagnose, and returns its problems apart from those of earlier runs.
+    /// Chooses the run to diagnose. Its problems become `hits`, and those of older runs `earlier`.
     pub(crate) fn finish(mut self) -> Scan {
         const RESOLVED: bool = true;
         let catalogue = self.catalogue;

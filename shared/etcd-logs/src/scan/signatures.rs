@@ -21,7 +21,7 @@ use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
 
-/// The catalogue gives the problems that always end etcd a `rank` up to this, whatever their log level.
+/// A fatal signature with a `rank` up to this value always ends etcd, whatever the line's log level.
 const LAST_EXIT_RANK: u8 = 20;
 /// The catalogue's group of signatures about member and cluster IDs.
 const IDENTITY_GROUP: char = 'E';
@@ -58,7 +58,7 @@ impl Scanner<'_> {
                 self.run.continued_after_failure |= record.header.format.is_structured();
             }
             let mut peer = facts.peer.map(Cow::Owned);
-            // Most lines name no peer, which one pass over their fields shows.
+            // Most lines name no peer. One pass over the fields rules them out before the look-ups by name.
             if peer.is_none()
                 && record
                     .fields

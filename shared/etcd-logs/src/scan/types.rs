@@ -31,7 +31,6 @@ pub struct Evidence {
 pub struct Hit {
     /// The id of the signature.
     pub id: String,
-    /// The number of matching lines.
     pub count: u64,
     pub first: Evidence,
     pub last: Evidence,
@@ -206,7 +205,7 @@ pub struct LogStats {
 /// The result of scanning one member's log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Scan {
-    /// The run to diagnose. It is the last run, or the previous one if the last has only just started.
+    /// The run to diagnose: the last run or, if `restarting` is set, the crashed run before it.
     pub run: RunSummary,
     /// The signatures in that run, including resolved ones.
     pub hits: Vec<Hit>,
@@ -221,7 +220,7 @@ pub struct Scan {
     /// Up to four panics of the diagnosed run.
     pub panics: Vec<PanicTrace>,
     pub identity: Identity,
-    /// Whether the log ends in the first lines of a further start.
+    /// Whether `run` crashed and the log ends before the next start has succeeded or failed.
     pub restarting: bool,
     pub stats: LogStats,
 }

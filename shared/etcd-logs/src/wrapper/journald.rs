@@ -123,7 +123,7 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
                 Producer::Foreign
             }
         }
-        // `Client` is a Kubernetes component that writes about etcd. `Supervisor` above reports etcd's exit.
+        // The kubelet's lines about etcd's container count as those of a Kubernetes component (`Client`).
         "kubelet" if contains_any(&["container=etcd "]) => Producer::Client,
         "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => Producer::Foreign,
         // These embed etcd or pass its output on.

@@ -80,7 +80,7 @@ impl LineMetadata {
         match (self.header.time, self.wrapper_time) {
             (Some(line_time), Some(outer)) => {
                 let seconds_apart = line_time.as_second().abs_diff(outer.as_second());
-                // A zone offset is a multiple of 15 minutes below 15 hours. The times may be 5 s off.
+                // Zones differ by a multiple of 15 minutes, below 15 hours. Allow 5 s either way.
                 let is_zone_offset =
                     seconds_apart < 15 * 3600 && (seconds_apart + 5) % ZONE_STEP_SECONDS <= 10;
                 Some(if is_zone_offset { outer } else { line_time })

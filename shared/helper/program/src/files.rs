@@ -134,7 +134,6 @@ pub fn read_at(from: impl AsFd, chunk: &mut [u8], offset: u64) -> Result<usize> 
     Ok(filled)
 }
 
-/// Writes all of `bytes` at `offset`.
 pub fn write_at(to: impl AsFd, mut bytes: &[u8], mut offset: u64) -> Result<()> {
     while !bytes.is_empty() {
         let written = rustix::io::retry_on_intr(|| rustix::io::pwrite(&to, bytes, offset))?;

@@ -13,7 +13,7 @@ pub struct Line {
 }
 
 impl Line {
-    /// Starts the object with `{"did":"NAME"`.
+    /// Starts the object with `{"did":"COMMAND"`. The reader uses `did` as the type of the line.
     pub fn new(command: &str) -> Self {
         let mut line = Self {
             buffer: [0; 4096],
@@ -49,7 +49,6 @@ impl Line {
         self
     }
 
-    /// Adds a field of hex-encoded bytes.
     pub fn hex(mut self, name: &str, value: &[u8]) -> Self {
         self.push_key(name);
         self.push_bytes(b"\"");
@@ -67,7 +66,6 @@ impl Line {
             .number("errno", error.raw_os_error().unsigned_abs().into())
     }
 
-    /// Ends the line and writes it.
     pub fn print(mut self) {
         self.push_bytes(b"}\n");
         self.flush();

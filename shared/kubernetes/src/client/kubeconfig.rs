@@ -22,7 +22,7 @@ use crate::{KubeError, KubeOptions};
 pub struct Fleet(Arc<Kubeconfig>);
 
 impl Fleet {
-    /// Reads this file, or else the files that kubectl would read.
+    /// Reads the file `kubeconfig`, or else the files that kubectl would read.
     pub fn load(kubeconfig: Option<PathBuf>) -> Result<Self, KubeError> {
         let options = KubeOptions {
             kubeconfig,

@@ -50,7 +50,8 @@ pub struct KubeTarget {
     pub streaming_client: Client,
     /// Whether this context is one of many that the command checks.
     pub(crate) in_fleet: bool,
-    /// Set once a command has run in a helper pod. The user then has the roles, so a later denial is retried.
+    /// Set once a command has run in a helper pod, which proves that the user has the RBAC roles. A later
+    /// denial is put down to an API server with stale roles, and is retried.
     pub(crate) has_run_helper: Arc<AtomicBool>,
 }
 
@@ -144,8 +145,8 @@ impl KubeLogin {
         };
         let runtime = tokio::runtime::Handle::current();
         let (sender, receiver) = tokio::sync::oneshot::channel();
-        // kube runs the plugin while it creates a client, and waits without a deadline. On one of the
-        // runtime's own threads, that would keep this process from exiting.
+        // kube runs the plugin while it creates a client, and waits without a deadline. Use a plain thread:
+        // on one of the runtime's threads, a plugin that hangs would keep this process from exiting.
         std::thread::spawn(move || {
             let _entered = runtime.enter();
             drop(sender.send(self.into_target()));

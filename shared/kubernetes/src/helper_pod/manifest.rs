@@ -48,7 +48,6 @@ pub fn safe_name(text: &str) -> String {
     sanitized.trim_matches('-').to_ascii_lowercase()
 }
 
-/// Converts a run id to a label value.
 pub(super) fn run_label(run: &str) -> String {
     // A label value has at most 63 characters, and starts and ends with a letter or digit.
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
@@ -61,7 +60,6 @@ fn labels(run: &str) -> Value {
     json!({ MANAGED_BY_LABEL.0: MANAGED_BY_LABEL.1, RUN_LABEL: run_label(run) })
 }
 
-/// Builds the ConfigMap that holds the binary.
 pub fn config_map(namespace: &str, name: &str, run: &str, program: &[u8]) -> Value {
     json!({
         "apiVersion": "v1",

@@ -144,7 +144,7 @@ impl HelperPod {
         let stream = machine.connect(socket).await;
         let stream = stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error));
         stream.map_err(|error| match error {
-            // Most etcd images have no resolver, so the host name may still be valid.
+            // The name may be valid, as most etcd images have no resolver. Do not report a DNS failure.
             EtcdError::Dns { .. } => no_route("the helper pod cannot resolve host names".into()),
             error => error,
         })
@@ -186,7 +186,7 @@ impl HelperPod {
         pod_manifest: &Value,
         program: &[u8],
     ) -> Result<(), HelperPodError> {
-        // A pod owns only the ConfigMap that has its name. Any other must already exist.
+        // Create the ConfigMap only if it is named after this pod. Otherwise it must already exist.
         if spec.config_map == spec.name {
             let map =
                 manifest::config_map(&spec.namespace, &spec.config_map, &spec.run_id, program);

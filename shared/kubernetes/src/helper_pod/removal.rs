@@ -77,7 +77,7 @@ async fn remove_within(
     Ok(())
 }
 
-/// Requests the pod's deletion unless that is under way. It is forced where that is safe.
+/// Forces the deletion if [`may_force_delete`] allows it. Otherwise requests a normal deletion, once.
 async fn delete(
     target: &KubeTarget,
     namespace: &str,
@@ -86,7 +86,7 @@ async fn delete(
 ) -> Result<(), KubeError> {
     let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
     let params = if may_force_delete(pod) {
-        // The preconditions fail if a kubelet has picked up the pod since it was read.
+        // The preconditions reject the deletion if a kubelet has picked up the pod since we read it.
         DeleteParams::default()
             .grace_period(0)
             .preconditions(Preconditions {

@@ -16,7 +16,6 @@ use tokio::time::timeout;
 
 use crate::{KubeError, KubeTarget};
 
-/// The buffer size of each stream.
 const BUFFER_BYTES: usize = 256 * 1024;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +34,6 @@ impl ExecOutput {
     }
 }
 
-/// Names one container of a pod.
 pub struct ContainerRef<'a> {
     pub namespace: &'a str,
     pub pod: &'a str,

@@ -30,7 +30,7 @@ fn number(value: &Value) -> u64 {
     value.as_u64().or_else(from_string).unwrap_or(0)
 }
 
-/// Reads an ID. `--hex` writes at most 16 digits, and a decimal ID is almost always longer.
+/// Reads an ID. A string of up to 16 digits is taken for `--hex` output, as decimal IDs are rarely so short.
 fn id(value: &Value) -> u64 {
     let hex = value.as_str().filter(|text| text.len() <= 16);
     hex.and_then(|text| u64::from_str_radix(text, 16).ok())

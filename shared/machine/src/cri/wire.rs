@@ -59,7 +59,7 @@ pub struct StopContainerRequest {
     pub timeout: i64,
 }
 
-/// ContainerStatusRequest and PodSandboxStatusRequest.
+/// Serves as both ContainerStatusRequest and PodSandboxStatusRequest, whose field 1 is the ID.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct IdRequest {
     #[prost(string, tag = "1")]

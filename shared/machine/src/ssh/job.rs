@@ -82,7 +82,8 @@ impl Job {
         Ok((child, job))
     }
 
-    /// Ends a login that failed. Ctrl-C at a prompt has reached only ssh, so it is passed on.
+    /// Ends a failed login. Ctrl-C at a prompt reaches only ssh, so this repeats the signal for our own
+    /// group.
     pub async fn abort(self, mut ssh: Child) {
         // A jump host's client could still be prompting.
         if let Some(group) = group_of(&ssh) {
@@ -106,9 +107,10 @@ fn group_of(child: &Child) -> Option<Pid> {
 
 /// Writes a program for `SSH_ASKPASS` that ends the ssh client that calls it.
 ///
-/// `BatchMode` does not reach the client for a jump host. Without a terminal that client would send
-/// empty passwords, which can lock the account. Two prompts do not end the client. Declining a passphrase
-/// only skips that key, and the notice to touch a security key (prompt type `none`) needs no answer.
+/// ssh does not pass `BatchMode` to the client that it starts for a jump host. Without a terminal, that
+/// client would send empty passwords, which can lock the account. The program spares the client in two cases:
+/// it declines a passphrase, which only skips that key, and it ignores the notice to touch a security key
+/// (prompt type `none`), which needs no answer.
 fn write_askpass() -> Option<TempPath> {
     let script = format!(
         "#!/bin/sh\n[ \"$SSH_ASKPASS_PROMPT\" = none ] && exit\n\
@@ -144,7 +146,7 @@ impl LentTerminal {
     }
 
     fn give_to(&self, group: Pid) {
-        // A process in the background is otherwise stopped when it takes the terminal back.
+        // Unless SIGTTOU is ignored, it stops a background process that takes the terminal back.
         // SAFETY: ignoring a signal installs no handler.
         #[allow(unsafe_code)]
         unsafe {

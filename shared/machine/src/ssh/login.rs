@@ -32,9 +32,9 @@ const PASSWORD_PROMPT: &str = "kubectl-etcd:password:";
 const HAS_TERMINAL: &str = "kubectl-etcd:terminal\n";
 const IS_ROOT: &str = "kubectl-etcd:root=";
 
-/// Runs the script in `$0` as root, with the sudo option in `$1`. With `-n`, only `sudo -v` can tell
-/// a user who needs a password from one who has no rights. If sudo requires a terminal, `script`
-/// provides one and runs `$2`.
+/// Runs the script in `$0` as root, with the sudo option in `$1`. A failed `sudo -n` does not show whether
+/// the user needs a password or has no rights, so `sudo -v` follows. If sudo requires a terminal, the program
+/// script(1) provides one and runs `$2`.
 ///
 /// All scripts are one line without `'`, `\` or `!`, so that fish and csh pass them on unchanged.
 const BECOME_ROOT: &str = "m=kubectl-etcd; exec 2>&1; echo $m:login; export LC_ALL=C; \
@@ -80,7 +80,7 @@ pub async fn log_in(
     connect_timeout: Duration,
     give_up: impl Future<Output = String>,
 ) -> Result<Arc<dyn Machine>, ShownError> {
-    // The first attempt allows no ssh prompts, so nodes log in in parallel. Prompts take turns.
+    // The first attempt allows no ssh prompts, so nodes log in in parallel. Retries that prompt run in turn.
     let mut options = SshOptions::new(connect_timeout);
     let mut give_up = Some(give_up);
     loop {
@@ -176,8 +176,9 @@ async fn connect(
     Err(error)
 }
 
-/// Completes after the connect timeout if the login uses a connection that the user has open. ssh
-/// applies neither that timeout nor our keepalives to it, and it can be dead after a network change.
+/// Completes after the connect timeout if the login shares the user's open connection (`ControlPath`), and
+/// otherwise never. Such a connection can be dead after a network change, and ssh applies neither the connect
+/// timeout nor our keepalives to it.
 async fn shared_connection_timeout(destination: &Destination, options: SshOptions) {
     if options.may_share_connection {
         // An ssh that connects by itself reports its own timeout first.

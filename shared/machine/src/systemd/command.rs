@@ -72,9 +72,9 @@ async fn environment(machine: &dyn Machine, unit: &Unit) -> Result<Vec<String>, 
     Ok(pairs)
 }
 
-/// Returns the words of `ExecStart=`. `systemctl show` resolves specifiers such as `%H`, but loses
-/// the quoting. So its text is split where the words in the unit's `files` end. Fails if the two
-/// disagree.
+/// Returns the words of `ExecStart=`. Their text comes from `systemctl show`, which resolves specifiers such
+/// as `%H` but loses the quoting. Their boundaries therefore come from `files`, the contents of the unit's
+/// files. Fails if the two sources disagree.
 fn exec_start(unit: &Unit, files: &[String]) -> Result<Vec<String>, UnitError> {
     let [line] = &exec_start_lines(files)[..] else {
         return Err(exec_start_error("must occur exactly once"));

@@ -2,9 +2,9 @@
 
 //! The settings in which a joining RKE2 or k3s server must match its peer.
 //!
-//! The list is k3s's `CriticalControlArgs` (pkg/daemons/config/types.go). Only a server without data
-//! compares them, so servers can run with different values until one has to join again. The entry
-//! for `servicelb` is left out: k3s stores that setting in another field of the same name.
+//! The list is k3s's `CriticalControlArgs` (pkg/daemons/config/types.go). A server compares these settings
+//! only when it has no data, so a difference goes unnoticed until a server has to join again. The entry for
+//! `servicelb` is left out: k3s stores that setting in another field of the same name.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -34,7 +34,7 @@ impl AsideDir {
     }
 
     /// The helper commands that inspect the directory. `probe` tests that a file there can be given the
-    /// owner of `member`, the directory to be copied.
+    /// owner of `member_dir`, the directory to be copied.
     pub(super) fn inspection_commands<'a>(&'a self, member_dir: &'a str) -> [Vec<&'a str>; 3] {
         [
             vec!["stat", &self.helper_path],
@@ -84,8 +84,8 @@ impl AsideDir {
             Outcome::Space {
                 read_only: true, ..
             } => needs_other_disk("is on a file system that is mounted read-only"),
-            // With no data in place, skip the space checks below. Either there is nothing to copy,
-            // or the data was set aside and its copy may already use the space.
+            // Skip the space checks below if `copy_bytes` is 0. Either the member has no data, or the data
+            // was already set aside (renamed) and its copy may be what uses the space.
             Outcome::Space { .. } | Outcome::Probe { .. } if copy_bytes == 0 => None,
             Outcome::Space {
                 in_memory: true, ..

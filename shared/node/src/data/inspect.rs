@@ -22,7 +22,6 @@ pub struct DataInspection {
     pub view: DataView,
     pub lock: Option<LockHolder>,
     pub record: Option<RunRecord>,
-    /// The problems that prevent an operation.
     pub obstacles: Vec<Obstacle>,
 }
 
@@ -97,6 +96,7 @@ pub async fn inspect(
     Ok(inspection)
 }
 
+/// Identifies the current `member` directory, so that a later wipe or restore can be detected.
 fn fingerprint(lines: &[Outcome], paths: &DataPaths) -> Option<DataFingerprint> {
     let entry = |path: &str| {
         lines.iter().find_map(|line| match line {

@@ -31,7 +31,7 @@ pub struct MemberContainers {
 }
 
 impl MemberContainers {
-    /// The container to copy when creating a new one. None is current between the rename and the creation.
+    /// The container to copy: the current one or, if it was renamed and not yet replaced, the newest old one.
     pub fn template(&self) -> Option<&Value> {
         self.current.as_ref().or(self.newest_set_aside.as_ref())
     }

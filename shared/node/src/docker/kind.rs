@@ -38,8 +38,8 @@ impl NodeKind for Docker {
         Ok(Box::new(node) as Box<dyn MemberManager>)
     }
 
-    /// Explains that the member has no container. Each engine on which no etcd was found has left a note.
-    /// Returns `None` unless all notes say that there is no container, because a failed engine could have it.
+    /// Explains that the member has no container. Discovery leaves a note for each engine where it found no
+    /// etcd. Returns `None` unless every note says "no container": an engine that failed may have the member.
     fn missing_process_refusal(&self, request: &NodeRequest<'_>) -> Option<Refusal> {
         let name = request.target_name;
         let engine_notes = &request.observation.access.without_process;
@@ -82,7 +82,7 @@ async fn connect_engine(
             )
         });
     }
-    // Prefer the engine of the Docker context. The empty lists mean that no others are named.
+    // Prefer the engine of the Docker context. The empty lists ask for no further engines.
     let by_context = settings.docker_context.as_deref();
     let targets = access::engine_targets(&[], by_context, &[], DEADLINE, DEADLINE)?;
     if let Some(target) = targets

@@ -134,7 +134,7 @@ impl MemberManager for DockerNode {
         let runner = self.runner(&template).await?;
         let ready = async {
             if let Some(runner) = &runner {
-                // The first request reports any failure.
+                // Ignore a failure here, because `lock_database` below reports it.
                 let _ = runner.prepare().await;
             }
         };
@@ -146,9 +146,9 @@ impl MemberManager for DockerNode {
         }
     }
 
-    /// Edits etcd's config file, or else sets the container aside and creates one with `join`.
-    /// `stamp` is the timestamp in the backup's name. A container that already has `join` is kept, unless its
-    /// own layer holds the old data. The database is unlocked first.
+    /// Unlocks the database. Then edits etcd's config file, or else sets the container aside and creates a
+    /// copy with the `join` settings. `stamp` is the timestamp in the backup's name. A container that already
+    /// has these settings is kept, unless its own layer holds the old data.
     async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError> {
         let template = self.template().await?;
         let containers = &template.containers;

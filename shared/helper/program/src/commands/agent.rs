@@ -3,9 +3,9 @@
 //! `agent [--requests]`: runs many helper commands at once over one pair of standard streams, so that
 //! one ssh session, container or exec is enough for a node. When the input ends, all of them are killed.
 //!
-//! `--requests` is for short file operations in a container or pod. A command that has started always
-//! runs to its end and prints its output then. The agent exits after an hour without a frame, which is
-//! a message of the protocol in [`crate::frames`].
+//! `--requests` is for short file operations in a container or pod. With it, a started command is never
+//! killed, and its output is sent only when it ends. The agent also exits after an hour without a *frame*, a
+//! message of the protocol in [`crate::frames`].
 
 use core::ffi::{CStr, c_char};
 
@@ -239,8 +239,9 @@ impl Agent {
     }
 }
 
-/// Forks, and returns in the child. Neither the agent nor a closed socket can end the child, which
-/// writes to memory. The parent waits for it and passes on its output and exit code.
+/// Lets a command finish even if the connection is lost. Forks, and returns in the child, which the agent
+/// does not kill. The child's stdout is a file in memory, so a closed socket cannot end it either. The parent
+/// waits for the child and passes on its output and exit code.
 fn outlive_connection() -> Result<()> {
     let output = rustix::fs::memfd_create(c"output", MemfdFlags::CLOEXEC)?;
     let Some(child) = system::fork()? else {

@@ -98,7 +98,7 @@ pub fn metadata(path: &CStr, _: Command) -> Result<()> {
 
 /// `real-path PATH`: prints the path with its symbolic links resolved.
 pub fn real_path(path: &CStr, _: Command) -> Result<()> {
-    // As descriptor 0, the file has a link with a fixed name in /proc, which holds its resolved path.
+    // Open the file as descriptor 0, so that the fixed link /proc/self/fd/0 holds its resolved path.
     rustix::stdio::dup2_stdin(rustix::fs::open(path, OFlags::PATH, Mode::empty())?)?;
     let mut buffer = [0; PATH_MAX];
     let length = rustix::fs::readlinkat_raw(rustix::fs::CWD, c"/proc/self/fd/0", &mut buffer)?;
