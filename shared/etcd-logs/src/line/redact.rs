@@ -75,18 +75,17 @@ fn hide_user_info(text: &str) -> String {
     while let Some((before, after)) = rest.split_once("://") {
         out.push_str(before);
         out.push_str("://");
-        let end = after
-            .find(|c: char| c.is_whitespace() || matches!(c, '/' | '"' | '\'' | ',' | ')' | ']'))
-            .unwrap_or(after.len());
-        let (authority, tail) = after.split_at(end);
-        match authority.rsplit_once('@') {
-            Some((user, host)) if user.contains(':') => {
-                out.push_str("[removed]@");
-                out.push_str(host);
-            }
-            _ => out.push_str(authority),
+        // A password can contain commas, apostrophes and parentheses, so they do not end the authority.
+        let mut parts = after.split(|c: char| c.is_whitespace() || matches!(c, '/' | '"'));
+        rest = after;
+        if let Some((user, _)) = parts
+            .next()
+            .and_then(|authority| authority.rsplit_once('@'))
+            && user.contains(':')
+        {
+            out.push_str("[removed]");
+            rest = after.strip_prefix(user).unwrap_or_default();
         }
-        rest = tail;
     }
     out.push_str(rest);
     out
@@ -204,6 +203,11 @@ mod tests {
             ("s3-secret-key", "hunter2", "[removed]"),
             ("discovery-token", "hunter2", "[removed]"),
             ("root-password", "", ""),
+            (
+                "endpoints",
+                "http://a:1,http://me:p,a's)s@b:2",
+                "http://a:1,http://[removed]@b:2",
+            ),
             ("initial-cluster-token", "etcd-cluster-1", "etcd-cluster-1"),
             ("key-file", "/pki/server.key", "/pki/server.key"),
             (
