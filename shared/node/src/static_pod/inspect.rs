@@ -41,7 +41,7 @@ impl StaticPodNode {
             // A manifest from an earlier replacement may be years old, so it is never offered.
             set_aside_definition: None,
             has_current_definition: manifests.current().is_some(),
-            dependent_api_server: manifests.api_servers.dependent_address(&self.node),
+            dependent_api_server: manifests.api_servers.dependent_address(&self.host_name),
             ..NodeView::default()
         };
         if self.cache.borrow().restarts_kubelet == Some(true) {

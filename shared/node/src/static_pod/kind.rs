@@ -99,8 +99,11 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     let name = format!("{member} ({})", machine.name());
     let description = format!("static pod \"etcd\" on node {name}");
     let runner = Box::new(MachineRunner::new(description, Arc::clone(&machine)));
+    // kubeadm names a member after its node.
+    let host_name = member.clone();
     let observer = Box::new(MachinePodObserver { machine, member });
-    let opened = StaticPodNode::new(&name, runner, observer, request.aside_dir);
+    let mut opened = StaticPodNode::new(&name, runner, observer, request.aside_dir);
+    opened.host_name = host_name;
     Some(opened)
 }
 

@@ -17,7 +17,9 @@ use crate::data::{AsideDir, DataInspection};
 use crate::transport::HelperRunner;
 
 pub struct StaticPodNode {
+    /// The node's name in messages. Over ssh, it includes the machine's address.
     pub(super) node: String,
+    pub(super) host_name: String,
     pub(super) runner: Rc<dyn HelperRunner>,
     pub(super) observer: Box<dyn PodObserver>,
     aside_dir: Option<String>,
@@ -46,6 +48,7 @@ impl StaticPodNode {
     ) -> Self {
         Self {
             node: node.to_owned(),
+            host_name: node.to_owned(),
             runner: runner.into(),
             observer,
             aside_dir: aside_dir.map(str::to_owned),
