@@ -9,7 +9,7 @@ use engine::journal::Run;
 use engine::{Environment, Kind, Operation, Options, command};
 
 use crate::defrag::Defrag;
-use crate::move_leader::LeaderMove;
+use crate::move_leader::LeadershipTransfer;
 use crate::recover::Recovery;
 use crate::remove::Removal;
 use crate::replace::Replacement;
@@ -99,7 +99,9 @@ impl Unfinished<'_> {
             }
             Some((Kind::Defrag, run)) => driver.drive(Defrag::reopen(environment, run)).await,
             Some((Kind::MoveLeader, run)) => {
-                driver.drive(LeaderMove::reopen(environment, run)).await
+                driver
+                    .drive(LeadershipTransfer::reopen(environment, run))
+                    .await
             }
             Some((Kind::Promote, run)) => driver.drive(Promotion::reopen(environment, run)).await,
             Some((Kind::Recover, run)) => {

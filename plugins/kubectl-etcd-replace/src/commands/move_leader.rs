@@ -5,7 +5,7 @@ use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
 use engine::command;
-use operations::move_leader::LeaderMove;
+use operations::move_leader::LeadershipTransfer;
 
 use crate::args::{ModeArgs, RunArgs, open_with_spinner};
 
@@ -32,7 +32,9 @@ pub struct MoveLeaderArgs {
 
 pub async fn run(args: &MoveLeaderArgs, printer: Printer) -> Result<u8, ShownError> {
     let (environment, name) = (args.run.environment(printer)?, args.name.as_deref());
-    let mut transfer =
-        open_with_spinner(environment, async |env| LeaderMove::open(env, name).await).await?;
+    let mut transfer = open_with_spinner(environment, async |env| {
+        LeadershipTransfer::open(env, name).await
+    })
+    .await?;
     command::start(&mut transfer, args.mode.mode()).await
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use diagnosis::model::{
     Measurement, MemberObservation, Observation, Probe, ProbeErrorKind, ReadTimes,
 };
-use diagnosis::rules::signs;
+use diagnosis::rules::measurement_triggers;
 use diagnosis::view::ClusterView;
 use etcd_api::EtcdClient;
 use futures_util::future::join_all;
@@ -38,15 +38,17 @@ pub(super) async fn add(
 ) {
     let view = ClusterView::new(observation);
     let may_investigate = options.investigate.is_some();
-    let automatic_window =
-        || (may_investigate && signs::needs_measurement(&view)).then_some(DEFAULT_WINDOW);
+    let automatic_window = || {
+        (may_investigate && measurement_triggers::needs_measurement(&view))
+            .then_some(DEFAULT_WINDOW)
+    };
     let Some(window) = options.sample.or_else(automatic_window) else {
         return;
     };
     if let Some(progress) = &options.investigate {
         progress.notify_one();
     }
-    let tests_links = may_investigate && signs::needs_link_test(&view);
+    let tests_links = may_investigate && measurement_triggers::needs_link_test(&view);
     let all_members = &observation.members;
     let limit = window.saturating_add(listeners.prober.call_timeout);
     let results = join_all(all_members.iter().map(async |member| {
@@ -98,7 +100,7 @@ pub(super) async fn add(
 /// Samples each stalled member once a second, until its metrics show the long disk sync that it may be in.
 async fn resample_stalled_members(observation: &mut Observation, listeners: &HttpListeners<'_>) {
     for _ in 0..STALL_SECONDS {
-        let stalled = signs::stalled_members(&ClusterView::new(observation));
+        let stalled = measurement_triggers::stalled_members(&ClusterView::new(observation));
         let members = observation.members.iter_mut();
         let members = members.filter(|member| member.id().is_some_and(|id| stalled.contains(&id)));
         let answers = join_all(members.map(async |member| {

@@ -97,17 +97,16 @@ impl ClusterView<'_> {
         if !member.is_down() || !self.quorum_holds() {
             return None;
         }
-        // `Listed` means that at least one of its configured peers is a member, `Unlisted` none.
         let peers = self.initial_peers(config);
         if member.has_no_data() || member.has_failed_to_join() {
-            let is_unrelated = matches!(peers, InitialPeers::Unlisted(_));
+            let is_unrelated = matches!(peers, InitialPeers::NoneAreMembers(_));
             return (!is_unrelated).then_some(
                 "etcd is installed there without data, and it is not in the member list",
             );
         }
         // A recovery changes the cluster id, so the comparison below would fail. `etcd-replace node` checks
         // the member list in the process's files instead.
-        if self.is_recovered() && peers == InitialPeers::Listed {
+        if self.is_recovered() && peers == InitialPeers::SomeAreMembers {
             return Some(
                 "its settings name members of this cluster, but it is not in the member list",
             );
@@ -117,7 +116,7 @@ impl ClusterView<'_> {
             .log()
             .and_then(|log| log.diagnosis.identity.cluster_id.as_ref()?.parse().ok());
         let data_cluster = logged_cluster.or_else(|| Some(bootstrap_ids(config)?.cluster));
-        (data_cluster == Some(cluster) && peers == InitialPeers::Listed).then_some(
+        (data_cluster == Some(cluster) && peers == InitialPeers::SomeAreMembers).then_some(
             "it was set up as a member of this cluster, and it is no longer in the member list",
         )
     }

@@ -9,11 +9,11 @@ use std::cmp::Reverse;
 use crate::model::{Finding, Subject};
 use crate::view::log_reading::MEMBER_REMOVED;
 
-use super::complaints::attach_complaints;
 use super::family::{
     alarms, consistency, disk, expiry, health_pages, kubernetes, learners, leftovers, load,
     membership, quorum_loss, reachability, space,
 };
+use super::peer_log_evidence::attach_complaints;
 use super::{ClusterView, outage, rank};
 
 /// Limits the evidence of one finding, to keep the report readable.
@@ -80,7 +80,7 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     merge_consequences(&mut findings);
     merge_node_findings(view, &mut findings);
     sort(&mut findings);
-    super::starts::warn_against_unsafe_starts(view, &mut findings);
+    super::start_safety::warn_against_unsafe_starts(view, &mut findings);
     super::precautions::correct_owners_first(view, &mut findings);
     super::precautions::keep_empty_members_stopped(view, &mut findings);
     attach_complaints(view, &mut findings);

@@ -1,28 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Turns a view of the cluster into findings. [`assess`] is the entry point. It runs the rules in `family`,
-//! and `merge` then attaches each symptom to its cause. Before [`assess`], a health check asks `signs`
-//! whether to measure latency and growth, and `recheck` whether to observe the cluster again.
-//! The other modules hold shared advice and calculations.
+//! and `merge` then attaches each symptom to its cause. Before [`assess`], a health check asks
+//! `measurement_triggers` whether to measure latency and growth, and `recheck` whether to observe the
+//! cluster again. The other modules hold shared advice and calculations.
 
 mod advice;
 mod assess;
-mod complaints;
-mod earlier;
 mod family;
 mod grouping;
 mod histogram;
 mod histories;
 mod joins;
 mod latency;
+pub mod measurement_triggers;
 mod merge;
 mod outage;
+mod past_slowness;
+mod peer_log_evidence;
 mod precautions;
 pub mod recheck;
 mod rule;
-pub mod signs;
 mod skipped;
-mod starts;
+mod start_safety;
 mod summary;
 #[cfg(test)]
 mod tests;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::ClusterView;
 use super::histogram::{Window, window};
 use super::latency::{ELECTIONS_METRIC, Latency};
-use super::signs::has_known_fault;
+use super::measurement_triggers::has_known_fault;
 use crate::model::{MemberObservation, Metrics, Observation, Probe, ProbeErrorKind, ProcessState};
 
 /// etcd's default and highest `--election-timeout`.

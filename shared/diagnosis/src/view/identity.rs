@@ -46,11 +46,10 @@ pub enum Responder {
 /// The other members that a process names in its `--initial-cluster`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InitialPeers {
-    None,
-    /// At least one is a member of this cluster.
-    Listed,
-    /// None is a member of this cluster. Holds the first peer URL.
-    Unlisted(String),
+    NoPeers,
+    SomeAreMembers,
+    /// Holds the first peer's URL.
+    NoneAreMembers(String),
 }
 
 impl<'a> ClusterView<'a> {
@@ -105,9 +104,9 @@ impl<'a> ClusterView<'a> {
         peers.retain(|url| !own_urls.contains(url));
         let mut listed = self.listed().flat_map(|(entry, _)| &entry.peer_urls);
         match peers.first() {
-            None => InitialPeers::None,
-            Some(_) if listed.any(|url| peers.contains(url)) => InitialPeers::Listed,
-            Some(url) => InitialPeers::Unlisted(url.clone()),
+            None => InitialPeers::NoPeers,
+            Some(_) if listed.any(|url| peers.contains(url)) => InitialPeers::SomeAreMembers,
+            Some(url) => InitialPeers::NoneAreMembers(url.clone()),
         }
     }
 
@@ -117,7 +116,7 @@ impl<'a> ClusterView<'a> {
             && match (member.observed.header(), &member.observed.process) {
                 (Some(header), _) => Some(header.cluster_id) == self.observation.cluster_id,
                 (None, Some(process)) => {
-                    self.initial_peers(&process.config) == InitialPeers::Listed
+                    self.initial_peers(&process.config) == InitialPeers::SomeAreMembers
                 }
                 (None, None) => false,
             }

@@ -20,12 +20,12 @@ use tokio::process::{Child, Command};
 use super::error::PROMPT_REFUSED;
 
 /// The askpass script or the terminal that ssh uses to log in. Drop it when the login has ended.
-pub(super) struct Job {
+pub(super) struct LoginGuard {
     _askpass: Option<TempPath>,
     terminal: Option<LentTerminal>,
 }
 
-impl Job {
+impl LoginGuard {
     /// Starts ssh in a session without a terminal.
     pub fn without_prompts(mut command: Command) -> io::Result<(Child, Self)> {
         // With `force`, the user has chosen an askpass program of their own, which is left in place.

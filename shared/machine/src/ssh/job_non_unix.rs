@@ -6,9 +6,9 @@ use std::io;
 
 use tokio::process::{Child, Command};
 
-pub(super) struct Job;
+pub(super) struct LoginGuard;
 
-impl Job {
+impl LoginGuard {
     pub fn without_prompts(mut command: Command) -> io::Result<(Child, Self)> {
         Ok((command.spawn()?, Self))
     }

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use super::destination::Destination;
 use super::error::{LoginError, last_line};
-use super::job::Job;
+use super::job::LoginGuard;
 use super::options::SshOptions;
 use crate::agent::Agent;
 use crate::interface::Machine;
@@ -136,8 +136,11 @@ async fn connect(
         .stderr(Stdio::piped())
         .kill_on_drop(true);
     let (_terminal_guard, started) = match options.is_interactive {
-        true => (Some(TERMINAL.lock().await), Job::with_prompts(command)),
-        false => (None, Job::without_prompts(command)),
+        true => (
+            Some(TERMINAL.lock().await),
+            LoginGuard::with_prompts(command),
+        ),
+        false => (None, LoginGuard::without_prompts(command)),
     };
     let (mut ssh, job) = started.map_err(|error| LoginError::NoSshClient(error.to_string()))?;
     let (Some(stdin), Some(stdout), Some(stderr)) =

@@ -70,7 +70,7 @@ impl ReplacementState {
         // A member whose settings name no peers serves clients alone after its data is wiped. It panics once
         // the leader reaches it.
         let may_have_run_alone =
-            !is_healthy && view.initial_peers(&self.node.settings) == InitialPeers::None;
+            !is_healthy && view.initial_peers(&self.node.settings) == InitialPeers::NoPeers;
         // A member that keeps restarting is compared if its data does not explain the failure, or if its
         // files already show that it must not be started.
         let mut obstacles = self.node.obstacles.iter();

@@ -2,8 +2,8 @@
 
 //! `move-leader`: transfers the leadership to another voter.
 
-mod hand_over;
 mod operation;
+mod transfer;
 
-pub use hand_over::TransferRecord;
-pub use operation::LeaderMove;
+pub use operation::LeadershipTransfer;
+pub use transfer::TransferRecord;

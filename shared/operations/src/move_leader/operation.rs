@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use node::view::LockHolder;
 use serde_json::json;
 
-use super::hand_over::{HandOver, TransferRecord, describe_lost_voters};
+use super::transfer::{TransferRecord, TransferStep, describe_lost_voters};
 use crate::steps::{ClusterOperation, Lock, Observe};
 
 /// The time between the two samples from which the disks are compared.
@@ -28,7 +28,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 const RESUME_WITHIN: Duration = Duration::from_secs(60);
 
 /// A leadership transfer. The journal has one field for a member's id, `old_id`, which holds the successor.
-pub struct LeaderMove {
+pub struct LeadershipTransfer {
     pub(super) context: Context,
     pub(super) record: Option<TransferRecord>,
     /// Whether this process requested the transfer. The result of an earlier process's request is unknown.
@@ -43,7 +43,7 @@ pub struct LeaderMove {
     has_hash_timed_out: bool,
 }
 
-impl LeaderMove {
+impl LeadershipTransfer {
     /// Selects the member `name`, or else the fastest follower.
     pub async fn open(environment: Environment, name: Option<&str>) -> Result<Self, ShownError> {
         let cluster = environment.cluster().without_helper_pod();
@@ -204,7 +204,7 @@ async fn observe_twice(cluster: &Cluster) -> Result<Observation, ShownError> {
 }
 
 #[async_trait(?Send)]
-impl Operation for LeaderMove {
+impl Operation for LeadershipTransfer {
     fn context(&self) -> &Context {
         &self.context
     }
@@ -268,7 +268,7 @@ impl Operation for LeaderMove {
         if supports_lock(&self.context) {
             steps.push(Box::new(Lock { data_dir: None }));
         }
-        steps.push(Box::new(HandOver { to }));
+        steps.push(Box::new(TransferStep { to }));
         steps
     }
 
@@ -299,7 +299,7 @@ impl Operation for LeaderMove {
             if supports_lock(&self.context) && !self.view().has_diverged() {
                 self.context.lock_for_rollback().await?;
             }
-            result = HandOver { to }.move_back_if_isolated(self).await?;
+            result = TransferStep { to }.move_back_if_isolated(self).await?;
         }
         let result = result.unwrap_or_else(|| {
             for warning in self.unhealthy_voter_warnings() {
@@ -350,7 +350,7 @@ impl Operation for LeaderMove {
 }
 
 #[async_trait(?Send)]
-impl ClusterOperation for LeaderMove {
+impl ClusterOperation for LeadershipTransfer {
     fn candidate(&self) -> Candidate<'_> {
         Candidate::new(self.view(), Target::default())
     }

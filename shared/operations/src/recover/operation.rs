@@ -204,10 +204,10 @@ impl Step<Recovery> for Stage {
             Self::Replay if recovery.salvage.is_some() => {
                 "Rebuild the database, replay the log on it, verify the result, and save it as a snapshot on this machine.".to_owned()
             }
-            Self::Replay if recovery.restores_on_node() => {
+            Self::Replay if recovery.restores_without_download() => {
                 format!("Replay the log on a copy of the database on the node of {first}, and verify the result.")
             }
-            Self::Start if recovery.restores_on_node() => {
+            Self::Start if recovery.restores_without_download() => {
                 format!("Start {first} alone. After its first write, there is no rollback. Then save the recovered data as a snapshot on this machine.")
             }
             Self::Replay => "Save the source as a snapshot on this machine.".to_owned(),

@@ -27,7 +27,7 @@ const IMPLAUSIBLE_REVISION: i64 = 1 << 50;
 impl Recovery {
     /// Whether the replayed database is restored on its node. Otherwise it is saved on this machine first,
     /// where its revision is bumped, and then sent back.
-    pub(super) fn restores_on_node(&self) -> bool {
+    pub(super) fn restores_without_download(&self) -> bool {
         let is_replayed =
             |source: Source| source.log.is_some() && source.base != BaseData::Salvaged;
         self.programs.can_restore_on_node && self.source.is_some_and(is_replayed)

@@ -126,7 +126,7 @@ impl Recovery {
                 let (snapshot, salvaged) = self.run_salvage(&mut evidence).await?;
                 (snapshot, salvaged.summary.revision, Some(salvaged))
             }
-            _ if self.restores_on_node() => {
+            _ if self.restores_without_download() => {
                 let (replayed, revision) = self.replay_on_node(source).await?;
                 self.replayed_summary = Some(replayed);
                 (self.snapshot_path(""), revision, None)

@@ -9,7 +9,7 @@ use engine::{Environment, Kind};
 use super::World;
 use super::world::{Node, SNAPSHOT};
 use crate::defrag::Defrag;
-use crate::move_leader::LeaderMove;
+use crate::move_leader::LeadershipTransfer;
 use crate::recover::{Choices, Recovery};
 use crate::registry::Driver;
 use crate::remove::{Removal, Request};
@@ -105,7 +105,11 @@ pub async fn start<D: Driver>(
             let quota = (world.nodes[0].quota > 0).then_some(RAISED_QUOTA);
             driver.drive(Defrag::open(environment, None, quota)).await
         }
-        Kind::MoveLeader => driver.drive(LeaderMove::open(environment, None)).await,
+        Kind::MoveLeader => {
+            driver
+                .drive(LeadershipTransfer::open(environment, None))
+                .await
+        }
         Kind::Promote => match Repair::open(environment, "n3").await? {
             Repair::Promote(promotion) => driver.drive(async { Ok(*promotion) }).await,
             Repair::Replace(_) => panic!("the learner would be replaced"),

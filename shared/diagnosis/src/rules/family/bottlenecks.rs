@@ -10,10 +10,10 @@ use etcd_logs::sanitize;
 
 use super::disk;
 use crate::model::{DiskWriter, Finding, NodeLoad, Severity};
-use crate::rules::earlier::CURRENT_LINE_SECONDS;
 use crate::rules::latency::{
     ELECTIONS_METRIC, Latency, format_duration, format_percent, format_throughput, logged_within,
 };
+use crate::rules::past_slowness::CURRENT_LINE_SECONDS;
 use crate::rules::{ClusterView, Rule, rank};
 
 pub(super) const CPU_LIMIT: Rule = Rule {

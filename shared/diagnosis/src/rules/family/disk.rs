@@ -3,9 +3,9 @@
 //! Rules for a slow or full disk.
 
 use crate::model::{Finding, Metrics, Severity};
-use crate::rules::earlier::check_each_period;
 use crate::rules::histogram::{Window, p99, window};
 use crate::rules::latency::{COMMIT_METRIC, FSYNC_METRIC};
+use crate::rules::past_slowness::check_each_period;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {

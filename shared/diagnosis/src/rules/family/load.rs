@@ -4,11 +4,11 @@
 //! thresholds.
 
 use crate::model::{Finding, Metrics, Severity};
-use crate::rules::earlier::check_each_period;
 use crate::rules::histogram::{
     Window, counter_increase, label_value, since_process_start, smoothed_p99, window,
 };
 use crate::rules::latency::{ELECTIONS_METRIC, LATE_HEARTBEATS_METRIC, ROUND_TRIP_METRIC};
+use crate::rules::past_slowness::check_each_period;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {

@@ -8,7 +8,7 @@ use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 
 use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
 use crate::model::{Distribution, Finding, ProbeErrorKind, ProcessState, Severity};
-use crate::rules::{ClusterView, Family, MemberView, Rule, earlier, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, past_slowness, rank};
 use crate::view::log_reading::{LogReading, shows_no_own_fault, signature};
 
 pub(crate) const FAMILY: Family = Family {
@@ -189,7 +189,7 @@ fn healthy_finding(
         return None;
     }
     // Slowness that has since ended gets a finding of its own.
-    if let Some(earlier) = earlier::from_log(view, member, log_finding) {
+    if let Some(earlier) = past_slowness::from_log(view, member, log_finding) {
         return Some(earlier);
     }
     let finding = quoting_finding(view, member, log, log_finding);

@@ -6,9 +6,9 @@
 
 use super::{bottlenecks, consistency, disk, health_pages, links, load, quorum_loss};
 use crate::model::{Finding, Severity, Subject};
-use crate::rules::earlier::SLOW_EARLIER;
 use crate::rules::histogram::{since_process_start, timing};
 use crate::rules::latency::{ELECTIONS_METRIC, Latency, ROUND_TRIP_METRIC, format_duration};
+use crate::rules::past_slowness::SLOW_EARLIER;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// This family replaces findings of other families, so it runs last.

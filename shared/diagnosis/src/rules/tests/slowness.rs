@@ -7,7 +7,7 @@ use crate::model::{
     Finding, LinkResult, Measurement, Metrics, NodeLoad, Observation, Probe, ProbeErrorKind,
     Severity, Via,
 };
-use crate::rules::{ClusterView, recheck, signs};
+use crate::rules::{ClusterView, measurement_triggers, recheck};
 use crate::testing::*;
 
 fn recorded(name: &str) -> Observation {
@@ -47,7 +47,7 @@ fn metrics(observation: &mut Observation) -> &mut Metrics {
 }
 
 fn needs_measurement(observation: &Observation) -> bool {
-    signs::needs_measurement(&ClusterView::new(observation))
+    measurement_triggers::needs_measurement(&ClusterView::new(observation))
 }
 
 #[test]
@@ -200,14 +200,18 @@ fn only_unexplained_trouble_is_measured() {
         .values
         .insert("etcd_server_proposals_pending".to_owned(), 4.0);
     assert!(needs_measurement(&observation));
-    assert!(!signs::needs_link_test(&ClusterView::new(&observation)));
+    assert!(!measurement_triggers::needs_link_test(&ClusterView::new(
+        &observation
+    )));
     isolate(member_mut(&mut observation, 3));
     assert!(
         !needs_measurement(&observation),
         "only the nodes can show why"
     );
     observation.access.via = Via::Ssh;
-    assert!(signs::needs_link_test(&ClusterView::new(&observation)));
+    assert!(measurement_triggers::needs_link_test(&ClusterView::new(
+        &observation
+    )));
     for kind in [ProbeErrorKind::Refused, ProbeErrorKind::DialTimeout] {
         fail_all_probes(member_mut(&mut observation, 2), kind);
         assert!(!needs_measurement(&observation));

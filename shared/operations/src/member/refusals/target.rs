@@ -76,14 +76,14 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
     }
     match view.initial_peers(&node.settings) {
         // At least one peer in its `--initial-cluster` is a member of this cluster.
-        InitialPeers::Listed => return None,
-        InitialPeers::Unlisted(url) => {
+        InitialPeers::SomeAreMembers => return None,
+        InitialPeers::NoneAreMembers(url) => {
             return Some(format!(
                 "its `--initial-cluster` names {url}, which is not listed"
             ));
         }
         // A member that formed its own cluster names only itself. Its token and port decide.
-        InitialPeers::None => {}
+        InitialPeers::NoPeers => {}
     }
     let token = node.settings.get("initial-cluster-token");
     let token = token.unwrap_or(/* etcd's default */ "etcd-cluster");

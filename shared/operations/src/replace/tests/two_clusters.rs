@@ -85,11 +85,11 @@ fn initial_cluster_is_compared_with_the_member_list() {
         ClusterView::new(&observation).initial_peers(&config)
     };
     let (own, other) = ("etcd-n2=https://10.0.0.2:2382", "etcd-n1=https://10.0.0.1");
-    assert_eq!(classify(own), InitialPeers::None);
+    assert_eq!(classify(own), InitialPeers::NoPeers);
     assert_eq!(
         classify(&format!("{own},{other}:2380")),
-        InitialPeers::Listed
+        InitialPeers::SomeAreMembers
     );
-    let unlisted = InitialPeers::Unlisted("https://10.0.0.1:2382".to_owned());
+    let unlisted = InitialPeers::NoneAreMembers("https://10.0.0.1:2382".to_owned());
     assert_eq!(classify(&format!("{own},{other}:2382")), unlisted);
 }

@@ -15,7 +15,7 @@ use engine::journal::Run;
 use engine::{Failure, Step, StepId, StepText};
 use serde::{Deserialize, Serialize};
 
-use super::LeaderMove;
+use super::LeadershipTransfer;
 use crate::calls::MaintenanceClient;
 use crate::steps::ClusterOperation as _;
 
@@ -42,23 +42,23 @@ impl TransferRecord {
     }
 }
 
-pub(super) struct HandOver {
+pub(super) struct TransferStep {
     pub to: MemberId,
 }
 
 #[async_trait(?Send)]
-impl Step<LeaderMove> for HandOver {
+impl Step<LeadershipTransfer> for TransferStep {
     fn id(&self) -> StepId {
         StepId::MoveLeader
     }
 
-    fn is_done(&self, operation: &LeaderMove) -> bool {
+    fn is_done(&self, operation: &LeadershipTransfer) -> bool {
         self.successor_leads(operation)
             && self.isolated_voter(operation).is_none()
             && check_voters_remain(operation).is_ok()
     }
 
-    fn describe(&self, operation: &LeaderMove) -> StepText {
+    fn describe(&self, operation: &LeadershipTransfer) -> StepText {
         let (view, name) = (operation.view(), operation.successor_name());
         let leader = view.current_leader().map(MemberView::id);
         let arguments = format!("move-leader {}", self.to);
@@ -69,7 +69,7 @@ impl Step<LeaderMove> for HandOver {
         StepText::new(effect, [view.commands().etcdctl(leader, &arguments)])
     }
 
-    async fn run(&self, operation: &mut LeaderMove) -> Result<(), Failure> {
+    async fn run(&self, operation: &mut LeadershipTransfer) -> Result<(), Failure> {
         // The successor may already lead because of an interrupted run, or win an election during `recheck`.
         if !self.successor_leads(operation) {
             operation.recheck().await?;
@@ -110,9 +110,9 @@ impl Step<LeaderMove> for HandOver {
     }
 }
 
-impl HandOver {
+impl TransferStep {
     /// Whether the successor is healthy, and every healthy voter follows it.
-    fn successor_leads(&self, operation: &LeaderMove) -> bool {
+    fn successor_leads(&self, operation: &LeadershipTransfer) -> bool {
         let candidate = operation.candidate();
         let healthy = || candidate.survivors();
         healthy().any(|voter| voter.id() == self.to)
@@ -120,7 +120,7 @@ impl HandOver {
     }
 
     /// The name of a voter that was healthy before, and now responds but does not follow the successor.
-    fn isolated_voter<'a>(&self, operation: &'a LeaderMove) -> Option<&'a str> {
+    fn isolated_voter<'a>(&self, operation: &'a LeadershipTransfer) -> Option<&'a str> {
         let (view, record) = (operation.view(), operation.record.as_ref()?);
         let isolated = view.voters().find(|voter| {
             // A voter can know its leader without receiving entries, so it must also be healthy. The previous
@@ -136,7 +136,7 @@ impl HandOver {
     /// result. Returns `None` if no voter is isolated.
     pub(super) async fn move_back_if_isolated(
         &self,
-        operation: &mut LeaderMove,
+        operation: &mut LeadershipTransfer,
     ) -> Result<Option<String>, Failure> {
         let isolated = self.isolated_voter(operation);
         let isolated = isolated.filter(|_| self.successor_leads(operation));
@@ -183,7 +183,7 @@ pub(super) fn describe_lost_voters(
 
 /// Refuses if a voter has left. A member that was wiped or started with `--force-new-cluster` can lead a
 /// cluster of its own, which would look like a finished transfer.
-fn check_voters_remain(operation: &LeaderMove) -> Result<(), Failure> {
+fn check_voters_remain(operation: &LeadershipTransfer) -> Result<(), Failure> {
     let Some(sentence) = describe_lost_voters(&operation.view(), operation.record.as_ref()) else {
         return Ok(());
     };
@@ -193,7 +193,7 @@ fn check_voters_remain(operation: &LeaderMove) -> Result<(), Failure> {
     engine::refuse(Refusal::new(RefusalId::NoSuccessor, sentence, remedy).with_commands([health]))
 }
 
-fn record_cluster(operation: &mut LeaderMove) -> Result<(), Failure> {
+fn record_cluster(operation: &mut LeadershipTransfer) -> Result<(), Failure> {
     let (context, candidate) = (&operation.context, operation.candidate());
     let leader = candidate.view.current_leader();
     let record = TransferRecord {
@@ -208,7 +208,10 @@ fn record_cluster(operation: &mut LeaderMove) -> Result<(), Failure> {
 }
 
 /// Asks the leader to transfer the leadership. Returns `None` if it confirms, and otherwise the error text.
-async fn request_transfer(operation: &LeaderMove, to: MemberId) -> Result<Option<String>, Failure> {
+async fn request_transfer(
+    operation: &LeadershipTransfer,
+    to: MemberId,
+) -> Result<Option<String>, Failure> {
     let (context, view) = (&operation.context, operation.view());
     let leader = view.current_leader();
     let leader = leader.ok_or_else(|| context.no_survivor_error())?;
