@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Looks in a member's files for writes that the cluster lacks, before `node` or `remove` sets them aside.
-//! The member may have run alone, been restored, or been dropped by `--force-new-cluster`.
+//! Looks in a member's files for writes that the cluster lacks, before a replacement or removal sets the
+//! files aside. The member may have run alone, been restored, or been dropped by `--force-new-cluster`.
 
 use std::rc::Rc;
 
@@ -29,7 +29,7 @@ pub struct DivergedFileSummary {
     pub is_database_sound: bool,
     /// Whether the WAL lacks the history from an empty database, as it does after a restore.
     pub is_restored: bool,
-    /// Whether hashes showed that the running cluster has all of its data.
+    /// Whether HashKV results showed that the running cluster has all of the member's writes.
     pub is_contained_in_cluster: bool,
     /// Whether the member responded with revision 1, that of an empty database. This needs no files.
     pub has_answered_empty: bool,
@@ -85,7 +85,7 @@ pub struct LogComparison {
     pub own_writes: usize,
     /// Whether a voter's WAL reaches back as far as the member's. etcd purges old segments.
     pub covers_log: bool,
-    /// Whether both WALs also begin with the cluster's first entry.
+    /// Whether the member's WAL and a voter's WAL both begin with the cluster's first entry.
     pub covers_history: bool,
 }
 

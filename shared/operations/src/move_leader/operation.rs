@@ -79,11 +79,11 @@ impl LeadershipTransfer {
             ..Run::new(Kind::MoveLeader, "move-leader")
         };
         // If no member is named, resume a recent run even if another follower is now the fastest. An older
-        // run's choice is outdated, so resume that run only if its transfer may have isolated a voter.
-        let may_have_cut_off = view.voters().any(|voter| !voter.health.is_healthy());
+        // run's choice is outdated, so resume it only if it may have isolated a voter that is now unhealthy.
+        let has_unhealthy_voter = view.voters().any(|voter| !voter.health.is_healthy());
         let should_resume = |other: &Run| {
             let is_recent = other.last_at > Some(Timestamp::now() - RESUME_WITHIN);
-            name.is_none() && other.cluster == run.cluster && (is_recent || may_have_cut_off)
+            name.is_none() && other.cluster == run.cluster && (is_recent || has_unhealthy_voter)
         };
         let mut unfinished = environment.unfinished_runs(Kind::MoveLeader)?.into_iter();
         let run = match unfinished.find(should_resume) {
@@ -185,7 +185,7 @@ fn unfinished_transfers(context: &Context) -> Result<Vec<Run>, ShownError> {
     Ok(runs)
 }
 
-/// Samples the metrics twice, because a disk may have become slow only recently. Also compares the data.
+/// Samples the metrics twice, because a disk may have become slow only recently. Also requests HashKV.
 async fn observe_twice(cluster: &Cluster) -> Result<Observation, ShownError> {
     let first = cluster.observe_without_hashes().await?;
     let has_metrics = first.members.iter().any(|m| m.metrics.value().is_some());
@@ -363,8 +363,8 @@ impl ClusterOperation for LeadershipTransfer {
         blocker.into_iter().chain(lock).collect()
     }
 
-    /// After a HashKV request has timed out, skips further requests to spare a slow cluster. Keeps sending
-    /// them if the hashes differed, or the `HashUnequal` refusal would disappear.
+    /// Observes the cluster. Once a HashKV request has timed out, it is omitted to spare the slow cluster.
+    /// The exception is a `HashUnequal` refusal, which would disappear without new hashes.
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
         let members = self.observation.members.iter();
         let mut hash_errors = members.filter_map(|member| member.hash_kv.error());

@@ -171,7 +171,7 @@ impl Recovery {
             let (location, age) = (backup.location(), backup.age());
             lines.push(format!("{location}: {age} old, {state}"));
             let Ok(revision) = checked else { continue };
-            // Copying a file can change its time, so the revision decides.
+            // Rank by revision, because copying a file can change its modification time.
             if best.is_none_or(|(_, highest)| revision > highest)
                 && (backup.node.is_none() || fs::rename(&current_copy, best_copy).is_ok())
             {
@@ -227,7 +227,7 @@ impl Recovery {
         }
         let command = self.rerun_command("recover", |flags| {
             flags.snapshot = Some(path);
-            // The user gave these for the members' files, and has not yet seen what the backup loses.
+            // These flags applied to the members' files. The user has not yet seen what the backup loses.
             flags.salvage = false;
             flags.auth_was_off = false;
             flags.accept_data_loss = false;

@@ -119,8 +119,8 @@ impl Recovery {
         try_join_all(checks).await.map(drop)
     }
 
-    /// Returns the observed members. Members that were restored separately each list only
-    /// themselves, so the list then comes from their settings.
+    /// Returns the observed member list. If the members were restored separately, each lists only itself, so
+    /// the list is built from their settings instead.
     fn observed_list(&self) -> Vec<ListedMember> {
         let configured_members = ClusterView::new(&self.observation).members_to_reunite();
         if !configured_members.is_empty() {
@@ -147,8 +147,8 @@ impl Recovery {
                 largest_file_bytes = largest_file_bytes.max(size);
             }
         }
-        // This machine stores the recovered snapshot, and a copy whose revision is raised so that clients
-        // never see it go back. A salvage also stores the snapshot that its replay produces.
+        // Allow for the recovered snapshot, a copy of it with a raised revision (so that clients never see it
+        // go back), and a salvage's replay result. The largest file serves as the size estimate for each.
         let snapshots = if self.record.choices.salvage { 3 } else { 2 };
         let directory = &self.context.options.snapshot_dir();
         let needed = copy_bytes + snapshots * largest_file_bytes;
@@ -203,7 +203,7 @@ impl Recovery {
                 _ => Vec::new(),
             },
             requested_source: requested,
-            // This is the highest revision of the earlier surveys, whose members may have stopped since.
+            // Members that have stopped since an earlier survey no longer report their revision.
             earlier_revision: self.record.highest_revision,
         }
     }
@@ -253,8 +253,8 @@ impl Recovery {
                 revision: status.header.revision,
             }),
             differs_from: self.members_differing_from(member),
-            // The source has all of this member's writes up to this revision. Only running members can
-            // be compared, so the recorded result comes first.
+            // The source has all of this member's writes up to this revision. Prefer the recorded value,
+            // because it cannot be computed again once the members are stopped.
             shared_revision: (member.record.shared_revision)
                 .or_else(|| self.revision_shared_with_source(member, source?)),
             has_files: files.summary.is_some(),
@@ -311,7 +311,7 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
         owner: files.log_owner()?,
         cluster_id: ClusterId(log.identity?.cluster_id),
         history: &log.history,
-        // A WAL with an unreadable file counts as having lost its last entries (`Cut`), or as worse.
+        // An unreadable WAL file counts as lost entries (`Cut`), unless the ending is already worse.
         ending: match lacks_wal_file {
             true => log.ending.max(Ending::Cut),
             false => log.ending,

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Handles members that hold different data. It compares the running members, and builds the
-//! commands with which the operator chooses a source and accepts a loss.
-//!
-//! A history is a group of running members whose data is not known to differ.
+//! Handles members that hold different data. It compares the running members, and builds the commands with
+//! which the user chooses the data to restore (the *source*) and accepts a loss. A *history* is a group of
+//! running members whose data is not known to differ. A *position* is an index into `Recovery::members`.
 
 use base::shell::quote;
 use diagnosis::model::{Refusal, RefusalId};
@@ -15,7 +14,6 @@ use super::member::Member;
 use super::record::Choices;
 
 impl Recovery {
-    /// The index of the history that `member` belongs to.
     fn history_index(&self, histories: &[History<'_>], member: &Member) -> Option<usize> {
         let observed = member.find_in(&self.observation)?;
         histories.iter().position(|history| {
@@ -38,8 +36,8 @@ impl Recovery {
         (0..self.members.len()).filter(differs).collect()
     }
 
-    /// Returns the revision of `member`'s history, if the member at index `source` is in a different history
-    /// that contains every write of `member`.
+    /// Returns the revision up to which the member at position `source` has all of `member`'s writes. `None`
+    /// unless they are in different histories, and HashKV shows that `source` lacks none of those writes.
     pub(super) fn revision_shared_with_source(
         &self,
         member: &Member,
@@ -53,7 +51,7 @@ impl Recovery {
         is_contained.then(|| histories[own].revision())
     }
 
-    /// Stores each `shared_revision` for `resume`, which cannot get hashes from stopped members.
+    /// Stores each `revision_shared_with_source` for `resume`, because stopped members cannot serve HashKV.
     pub(super) fn record_shared_revisions(&mut self) {
         for position in 0..self.members.len() {
             let member = &self.members[position];

@@ -25,9 +25,9 @@ use super::Recovery;
 use super::member::{Member, Node};
 use crate::replace::{Joiner, Replacement};
 
-/// How long the recovered snapshot may download before `wait_ready` is called alongside it. That
-/// call ends the API server's restart back-off, if necessary by restarting the kubelet.
-const SHORT_DOWNLOAD: Duration = Duration::from_secs(2);
+/// If the download of the recovered snapshot takes longer than this, `wait_ready` runs alongside it. That
+/// call ends the API server's crash-loop back-off, if necessary by restarting the kubelet.
+const WAIT_READY_DELAY: Duration = Duration::from_secs(2);
 
 impl Recovery {
     /// Starts the first member with the restored data, and checks that it accepts writes.
@@ -48,9 +48,9 @@ impl Recovery {
         self.enable_writes(&client, revision).await?;
         let name = self.first_member().name();
         self.context.note(&format!("{name} accepts writes again"));
-        // `save_and_remove_scratch` downloads the snapshot and ends `select!`, as this task never completes.
+        // This future never completes, so `select!` runs it only until the snapshot has been downloaded.
         let end_api_server_backoff = async {
-            tokio::time::sleep(SHORT_DOWNLOAD).await;
+            tokio::time::sleep(WAIT_READY_DELAY).await;
             node.manager.wait_ready(&self.context.stop).await;
             pending::<Infallible>().await
         };
@@ -109,7 +109,7 @@ impl Recovery {
             // The defragmentation needs the space of the scratch directory.
             self.save_and_remove_scratch().await?;
             let _progress = self.context.progress("defragmenting the database", None);
-            // The restore has scheduled this compaction. etcd waits for it, and then rejects the repeat.
+            // This only waits for the compaction that the restore scheduled. etcd rejects it as a duplicate.
             let _ = client.compact(revision).await;
             client.defragment().await?;
         }
@@ -130,7 +130,8 @@ impl Recovery {
         })
     }
 
-    /// Stops the old members after an interruption. If they have run, the data loss becomes unknown.
+    /// Stops the old members after an interruption. A member whose WAL has changed may have accepted writes,
+    /// so a recorded `Loss::None` becomes `Loss::Unknown`.
     pub(crate) async fn stop_old_members_again(&mut self) -> Result<(), Failure> {
         let mut changed_members = Vec::new();
         for (position, node) in self.reached_nodes() {
@@ -160,7 +161,7 @@ impl Recovery {
         let mut options = self.context.options.clone();
         options.choices.snapshot_dir = Some(options.snapshot_dir());
         options.runs_dir = self.member_runs_dir(position);
-        // A second voter would halt the cluster until it has started, so a learner is always safer.
+        // Join as a learner even beside a single voter: a second voter halts the cluster until it starts.
         options.choices.overridden.push(RefusalId::VoterBesideOne);
         let earlier_run = load_runs(&options.runs_dir)?.pop();
         // Each join has its own journal. Skip a join that finished before an interruption.
@@ -180,7 +181,7 @@ impl Recovery {
             };
             let mut replacement =
                 Replacement::rejoin(&self.context, cluster, options, joiner).await?;
-            // Waiting for a node ends its API server's back-off, so Kubernetes returns during the join.
+            // Meanwhile, end the back-off of the joined nodes' API servers, so Kubernetes recovers sooner.
             let report = tokio::select! {
                 biased;
                 report = execute(&mut replacement) => report.map_err(|halt| halt.failure)?,
@@ -224,7 +225,7 @@ impl Recovery {
             .await
     }
 
-    /// A member through which others can join, preferably the first one.
+    /// A reachable member of the new cluster through which others can join, preferably the first member.
     pub(crate) fn joined_member(&self) -> Option<&Member> {
         let mut members = std::iter::once(self.first_member()).chain(&self.members);
         members.find(|member| member.record.has_joined && member.node.is_some())

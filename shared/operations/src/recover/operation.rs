@@ -31,12 +31,12 @@ pub struct Recovery {
     pub(super) copy_directory: CopyDirectory,
     /// The result of checking the `--snapshot` file.
     pub(super) snapshot_summary: Option<DatabaseSummary>,
-    /// The result of `--salvage`, unless the sound files are enough. A refusal is stored here, so
-    /// that other refusals can be reported first.
+    /// `None` without `--salvage`, or if the undamaged files are enough. If the salvage is not possible, its
+    /// refusal is kept as `Err`, so that other refusals can be reported first.
     pub(super) salvage: Option<Result<Salvage, Refusal>>,
     /// The database and WAL that were chosen for the restore.
     pub(super) source: Option<Source>,
-    /// The check of the replayed database, if that is restored on its node and not from a snapshot.
+    /// The summary of the database after the WAL was replayed on it. Set only if `restores_without_download`.
     pub(super) replayed_summary: Option<DatabaseSummary>,
     pub(super) programs: Programs,
     /// Empty in a resumed run.
@@ -69,8 +69,8 @@ impl Operation for Recovery {
             position,
             name: member.name().to_owned(),
         });
-        let resumption = self.is_resumed.then_some(Reobserve).into_iter();
-        let stages = resumption
+        let reobserve = self.is_resumed.then_some(Reobserve).into_iter();
+        let stages = reobserve
             .chain([Lock, Stop, Choose, Replay, Restore, Swap, Start])
             .chain(joins)
             .chain([Unlock]);

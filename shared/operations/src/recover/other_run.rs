@@ -20,8 +20,9 @@ impl Recovery {
     /// Continuing or undoing it would then change members that somebody else has repaired.
     pub(super) fn check_not_superseded(&self) -> Result<(), ShownError> {
         let mut nodes = self.reached_nodes();
-        // A lock file outlasts a manual restore. Once the new cluster has started, only the data of its
-        // voters counts, because a member that was still joining cannot run the cluster alone.
+        // Look for a node that is still as this run left it. After the new cluster has started, that takes a
+        // voter with the restored data: a lock file would outlast a manual restore, and a member that was
+        // still joining cannot run the cluster alone.
         let has_lock_or_data = nodes.any(|(position, node)| {
             if !self.has_new_cluster_started() {
                 return self.has_new_data(node) || self.has_locked(node);
@@ -81,9 +82,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// Builds the refusal for a node that another run has locked. Without a quorum, that run can be resumed
-    /// only if it is a recovery. Any other kind must be abandoned, or can be rolled back if its journal shows
-    /// that it has not changed the member list.
+    /// Builds the refusal for a node that another run has locked. Only a recovery can be resumed without a
+    /// quorum. For other runs, advises a rollback if the member list is unchanged, and otherwise `--abandon`.
     fn lock_refusal(&self, holder: &LockHolder, node: &Node) -> Refusal {
         let (options, run) = (&self.context.options, &holder.run);
         let refusal = lock_file_refusal(holder, &node.view, options);

@@ -184,11 +184,11 @@ impl Recovery {
             .members
             .iter()
             .filter(|member| member.node.is_some() || member.find_in(&self.observation).is_some());
-        // Each restore changes the ids, so an older backup only has the addresses in common. That
-        // is enough unless the WAL of a `--source` member is replayed on it.
+        // Each restore changes the member ids, so an older backup may share only peer URLs with this cluster.
+        // Shared URLs are enough, unless the WAL of a `--source` member is to be replayed on the backup.
         let shares_address = known_members.any(|member| member.is_listed_in(&identity.members));
-        let is_restored_alone = self.record.choices.source.is_none();
-        if self.is_of_this_cluster(identity) || (shares_address && is_restored_alone) {
+        let is_without_replay = self.record.choices.source.is_none();
+        if self.is_of_this_cluster(identity) || (shares_address && is_without_replay) {
             return None;
         }
         let names = Vec::from_iter(identity.members.iter().map(|it| it.name.as_str())).join(", ");

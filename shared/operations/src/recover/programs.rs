@@ -61,16 +61,16 @@ pub(crate) fn exit_reason(output: io::Result<CommandOutput>) -> String {
 
 #[derive(Clone, Copy)]
 pub(crate) struct ReplayRequirements {
-    /// False only if a snapshot is restored alone.
+    /// Whether a replay may be needed. False only if a snapshot is restored without a WAL.
     pub replays: bool,
     pub peers_use_tls: bool,
     /// Whether the replayed part of the WAL adds a learner.
     pub replays_a_learner: bool,
-    /// An older etcd would misread the authentication data in the WAL.
+    /// The minimum etcd version, if any. An older etcd would misread the authentication data in the WAL.
     pub oldest_etcd: Option<MinorVersion>,
 }
 
-/// A program on the node, or one that is sent along and runs from memory.
+/// A program at `path` on the node or, if `path` is `HELPER_INPUT`, a `binary` that runs from memory there.
 #[derive(Default)]
 pub(crate) struct Program {
     path: String,

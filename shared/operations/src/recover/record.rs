@@ -17,11 +17,13 @@ pub(super) const FILE: &str = "recovery.json";
 /// The flags of `recover`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Choices {
+    /// The name of the member whose data to restore.
     pub source: Option<String>,
     pub snapshot: Option<PathBuf>,
     pub destroyed: Vec<String>,
     #[serde(default)]
     pub salvage: bool,
+    /// The user states that etcd's authentication was off, in case a salvage cannot tell from the files.
     #[serde(default)]
     pub auth_was_off: bool,
     pub accept_data_loss: bool,
@@ -35,10 +37,10 @@ pub(crate) struct Record {
     pub choices: Choices,
     /// The last step that began.
     pub step: StepId,
-    /// The timestamp in the names of the renamed directories.
+    /// The timestamp in `member.before-STAMP`, the name under which each member's old data is kept.
     pub stamp: String,
     pub members: Vec<MemberRecord>,
-    /// The position in `members` of the first member of the new cluster.
+    /// The index in `members` of the member that restores the data and starts the new cluster.
     pub first: usize,
     /// Whether the user agreed to a plan that loses no acknowledged write.
     pub promised_no_loss: bool,
@@ -57,7 +59,8 @@ pub(crate) struct MemberRecord {
     /// The modification time of the member's WAL when the source was chosen.
     pub log_modified: Option<Timestamp>,
     pub has_joined: bool,
-    /// Up to this revision, the data to restore has all of this member's writes, as hashes showed.
+    /// The source has all of this member's writes up to this revision: while both were running, this member
+    /// and the `--source` member returned the same HashKV result for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_revision: Option<i64>,
 }
@@ -65,8 +68,9 @@ pub(crate) struct MemberRecord {
 /// The data that the new cluster starts with.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RecoveredData {
+    /// A description for the report, such as "the log of a, replayed on the database of b".
     pub source: String,
-    /// A verified copy on this machine. It may not exist until the step `start` is done.
+    /// A verified copy on this machine. It may be saved only after the new cluster has started.
     pub snapshot: PathBuf,
     /// The revision of the data before the restore adds `REVISION_BUMP`.
     pub revision: i64,
@@ -80,7 +84,7 @@ pub(crate) struct RecoveredData {
 pub(crate) struct Salvaged {
     #[serde(flatten)]
     pub summary: salvage::Summary,
-    /// The keys to review, on this machine.
+    /// The local file that lists the doubtful keys for the user to review. `None` if there are none.
     pub review_file: Option<PathBuf>,
 }
 

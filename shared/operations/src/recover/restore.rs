@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Turns the data that a recovery chose (the *source*) into a new data directory, and keeps a snapshot of it
-//! on this machine. The work is done in a scratch directory on the node of the *first member*, which starts
-//! the new cluster. A database is *replayed* once a temporary etcd has applied the source's WAL to it.
+//! on this machine. The restore runs in a scratch directory on the node of the *first member*, which starts
+//! the new cluster. There are two routes:
+//! - `restore_on_node` uses the *replayed* database, to which a temporary etcd has applied the source's WAL.
+//!   It is in the scratch directory at `STAGED_DATABASE`. The snapshot is saved after the cluster starts.
+//! - `upload_and_restore` uploads a snapshot that an earlier step has put on this machine.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,15 +28,14 @@ pub(crate) const RESTORED_MEMBER_DIR: &str = "restored/member";
 const IMPLAUSIBLE_REVISION: i64 = 1 << 50;
 
 impl Recovery {
-    /// Whether the replayed database is restored on its node. Otherwise it is saved on this machine first,
-    /// where its revision is bumped, and then sent back.
+    /// Whether the recovery takes the route `restore_on_node`.
     pub(super) fn restores_without_download(&self) -> bool {
         let is_replayed =
             |source: Source| source.log.is_some() && source.base != BaseData::Salvaged;
         self.programs.can_restore_on_node && self.source.is_some_and(is_replayed)
     }
 
-    /// Returns a snapshot of the source on this machine, and its revision.
+    /// Returns the path and revision of a snapshot of the source, for `upload_and_restore`.
     pub(crate) async fn snapshot_of_source(
         &self,
         source: Source,
@@ -122,13 +124,10 @@ impl Recovery {
             .filter(|revision| *revision < IMPLAUSIBLE_REVISION)
             .chain(data.salvage.iter().map(|s| s.summary.highest_revision))
             .fold(self.record.highest_revision.max(data.revision), i64::max);
-        let revision = highest_seen + REVISION_BUMP;
+        let (path, revision) = (&data.snapshot, highest_seen + REVISION_BUMP);
         match &self.replayed_summary {
-            Some(replayed) => {
-                self.restore_replayed(replayed, &data.snapshot, revision)
-                    .await?
-            }
-            None => self.restore_snapshot(&data.snapshot, revision).await?,
+            Some(summary) => self.restore_on_node(summary, path, revision).await?,
+            None => self.upload_and_restore(path, revision).await?,
         }
         let (_, workspace) = self.first_member().node_and_workspace()?;
         adopt_ownership(workspace).await?;
@@ -144,20 +143,20 @@ impl Recovery {
 
     /// Restores the replayed database. On failure, it is saved as the snapshot `path` at once. Otherwise
     /// `save_and_remove_scratch` saves it after the new cluster has started.
-    async fn restore_replayed(
+    async fn restore_on_node(
         &self,
-        replayed: &DatabaseSummary,
+        summary: &DatabaseSummary,
         path: &Path,
         revision: i64,
     ) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
-        let staged = workspace.scratch_path(STAGED_DATABASE);
+        let replayed = workspace.scratch_path(STAGED_DATABASE);
         // `snapshot restore` adds this amount to the revision of the database's last record.
-        let amount = revision - replayed.last_record.unwrap_or(0);
+        let amount = revision - summary.last_record.unwrap_or(0);
         let bump = format!("--bump-revision={amount}");
         let restore = async {
             let flags = ["--skip-hash-check", "--mark-compacted", &bump];
-            self.run_restore_tool(&staged, &flags).await?;
+            self.run_restore_tool(&replayed, &flags).await?;
             let restored = workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}/snap/db"));
             let checked = workspace.verify_database(&restored).await?;
             match checked.revision.unwrap_or(0) {
@@ -171,37 +170,40 @@ impl Recovery {
         let restored = restore.await;
         if restored.is_err() {
             // The user can restore this snapshot in another way. The first error is the one to report.
-            let _ = self.save_database(workspace, &staged, replayed, path).await;
+            let _ = self
+                .save_database(workspace, &replayed, summary, path)
+                .await;
         }
         restored
     }
 
-    /// Saves the replayed database, if any, as the snapshot, and removes the scratch directory. A
-    /// resumed run that still finds that database therefore saves it again.
+    /// Saves the replayed database, if any, as the snapshot, and only then removes the scratch directory. So
+    /// if a resumed run still finds that database, the save may be incomplete and is repeated.
     pub(super) async fn save_and_remove_scratch(&self) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
-        let staged = workspace.scratch_path(STAGED_DATABASE);
-        if workspace.metadata(&staged).await?.is_some() {
+        let replayed = workspace.scratch_path(STAGED_DATABASE);
+        if workspace.metadata(&replayed).await?.is_some() {
             let checked = match &self.replayed_summary {
                 Some(checked) => checked,
-                None => &workspace.verify_database(&staged).await?,
+                None => &workspace.verify_database(&replayed).await?,
             };
             let path = &self.recovered_data()?.snapshot;
-            self.save_database(workspace, &staged, checked, path)
+            self.save_database(workspace, &replayed, checked, path)
                 .await?;
         }
         workspace.remove_scratch().await
     }
 
-    /// Redirects an unsaved snapshot to the `--snapshot-dir` of `resume`. The earlier directory may be full.
+    /// If the snapshot has yet to be downloaded, changes its recorded path to the current `--snapshot-dir`.
+    /// The user may have given `resume` another directory because the original was full.
     pub(super) async fn update_snapshot_path(&mut self) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let path = self.snapshot_path("");
-        let staged = workspace
+        let replayed = workspace
             .metadata(&workspace.scratch_path(STAGED_DATABASE))
             .await?;
         match &mut self.record.data {
-            Some(data) if staged.is_some() && data.snapshot != path => {
+            Some(data) if replayed.is_some() && data.snapshot != path => {
                 data.snapshot = path;
                 self.save_record()
             }
@@ -209,9 +211,9 @@ impl Recovery {
         }
     }
 
-    /// Bumps the revision on this machine, because the restore tools before etcd 3.4.27 and 3.5.10
-    /// cannot, and restores that copy.
-    async fn restore_snapshot(&self, path: &Path, revision: i64) -> Result<(), ShownError> {
+    /// Makes a copy of the snapshot `path` with its revision bumped, then uploads and restores the copy. The
+    /// bump is done on this machine because the restore tools before etcd 3.4.27 and 3.5.10 cannot do it.
+    async fn upload_and_restore(&self, path: &Path, revision: i64) -> Result<(), ShownError> {
         let workspace = self.recreate_scratch().await?;
         let (from, to) = (path.to_owned(), self.copy_directory.path.join("bumped.db"));
         let progress = self.context.progress("bumping the revision", Some(0));

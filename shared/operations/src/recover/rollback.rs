@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rolls a recovery back, and tells a resumed run what to do if its *first member* is unreachable. That
-//! member gets the restored data and starts the new cluster. Once the step `Start` has begun, a rollback is
-//! refused, with two exceptions: that step is unfinished and the new WAL holds no write, or `--destroyed`
-//! names the first member and no other member has begun to join.
+//! Rolls a recovery back, and advises a resumed run whose *first member* is unreachable. The step `Swap`
+//! gives that member the restored data, and `Start` starts it as the new cluster. From `Start` on, a rollback
+//! could lose new writes, so it is allowed in only two cases:
+//! - `Start` is unfinished, and the new WAL holds no write.
+//! - `--destroyed` names the first member, and no other member has begun to join.
 
 use base::error::ShownError;
 use base::shell::quote;
@@ -92,8 +93,8 @@ impl Recovery {
                 .is_some_and(|observed| observed.answered() || observed.peer_tls.value().is_some())
     }
 
-    /// Fails a resumed run if members still have to join through an unreachable first member. The hint shares
-    /// its test with `too_late_refusal`, so it advises `rollback --destroyed` only if that would be accepted.
+    /// Fails a resumed run if members still have to join through an unreachable first member. The hint
+    /// advises `rollback --destroyed` if `too_late_refusal` would allow that, and otherwise `resume`.
     pub(crate) fn check_first_is_reachable(&self) -> Result<(), ShownError> {
         let mut members = self.members.iter();
         let has_pending_joins = members.any(|member| rejoins(member) && !member.record.has_joined);
@@ -175,7 +176,7 @@ impl Recovery {
                         .warn(&not_restarted_warning(member.name(), reason)),
                     None => node.manager.restore(&saved).await?,
                 }
-                // Data is displaced if it was deleted or moved under the running etcd, before this run.
+                // `had_displaced_data`: before this run, the data was deleted or moved while etcd ran.
                 if has_run_since_stop || reason.is_some() || saved.had_displaced_data {
                     changed_members.push(member.name().to_owned());
                 }

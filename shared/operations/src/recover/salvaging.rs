@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `--salvage`: rebuilds the data to restore (the source) from local copies of damaged files.
+//! `--salvage`: rebuilds the data to restore (the source) from local copies of damaged files. `read_salvage`
+//! plans the result, and `run_salvage` writes it as a snapshot once the members are stopped.
 
 use std::path::{Path, PathBuf};
 
@@ -62,7 +63,7 @@ impl Recovery {
             if !is_selected || files.summary.is_none() || candidate.history == Lineage::Different {
                 continue;
             }
-            // A CORRUPT alarm disqualifies a database whose pages look sound. Only its WAL is used then.
+            // `candidate` omits a sound-looking database that has a CORRUPT alarm. Use only the WAL then.
             let looks_sound = files.database().and_then(state_if_sound).is_some();
             let is_disqualified = looks_sound && candidate.database.is_none();
             if !is_disqualified {
@@ -82,6 +83,7 @@ impl Recovery {
         Some(facts_of(salvage, &salvage.summary()))
     }
 
+    /// Returns the salvage's expected result for the plan, and writes its list of keys to review.
     pub(super) fn expected_salvage(&self) -> Result<Option<Salvaged>, ShownError> {
         let salvage = self.salvage();
         (salvage.map(|salvage| self.write_review_file(salvage, salvage.summary()))).transpose()
@@ -104,7 +106,7 @@ impl Recovery {
         })
     }
 
-    /// Replaces the paths of the temporary copies, which mean nothing to the user.
+    /// Names each omitted file by its member, because the path of a temporary copy means nothing to the user.
     fn with_member_names(&self, mut summary: Summary) -> Summary {
         for omission in &mut summary.omissions {
             for member in &self.members {
@@ -116,19 +118,19 @@ impl Recovery {
         summary
     }
 
-    /// Returns the refusal to show: a `blocker` that is not about missing data, or else a failed salvage's
-    /// refusal, or else `blocker` with a suggestion of `--salvage` if that flag could help.
+    /// Chooses the refusal to show. A `blocker` that is not about missing data comes first, then the refusal
+    /// of a failed salvage. Otherwise it is `blocker`, which suggests `--salvage` if that flag could help.
     pub(super) fn with_salvage_advice(
         &self,
         blocker: Option<Refusal>,
         evidence: &Evidence,
     ) -> Option<Refusal> {
-        let is_about_source = |refusal: &Refusal| {
+        let is_about_missing_data = |refusal: &Refusal| {
             matches!(refusal.id, RefusalId::NoSource | RefusalId::NewerDataExists)
         };
         let choices = &self.record.choices;
         match (&self.salvage, blocker) {
-            (_, Some(other)) if !is_about_source(&other) => Some(other),
+            (_, Some(other)) if !is_about_missing_data(&other) => Some(other),
             (Some(Err(refusal)), _) => Some(refusal.clone()),
             (None, Some(refusal))
                 if choices.snapshot.is_none() && !self.salvage_inputs(evidence).is_empty() =>

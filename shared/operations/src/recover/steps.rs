@@ -68,7 +68,7 @@ impl Recovery {
         let with_hashes = false;
         // Observe again, because the quorum may have returned while the user was reading the plan.
         self.observation = match self.evidence()?.is_split() {
-            // The members' files hold different data. In running members, only hashes may show it.
+            // The files show that the members' data differs. Among running members, only HashKV may show it.
             true => self.context.cluster.observe_fully().await?,
             false => self.context.cluster.observe_members(with_hashes).await?,
         };
@@ -217,7 +217,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// Fails if a node that this run has stopped (it has a recorded address) is now unreachable.
+    /// Fails if a node that this run locked is unreachable, unless its member has joined or is destroyed.
     pub(crate) fn check_stopped_nodes_reachable(&self) -> Result<(), ShownError> {
         let lost = self.members.iter().find(|member| {
             member.record.address.is_some()
@@ -305,7 +305,7 @@ impl Recovery {
         Ok(journal.save_json(record::FILE, &self.record)?)
     }
 
-    /// Streams a member's snapshot to `path`, which only ever holds a verified one.
+    /// Downloads a running member's snapshot, and moves it to `path` only after it has been verified.
     pub(super) async fn save_snapshot(
         &self,
         client: &EtcdClient,

@@ -26,7 +26,7 @@ pub struct Request<'a> {
     pub name: &'a str,
     /// The values of `--destroyed`.
     pub destroyed: &'a [String],
-    /// Whether the user must type the member's name at a prompt, which counts as `--destroyed`.
+    /// Whether the user must type the member's name to confirm. That declares an unreachable node destroyed.
     pub is_prompted: bool,
 }
 
@@ -38,7 +38,7 @@ pub(super) struct Record {
     pub node: String,
     /// Whether the run stops the member, which requires access to its node.
     pub stops_member: bool,
-    /// Whether the member was a healthy voter, so that the user wants a smaller cluster.
+    /// Whether the member was a healthy voter, which implies that the user wants a smaller cluster.
     #[serde(default)]
     pub is_shrink: bool,
 }

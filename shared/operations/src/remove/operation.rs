@@ -30,7 +30,7 @@ pub struct Removal {
     pub(super) record: Record,
     /// Whether the member's node was reached, is unreachable, or was declared destroyed by the user.
     pub(super) machine: MachineAccess,
-    /// False if the member's vote is needed for its own removal, as in a cluster of two.
+    /// Whether etcd is stopped before the removal. False if its vote is needed, as in a cluster of two.
     pub(super) stops_first: bool,
     /// Whether a node has Cluster API's files. They show that Cluster API manages the machines.
     pub(super) has_cluster_api: bool,
@@ -209,7 +209,7 @@ impl MemberOperation for Removal {
         &self.state.node
     }
 
-    /// Only the entry that the user confirmed, even if another has taken its name or address since.
+    /// The id that the user confirmed, if still listed. A new member with the same name or address is spared.
     fn removals(&self) -> Vec<MemberId> {
         let (view, old_id) = (self.state.view(), self.context.run().old_id);
         Vec::from_iter(old_id.filter(|id| view.member(*id).is_some()))

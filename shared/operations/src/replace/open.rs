@@ -48,8 +48,8 @@ impl Repair {
     /// A working learner is promoted, unless it is part of an unfinished replacement or the user
     /// insists on replacing it.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
-        let takes_over = false;
-        let located = LocatedMember::locate(environment.clone(), name, takes_over).await?;
+        let is_reopen = false;
+        let located = LocatedMember::locate(environment.clone(), name, is_reopen).await?;
         let view = ClusterView::new(&located.observation);
         let candidate = Candidate::new(view, located.resolved.target.clone());
         if located.unfinished.is_none()
@@ -60,7 +60,7 @@ impl Repair {
                 Promotion::new(environment, located.cluster, located.observation, run).await;
             return Ok(Self::Promote(Box::new(promotion)));
         }
-        let replacement = Replacement::from_located(located, name, takes_over).await?;
+        let replacement = Replacement::from_located(located, name, is_reopen).await?;
         let mut replacement = replacement
             .restart_if_finished_elsewhere(environment, name)
             .await?;
@@ -82,18 +82,18 @@ struct LocatedMember {
 }
 
 impl LocatedMember {
-    /// Finds the member. `takes_over` is set by `resume` and `rollback`: an unfinished run called
-    /// `name` then decides which member is meant.
+    /// Finds the member. `is_reopen` is true for the commands `resume` and `rollback`. If an unfinished run
+    /// is called `name`, they use that run's member.
     async fn locate(
         mut environment: Environment,
         name: &str,
-        takes_over: bool,
+        is_reopen: bool,
     ) -> Result<Self, ShownError> {
         let runs = environment.unfinished_runs(Kind::Node)?;
         let same_name = || runs.iter().filter(|run| run.is_unfinished_with_name(name));
         same_name().for_each(|run| environment.add_ssh_destination_of(run));
         let cluster = environment.cluster();
-        let resumed_run = if takes_over { same_name().next() } else { None };
+        let resumed_run = if is_reopen { same_name().next() } else { None };
         let hint = |observation: &Observation| {
             // A resumed run's member can be unlisted and have no container, as after a Docker prune.
             if let Some(run) = resumed_run
@@ -129,7 +129,7 @@ impl LocatedMember {
 impl Replacement {
     /// Opens a new replacement of the member `name`, or continues that member's unfinished replacement.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
-        let replacement = Self::find(environment.clone(), name, /* takes_over */ false).await?;
+        let replacement = Self::find(environment.clone(), name, /* is_reopen */ false).await?;
         replacement
             .restart_if_finished_elsewhere(environment, name)
             .await
@@ -148,7 +148,7 @@ impl Replacement {
         let outcome = Outcome::Overtaken;
         Journal::open(&environment.options.runs_dir, &run.run)?
             .write(Event::Finished { outcome })?;
-        Self::find(environment, name, /* takes_over */ false).await
+        Self::find(environment, name, /* is_reopen */ false).await
     }
 
     /// Opens the unfinished run called `name`, which may have been started on another machine.
@@ -157,7 +157,7 @@ impl Replacement {
         name: &str,
         continuation: Continuation,
     ) -> Result<Self, ShownError> {
-        let replacement = Self::find(environment, name, /* takes_over */ true).await?;
+        let replacement = Self::find(environment, name, /* is_reopen */ true).await?;
         let Self { context, state, .. } = &replacement;
         if state.unfinished_run.is_none() {
             return Err(
@@ -220,7 +220,7 @@ impl Replacement {
             run.member.clone_from(&state.target.name);
             let cluster_id = state.observation.cluster_id.map(|id| id.to_string());
             run.cluster = cluster_id.unwrap_or_default();
-            // A rejoin is marked as unfinished from the start, and has no old member to remove.
+            // Only `rejoin` sets `unfinished_run` before the run begins, and it has no old member to remove.
             run.old_id = state
                 .id_to_remove()
                 .filter(|_| state.unfinished_run.is_none());
@@ -238,23 +238,23 @@ impl Replacement {
         }
     }
 
-    /// Locates the member and opens its node. With `takes_over`, `name` may also be a run id, or a
+    /// Locates the member and opens its node. With `is_reopen`, `name` may also be a run id, or a
     /// member whose run began on another machine.
     async fn find(
         environment: Environment,
         name: &str,
-        takes_over: bool,
+        is_reopen: bool,
     ) -> Result<Self, ShownError> {
-        let located = LocatedMember::locate(environment, name, takes_over).await?;
-        Self::from_located(located, name, takes_over).await
+        let located = LocatedMember::locate(environment, name, is_reopen).await?;
+        Self::from_located(located, name, is_reopen).await
     }
 
-    /// Opens the member's node, and continues the run in the local journal, if any. Otherwise,
-    /// `takes_over` continues the run that is recorded on the node.
+    /// Opens the member's node, and continues the run in the local journal, if any. Without such a run, and
+    /// with `is_reopen`, takes over the run that another machine has recorded on the node.
     async fn from_located(
         located: LocatedMember,
         name: &str,
-        takes_over: bool,
+        is_reopen: bool,
     ) -> Result<Self, ShownError> {
         let LocatedMember {
             environment,
@@ -271,7 +271,7 @@ impl Replacement {
                 resolved.target.name.clone_from(&run.member);
             }
             // Reuse the run's `--aside-dir`, because part of the old data may be there already.
-            if !takes_over && options.aside_dir.is_none() {
+            if !is_reopen && options.aside_dir.is_none() {
                 options.aside_dir.clone_from(&run.aside_dir);
             }
         }
@@ -291,7 +291,7 @@ impl Replacement {
             ReplacementState::read(&cluster, &*node, observation, resolved.target).await?;
         if unfinished.is_some() {
             state.continue_run(&run);
-        } else if takes_over && let Some(record) = &state.node.record {
+        } else if is_reopen && let Some(record) = &state.node.record {
             check_same_cluster(&record.member, &record.cluster, cluster_id).map_err(|error| {
                 let command = options.abandon_command(&record.run);
                 error.with_hint(format!(
@@ -435,8 +435,8 @@ fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> 
     ))
 }
 
-/// Names the journal's script that re-creates a process that disappeared during a run: with its old
-/// settings if the old member `is_listed`, or else with its new ones.
+/// Says which saved script re-creates the etcd process if it has disappeared during `run`. The script uses
+/// the old settings if the old member `is_listed`, and otherwise the new settings.
 fn rescue_hint(run: &Run, is_listed: bool) -> Option<String> {
     // The scripts exist only if this machine has the run's journal, with a saved definition.
     run.last_at?;

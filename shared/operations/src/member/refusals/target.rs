@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Whether the process on the node is the target's. Other etcd clusters can run on the same nodes.
+//! Checks that the etcd process on the node is the *target*, the member to replace or remove. Other etcd
+//! clusters can run on the same nodes.
 
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{Refusal, RefusalId};
@@ -63,8 +64,8 @@ fn was_checked_by_this_run(state: &ReplacementState) -> bool {
     lock.is_some_and(|(lock, earlier)| lock.run == earlier.run)
 }
 
-/// Describes why the process seems to belong to another cluster. Returns `None` if its peer URL is in this
-/// cluster's member list, or its data has this cluster's id.
+/// Describes why the process seems to belong to another cluster. Returns `None` if its peer URL, its data or
+/// its `--initial-cluster` ties it to this cluster, or if neither its token nor its peer port differs.
 fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<String> {
     let (node, cluster) = (&state.node, state.observation.cluster_id?);
     let listed_urls = Vec::from_iter(view.listed().flat_map(|(e, _)| e.peer_urls.clone()));
@@ -75,14 +76,13 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
         return None;
     }
     match view.initial_peers(&node.settings) {
-        // At least one peer in its `--initial-cluster` is a member of this cluster.
         InitialPeers::SomeAreMembers => return None,
         InitialPeers::NoneAreMembers(url) => {
             return Some(format!(
                 "its `--initial-cluster` names {url}, which is not listed"
             ));
         }
-        // A member that formed its own cluster names only itself. Its token and port decide.
+        // A founding member names only itself, so compare its cluster token and peer port instead.
         InitialPeers::NoPeers => {}
     }
     let token = node.settings.get("initial-cluster-token");
@@ -126,7 +126,7 @@ fn evidence_of_other_member(state: &ReplacementState, candidate: &Candidate<'_>)
     {
         return None;
     }
-    // The data is still the target's if its own settings created that cluster and no other member is in it.
+    // It is also the target's if the node's own settings yield that cluster id, and no other member has it.
     let is_self_bootstrapped = state.node.bootstrap_cluster_id() == Some(identity.cluster);
     let mut headers = state.observation.members.iter().filter_map(|m| m.header());
     let has_others =
