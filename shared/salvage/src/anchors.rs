@@ -13,7 +13,6 @@ use crate::log::Entry;
 use crate::pages::Record;
 use crate::request::{Action, Request, Write, is_below};
 
-/// The entry that wrote a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Anchor {
     pub revision: i64,
@@ -36,14 +35,14 @@ enum Effect {
 pub(crate) struct Timeline<'a> {
     pub entries: &'a [Entry],
     pub anchors: Vec<Anchor>,
-    /// Sorted, each with the position of its entry.
+    /// Every effect of `entries`, with the position of its entry. Sorted for binary search.
     effects: Vec<(Effect, usize)>,
     keys: &'a KeyInterner,
 }
 
 impl<'a> Timeline<'a> {
-    /// Finds the anchors of the `linked` records, which a verified bbolt tree leads to. An
-    /// `unlinked` record is less reliable, so its anchor must fit between the others.
+    /// Finds the anchors. `linked` records are those that a verified bbolt tree leads to. An `unlinked`
+    /// record is less reliable, so its anchor counts only if it fits between those of the linked records.
     pub fn new<'r>(
         entries: &'a [Entry],
         keys: &'a KeyInterner,
@@ -156,7 +155,7 @@ impl<'a> Timeline<'a> {
             || is_logged(Effect::PutUnknownContent(record.key))
     }
 
-    /// Whether the WAL shows that this put was written with another key or value.
+    /// Whether the record is a put that no entry can have stored, although the WAL covers its revision.
     pub fn contradicts(&self, record: &Record) -> bool {
         let revision = record.revision;
         !revision.is_tombstone && self.covers(revision.main) && !self.may_put(record)
@@ -204,9 +203,9 @@ pub(crate) fn revision_bounds(anchors: &[Anchor], end: Anchor, position: usize) 
     let previous = anchors[..index].last().map_or(0, |anchor| anchor.revision);
     let distance = next.entry.saturating_sub(position) as i64;
     // Each of the `distance` entries up to `next` raised the revision by at most one.
-    let lowest = previous.max(next.revision - distance - 1);
+    let lower_bound = previous.max(next.revision - distance - 1);
     // At distance 0, the entry wrote `next.revision` itself, so the exclusive bound is one higher.
-    (lowest, next.revision + i64::from(distance == 0))
+    (lower_bound, next.revision + i64::from(distance == 0))
 }
 
 #[cfg(test)]

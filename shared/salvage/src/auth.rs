@@ -87,19 +87,20 @@ fn auth_copies(database: &Database) -> impl Iterator<Item = AuthCopy<'_>> {
     all.filter(|copy| copy.buckets.has_auth_data())
 }
 
-/// Chooses among copies that should be equal, given with the most trusted first. The first copy wins if the
-/// most trusted copies are several and all agree, or if no rival (a copy of equal trust or version) differs.
-/// Otherwise the winner needs a majority, and a meta page that points to it. A majority alone proves nothing,
-/// because a client's value can imitate any number of bucket lists.
+/// Chooses among copies that should be equal, given with the most trusted first. The winner is:
+/// - The first copy, if several copies have the top trust and all of those agree.
+/// - The first copy, if it agrees with every rival: a copy with the top trust, or of the same version.
+/// - Otherwise, a copy that a meta page points to and that most copies agree with. A majority alone proves
+///   nothing, because a client's value can imitate any number of bucket lists.
 fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     let first = copies.first()?;
     // `min` makes the copies of both meta pages equally trusted.
-    let trust = first.list.trust.min(Trust::PreviousMeta);
-    let trusted = copies.iter().filter(|copy| copy.list.trust >= trust);
+    let top_trust = first.list.trust.min(Trust::PreviousMeta);
+    let trusted = copies.iter().filter(|copy| copy.list.trust >= top_trust);
     // Copies of one version differ only by damage, which can also hit the most trusted one.
     let mut rivals = copies
         .iter()
-        .filter(|copy| copy.list.trust >= trust || is_same_version(copy, first));
+        .filter(|copy| copy.list.trust >= top_trust || is_same_version(copy, first));
     let is_repeated =
         trusted.clone().count() > 1 && trusted.clone().all(|copy| copy.agrees_with(first));
     if is_repeated || rivals.all(|copy| copy.agrees_with(first)) {
@@ -108,10 +109,10 @@ fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     let votes = |copy| copies.iter().filter(|it| it.agrees_with(copy)).count();
     let winner = trusted.rev().max_by_key(|copy| votes(copy))?;
     let has_majority = 2 * votes(winner) > copies.len();
-    (has_majority && trust == Trust::PreviousMeta).then(|| winner.buckets.clone())
+    (has_majority && top_trust == Trust::PreviousMeta).then(|| winner.buckets.clone())
 }
 
-/// Returns the positions of the entries around `applied` that leave the authentication data unchanged.
+/// Returns the entry positions between the authentication changes on either side of position `applied`.
 pub(crate) fn unchanged_auth_range(entries: &[Entry], applied: usize) -> Range<usize> {
     let keeps_auth = |entry: &&Entry| !entry.request.changes_auth();
     let (before, after) = entries.split_at(applied);
@@ -124,22 +125,22 @@ struct Candidate<'a> {
     copy: AuthCopy<'a>,
     /// The number of WAL entries that the base contains with this copy.
     applied: usize,
-    /// The positions in the WAL between which the cluster had this data, if they are certain.
+    /// The WAL positions at which the cluster had this data. `None` if the copy's index cannot show them.
     dated_range: Option<Range<usize>>,
 }
 
 /// Accepts `copy` if it is credible, and no WAL entry between the copy and the base changes the data.
-/// `applied` is the range of how many WAL entries the base may contain.
+/// `applied_range` limits how many WAL entries the base may contain.
 fn check_against_log<'a>(
     copy: AuthCopy<'a>,
     log: &Log,
     anchors: &[Anchor],
-    applied: &RangeInclusive<usize>,
+    applied_range: &RangeInclusive<usize>,
 ) -> Option<Candidate<'a>> {
     let (consistent_index, trust) = (copy.list.consistent_index, copy.list.trust);
     let entries_in_copy = log.count_until(consistent_index.min(log.last_index()))?;
     let unchanged = unchanged_auth_range(&log.entries, entries_in_copy);
-    let applied = entries_in_copy.clamp(*applied.start(), *applied.end());
+    let applied = entries_in_copy.clamp(*applied_range.start(), *applied_range.end());
     // An anchored write took effect, so its header shows the authentication revision of that time.
     let write = anchors.iter().rfind(|a| unchanged.contains(&a.entry));
     // etcd 3.4 can commit an authentication change without its index. So the index dates the copy
@@ -148,7 +149,7 @@ fn check_against_log<'a>(
         && (unchanged.end == log.entries.len()
             || write.is_some_and(|write| write.entry >= entries_in_copy));
     let (is_enabled, revision) = (copy.buckets.is_auth_enabled(), copy.buckets.auth_revision());
-    // Whether that write's header matches the copy. `None` if there is no such write.
+    // Whether the revision in the header of `write` matches the copy. `None` if there is no `write`.
     let is_confirmed = write.map(|write| match log.entries[write.entry].auth_revision {
         ..=REVISION_WITHOUT_USERS => !is_enabled,
         sent => sent == revision && (is_enabled || trust > Trust::Unlinked),
@@ -167,18 +168,18 @@ fn check_against_log<'a>(
     })
 }
 
-/// Finds the buckets other than `key` for a base. `applied` is the range of how many WAL entries the base may
-/// contain. Also returns the count in that range for which the authentication data is right.
+/// Finds the small buckets for a base. `applied_range` limits how many WAL entries the base may contain.
+/// Returns the number of entries after which the authentication data is right, and the buckets.
 pub(crate) fn buckets_at(
     inputs: &Inputs,
     log: &Log,
     anchors: &[Anchor],
-    applied: RangeInclusive<usize>,
+    applied_range: RangeInclusive<usize>,
 ) -> Option<(usize, SmallBuckets)> {
     let all = inputs.comparable_databases().flat_map(auth_copies);
     let (copies_before_log, later_copies): (Vec<_>, Vec<_>) =
         all.partition(|copy| copy.list.consistent_index < log.index_before_first);
-    let check = |copy| check_against_log(copy, log, anchors, &applied);
+    let check = |copy| check_against_log(copy, log, anchors, &applied_range);
     let mut ranked: Vec<Candidate<'_>> = later_copies.into_iter().filter_map(check).collect();
     // An index beyond the WAL ranks last, because its copy may be from before a restore.
     ranked.sort_by_cached_key(|Candidate { copy, .. }| {
@@ -192,7 +193,7 @@ pub(crate) fn buckets_at(
         Some(_) => other.dated_range == best.dated_range,
         None => is_same_version(&best.copy, &other.copy),
     });
-    // The last part of a damaged WAL can begin after every other copy, which must still agree.
+    // Damage can make `log` begin after all other copies. Those of the same version must still agree.
     let earlier = copies_before_log
         .iter()
         .filter(|other| other.list.trust > Trust::Unlinked && is_same_version(&best.copy, other));
@@ -218,7 +219,8 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
         .filter(|other| is_same_version(best, other))
         .collect();
     let mut all_copies = inputs.databases.iter().flat_map(auth_copies);
-    // A meta page confirms `best`. So does an equal `CurrentMeta` copy, if `best` is newest in its file.
+    // `best` is confirmed if a meta page points to it. It is also confirmed if it has the highest version in
+    // its file, and agrees with a `CurrentMeta` copy in any file.
     let mut versions = own_copies.iter().map(|copy| auth_version(&copy.buckets));
     let is_confirmed = best.list.trust >= Trust::PreviousMeta
         || (versions.all(|version| version <= auth_version(&best.buckets))
@@ -235,7 +237,7 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
 /// What the files require of the authentication data at the end of a salvage.
 #[derive(Default)]
 pub(crate) struct AuthRequirements {
-    /// The data of a database that is ahead of the result, which replaces that of the result.
+    /// If a database is ahead of the result, its buckets. They replace the result's authentication data.
     pub newer_buckets: Option<SmallBuckets>,
     /// Whether the data is lost, or a WAL shows a change that the result lacks.
     is_lost: bool,
@@ -247,15 +249,15 @@ pub(crate) struct AuthRequirements {
     enabled_revision: Option<u64>,
     /// The revision with which the last request of a user was sent.
     sent_revision: u64,
-    /// The highest of the databases' final versions, and the path of the database that has it.
+    /// The highest version among each database's most trusted copies, and the path of its database.
     newest: Option<(AuthVersion, PathBuf)>,
     /// Whether the user passed `--auth-was-off`.
     user_says_off: bool,
 }
 
 impl AuthRequirements {
-    /// Derives the requirements for a result whose data is in `state`. Authentication is known to
-    /// have been off at the raft index `off_at`. `was_off` is the user's `--auth-was-off`.
+    /// Derives the requirements for a result whose data is in `state`. Authentication was off at the raft
+    /// index `off_at`, so earlier signs that it was on are ignored. `was_off` is the user's `--auth-was-off`.
     pub fn from_inputs(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
         let newer_copy = last_committed_buckets(inputs)
             .filter(|(index, _)| matches!(state, AuthState::AtIndex(known) if *index > known));
@@ -278,6 +280,7 @@ impl AuthRequirements {
         let mut newest_first = best_log.flat_map(|log| log.entries_after(off_at).iter().rev());
         let mut sent_revisions = newest_first.clone().map(|entry| entry.auth_revision);
         let logged_setting = newest_first.find_map(|entry| match entry.request {
+            // A login proves that authentication was on, unless the result is newer than the WAL.
             Request::Login if known_index <= end => Some(true),
             // `auth enable` can fail, so that request counts only if the data is lost.
             Request::Auth { enables, .. } => enables.filter(|enables| !enables || is_lost),
@@ -317,10 +320,10 @@ impl AuthRequirements {
         let was_on = self.is_enabled_in_log || self.enabled_revision >= Some(revision);
         let has_newer_request = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
         let is_current = !self.is_lost && !has_newer_request;
-        let may_be_off = !was_on && (self.user_says_off || (is_current && !self.is_uncertain));
+        let is_off_allowed = !was_on && (self.user_says_off || (is_current && !self.is_uncertain));
         match is_enabled {
             true if !is_current => Err(SalvageError::AuthUnreadable { was_on: true }),
-            false if !may_be_off => Err(SalvageError::AuthUnreadable { was_on }),
+            false if !is_off_allowed => Err(SalvageError::AuthUnreadable { was_on }),
             _ => Ok(()),
         }
     }
@@ -368,8 +371,8 @@ fn newest_version(inputs: &Inputs) -> Option<(AuthVersion, PathBuf)> {
     });
     let versions = recent.filter_map(|db| {
         let trust = db.bucket_lists.first()?.trust.max(Trust::HasVerifiedTree);
-        let last = auth_copies(db).filter(|copy| copy.list.trust == trust);
-        let version = last.map(|copy| auth_version(&copy.buckets)).max()?;
+        let trusted = auth_copies(db).filter(|copy| copy.list.trust == trust);
+        let version = trusted.map(|copy| auth_version(&copy.buckets)).max()?;
         Some((version, db.path.clone()))
     });
     versions.max()

@@ -24,7 +24,6 @@ use crate::pages::{Record, SUB_REVISION_LIMIT};
 use crate::request::{Condition, Request};
 use crate::review::ReviewReason;
 
-/// The record that a key has in the base.
 #[derive(Clone, Copy)]
 pub(crate) struct BaseRecord {
     pub revision: Revision,
@@ -33,7 +32,6 @@ pub(crate) struct BaseRecord {
     pub origin: Origin,
 }
 
-/// The location from which a record's value is read.
 #[derive(Clone, Copy)]
 pub(crate) enum Origin {
     Page {
@@ -41,7 +39,7 @@ pub(crate) enum Origin {
         offset: u64,
         bytes: u32,
     },
-    /// The positions of an entry and of its write.
+    /// The position of the entry in the WAL, and of the write within that entry.
     Log { entry: usize, write: usize },
 }
 
@@ -67,8 +65,8 @@ pub(crate) struct BaseKeyInputs<'a> {
     pub keys: &'a KeyInterner,
     pub buckets: &'a SmallBuckets,
     pub revision: i64,
-    /// The entries of the WAL, and how many of them the base contains.
     pub entries: &'a [Entry],
+    /// How many of `entries` the base already contains.
     pub applied: usize,
     /// Whether the database's B+tree lacks no record. Only a certain `Guess` then overrules it.
     pub is_complete: bool,
@@ -88,7 +86,7 @@ pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
         withheld: on_pages.withheld.values().map(|record| **record).collect(),
         ..BaseKeys::default()
     };
-    // The record of a revision bump has no key.
+    // Skip the empty key, which belongs to the record that `--bump-revision` writes.
     for key in keys.ids().filter(|key| !keys.name(*key).is_empty()) {
         let guess = guesses.get(&key).copied().unwrap_or_default();
         let (record, doubt) = selector.select(key, guess);
@@ -140,8 +138,8 @@ struct RecordSelector<'a> {
     /// The first revision and the first WAL entry after the base.
     end: Anchor,
     lost_revisions: Vec<RangeInclusive<i64>>,
-    has_auth: bool,
-    has_alarms: bool,
+    may_use_auth: bool,
+    may_have_alarms: bool,
 }
 
 impl<'a> RecordSelector<'a> {
@@ -157,9 +155,9 @@ impl<'a> RecordSelector<'a> {
                 entry: inputs.applied,
             },
             lost_revisions: history.lost_revisions(),
-            has_auth: inputs.buckets.is_auth_enabled()
+            may_use_auth: inputs.buckets.is_auth_enabled()
                 || requests.clone().any(Request::changes_auth),
-            has_alarms: !inputs.buckets.get("alarm").is_empty()
+            may_have_alarms: !inputs.buckets.get("alarm").is_empty()
                 || requests.any(|request| matches!(request, Request::Alarm { .. })),
         }
     }
@@ -170,7 +168,7 @@ impl<'a> RecordSelector<'a> {
         let stored_put = newest.filter(|found| !found.record.revision.is_tombstone);
         let live_put = stored_put.filter(|found| !found.is_compacted());
         // If a complete tree still has the key, the deletion may have failed or been denied.
-        let trusts_deletion = !self.inputs.is_complete || (guess.is_certain && !self.has_auth);
+        let trusts_deletion = !self.inputs.is_complete || (guess.is_certain && !self.may_use_auth);
         let (kept, doubt) = match guess.outcome {
             Outcome::Put(put) if self.trusts_put(guess, put) => {
                 let record = BaseRecord::from_log(key, self.revision_of_put(key, guess, put), put);
@@ -182,7 +180,7 @@ impl<'a> RecordSelector<'a> {
             }
             Outcome::Deleted { .. } if live_put.is_some() && trusts_deletion => {
                 // With authentication, etcd may have denied the deletion, so the key is kept for review.
-                let kept = live_put.filter(|_| self.has_auth);
+                let kept = live_put.filter(|_| self.may_use_auth);
                 (kept, Some(ReviewReason::DeletedInLog))
             }
             // The WAL changes nothing. A doubt from the search for the newest record takes precedence.
@@ -194,11 +192,13 @@ impl<'a> RecordSelector<'a> {
         (kept.map(BaseRecord::from_found), doubt)
     }
 
-    /// Whether a logged put overrules the pages. With authentication, etcd may have denied any put.
+    /// Whether a logged put overrules the pages: it certainly succeeded, or its record may be lost. With
+    /// authentication it never does, because etcd may have denied any put.
     fn trusts_put(&self, guess: Guess, put: LoggedPut) -> bool {
-        // An alarm, or a lease that expired before the WAL begins, rejects a put.
-        let is_certain = guess.is_certain && !self.has_alarms && put.lease == LeaseId::NONE;
-        !self.has_auth && (is_certain || (!self.inputs.is_complete && self.may_be_lost(put.entry)))
+        // etcd rejects a put during an alarm, or if its lease has expired, possibly before the WAL begins.
+        let is_certain = guess.is_certain && !self.may_have_alarms && put.lease == LeaseId::NONE;
+        !self.may_use_auth
+            && (is_certain || (!self.inputs.is_complete && self.may_be_lost(put.entry)))
     }
 
     /// Estimates a logged put's revision: that of the key's damaged record, or else the lowest possible.
@@ -230,19 +230,19 @@ impl<'a> RecordSelector<'a> {
 
     /// Whether `entry` can have written a revision whose records may be lost.
     fn may_be_lost(&self, entry: usize) -> bool {
-        let (lowest, highest) =
+        let (lower, upper) =
             revision_bounds(&self.inputs.history.timeline.anchors, self.end, entry);
         let next = self
             .lost_revisions
-            .partition_point(|range| *range.end() <= lowest);
-        (self.lost_revisions.get(next)).is_some_and(|range| *range.start() < highest)
+            .partition_point(|range| *range.end() <= lower);
+        (self.lost_revisions.get(next)).is_some_and(|range| *range.start() < upper)
     }
 }
 
 /// The highest revision within the base that a replayed write expects a key to have.
 struct ExpectedRevision {
     main: i64,
-    /// The first write that expects this revision, without its lease.
+    /// The first write that expects this revision. It supplies the placeholder's value, but no lease.
     put: LoggedPut,
 }
 

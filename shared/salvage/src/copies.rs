@@ -4,7 +4,7 @@
 //!
 //! One revision can be found several times: in different members' files, and in pages that bbolt has freed.
 //! Equal copies form a *variant*. A copy is *linked* if a verified tree leads to it, which is a version of
-//! the bucket `key` that etcd evidently wrote. It is *logged* if a WAL entry asks for it.
+//! the bucket `key` that etcd evidently wrote. It is *logged* if a WAL entry requests that write.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -34,7 +34,7 @@ pub(crate) enum RecordEvidence {
     Logged,
     /// A verified tree links the record.
     Linked,
-    /// Like `Linked`, but the tree is intact up to the compact revision, so it holds no key deleted by then.
+    /// Like `Linked`, and the tree has no gap up to the compact revision, so it shows which keys existed.
     Complete,
 }
 
@@ -50,7 +50,8 @@ pub(crate) enum SkipEvidence {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Dispute {
     None,
-    /// An unlinked copy has another value. That is common, because free pages are partly reused.
+    /// A weak doubt. The other value is in an unlinked copy, which is common because free pages are partly
+    /// reused, or it was outvoted only by copies that share one offset.
     UnlinkedValue,
     Value,
     Key,
@@ -94,13 +95,14 @@ impl FoundRecord<'_> {
     }
 }
 
+/// A copy, with the evidence that its location gives: in a tree, in an unlinked leaf, or outside any leaf.
 pub(crate) type SourcedRecord<'a> = (&'a Record, RecordEvidence);
 
 /// The equal copies of one revision.
 struct Variant<'a> {
     record: &'a Record,
     /// The strongest evidence that the location of any copy gives, without the WAL.
-    source: RecordEvidence,
+    location: RecordEvidence,
     is_logged: bool,
     is_intact: bool,
     /// The number of members whose verified trees link this variant.
@@ -108,7 +110,7 @@ struct Variant<'a> {
     /// Whether the copies lie at several offsets. Members can have the same layout and lose the
     /// same page, so copies at one offset can be wrong in the same way.
     has_several_offsets: bool,
-    copies: usize,
+    copy_count: usize,
 }
 
 impl<'a> Variant<'a> {
@@ -116,11 +118,11 @@ impl<'a> Variant<'a> {
     fn from_copies(copies: &[SourcedRecord<'a>], databases: &[Database], is_logged: bool) -> Self {
         let (record, _) = copies[0];
         let database = |copy: &SourcedRecord<'_>| &databases[usize::from(copy.0.database)];
-        let linking = copies
+        let linking_files = copies
             .iter()
-            .filter(|(_, source)| *source >= RecordEvidence::Backup)
+            .filter(|(_, location)| *location >= RecordEvidence::Backup)
             .map(database);
-        let voters = linking
+        let voters = linking_files
             .clone()
             .filter(|db| !db.is_backup())
             .map(|db| db.voter);
@@ -130,28 +132,30 @@ impl<'a> Variant<'a> {
         let has_several_offsets = copies.iter().any(|copy| copy.0.offset != record.offset);
         let has_whole_last_commit =
             |db: &Database| db.verified.tree.is_whole() && db.last_commit_lists().next().is_some();
-        let sources = copies.iter().map(|(_, source)| *source);
+        let locations = copies.iter().map(|(_, location)| *location);
         Self {
             record,
-            source: sources.fold(RecordEvidence::Fragment, RecordEvidence::max),
+            location: locations.fold(RecordEvidence::Fragment, RecordEvidence::max),
             is_logged: is_logged && record.flaw < Flaw::Certain,
             // A flaw is a sign of overwritten pages. A stronger sign needs stronger evidence.
             is_intact: match record.flaw {
                 Flaw::None => true,
                 Flaw::Possible => {
-                    is_logged || has_several_offsets || linking.clone().any(has_whole_last_commit)
+                    is_logged
+                        || has_several_offsets
+                        || linking_files.clone().any(has_whole_last_commit)
                 }
                 Flaw::Likely => is_logged,
                 Flaw::Certain => false,
             },
             votes: voters.clone().enumerate().filter(is_first_vote).count(),
             has_several_offsets,
-            copies: copies.len(),
+            copy_count: copies.len(),
         }
     }
 
     fn is_linked(&self) -> bool {
-        self.source >= RecordEvidence::Backup
+        self.location >= RecordEvidence::Backup
     }
 
     fn revision_and_key(&self) -> (Revision, KeyId) {
@@ -173,7 +177,7 @@ impl<'a> Variant<'a> {
             };
         }
         if has_majority {
-            // The user must still review the key, because members can lose the same page.
+            // A majority at a single offset still needs review, because members can lose the same page.
             match rival.is_linked() && !self.has_several_offsets {
                 true => Dispute::UnlinkedValue,
                 false => Dispute::None,
@@ -202,11 +206,11 @@ pub(crate) fn best_copies<'a>(
     databases: &[Database],
     timeline: &Timeline<'_>,
 ) -> Result<Vec<FoundRecord<'a>>, SalvageError> {
-    let variant = |r: &Record| {
+    let identity = |r: &Record| {
         let is_broken = r.flaw == Flaw::Certain;
         (r.revision, r.key, is_broken, r.content, r.counters_checksum)
     };
-    let order = |r: &Record| (variant(r), r.flaw, r.database, r.offset);
+    let order = |r: &Record| (identity(r), r.flaw, r.database, r.offset);
     copies.sort_unstable_by(|a, b| {
         a.0.revision
             .cmp(&b.0.revision)
@@ -218,7 +222,7 @@ pub(crate) fn best_copies<'a>(
     let mut leases = HashMap::new();
     for same_revision in copies.chunk_by(|a, b| !is_before(a.0.revision, b.0.revision)) {
         variants.clear();
-        for equal in same_revision.chunk_by(|a, b| variant(a.0) == variant(b.0)) {
+        for equal in same_revision.chunk_by(|a, b| identity(a.0) == identity(b.0)) {
             let (record, _) = equal[0];
             let lease = match record.revision.is_tombstone {
                 true => leases.get(&record.key).copied().unwrap_or(LeaseId::NONE),
@@ -255,23 +259,23 @@ pub(crate) fn best_copies<'a>(
 
 /// Chooses by the WAL, and then by a majority of members. Unlinked copies never outvote linked ones.
 fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
-    let best_sourced = variants.iter().max_by_key(|variant| variant.source)?;
-    // A variant with a weaker source needs a link, the WAL's support, or a leaf with the same key.
+    let best_located = variants.iter().max_by_key(|variant| variant.location)?;
+    // A worse-located variant competes only if it is linked, logged, or in a leaf and has the same key.
     let eligible = variants.iter().filter(|v| {
         let log_can_decide =
-            || best_sourced.source < RecordEvidence::Linked || v.resembles(best_sourced);
-        let has_same_key = v.revision_and_key() == best_sourced.revision_and_key();
+            || best_located.location < RecordEvidence::Linked || v.resembles(best_located);
+        let has_same_key = v.revision_and_key() == best_located.revision_and_key();
         v.is_linked()
-            || v.source == best_sourced.source
+            || v.location == best_located.location
             || (v.is_logged && log_can_decide())
-            || (v.source > RecordEvidence::Fragment && has_same_key)
+            || (v.location > RecordEvidence::Fragment && has_same_key)
     });
     let best = eligible.max_by_key(|v| {
-        let source = v.source.min(RecordEvidence::Linked);
-        let evidence = (v.is_logged, v.is_intact, source, Reverse(v.record.flaw));
-        let earliest_location = Reverse((v.record.database, v.record.offset));
-        let agreement = (v.votes, v.has_several_offsets, v.copies);
-        (evidence, agreement, earliest_location)
+        let location = v.location.min(RecordEvidence::Linked);
+        let evidence = (v.is_logged, v.is_intact, location, Reverse(v.record.flaw));
+        let earliest_copy = Reverse((v.record.database, v.record.offset));
+        let agreement = (v.votes, v.has_several_offsets, v.copy_count);
+        (evidence, agreement, earliest_copy)
     })?;
     // A rival is another intact variant that is no worse in its flaws or its support by the WAL.
     let rivals = variants.iter().filter(|v| {
@@ -290,15 +294,15 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
             && !std::ptr::eq(*v, best)
     });
     let alternative =
-        alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.has_several_offsets, v.source));
+        alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.has_several_offsets, v.location));
     Some(FoundRecord {
         record: best.record,
         evidence: match best.is_logged {
-            true => best_sourced.source.max(RecordEvidence::Logged),
-            false => best_sourced.source,
+            true => best_located.location.max(RecordEvidence::Logged),
+            false => best_located.location,
         },
         is_torn: !best.is_intact,
-        replaces_damaged_copy: best_sourced.is_linked() && !best.is_linked() && !best.is_logged,
+        replaces_damaged_copy: best_located.is_linked() && !best.is_linked() && !best.is_logged,
         dispute,
         alternative: alternative.map(|variant| variant.record),
         skip_evidence: SkipEvidence::No,

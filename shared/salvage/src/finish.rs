@@ -37,7 +37,7 @@ impl Salvage {
     /// one found, and marked as compacted.
     ///
     /// # Errors
-    /// The replay is unfinished, it ends with the wrong authentication data, or the snapshot cannot be written.
+    /// The replay is unfinished, it ends with wrong authentication data, or the snapshot cannot be written.
     pub fn finish(
         &mut self,
         replayed: Option<&Path>,
@@ -190,7 +190,7 @@ impl Salvage {
         }
     }
 
-    /// Checks that each confirmed record names the same key as the replay, and returns the summary.
+    /// Checks that the replay wrote the same key as each confirmed record. Returns the summary.
     fn verify(&mut self, written: &ReplayedRecords) -> Summary {
         let revision = self.last_revision(written);
         let later_records = self.plan.later_records.iter();

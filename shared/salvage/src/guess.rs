@@ -2,9 +2,9 @@
 
 //! Infers from the WAL what became of each key after its newest record in the damaged databases.
 //!
-//! Kubernetes states the revision that it expects a key to have. A client can only know a revision
-//! that the key has had, so the first write with the highest expected revision is the one that
-//! succeeded. Other clients need not work this way, so a result is certain only if the WAL proves it.
+//! Kubernetes makes each update conditional on the key's revision. A client can only know a revision that the
+//! key has had, so the last write to succeed is the first of those with the highest expected revision. Other
+//! clients need not work this way, so a guess is certain only if the WAL proves it.
 
 use std::collections::HashMap;
 
@@ -47,10 +47,11 @@ pub(crate) struct Guess {
 struct Guesser<'a> {
     newest: &'a [Option<FoundRecord<'a>>],
     guesses: HashMap<KeyId, Guess>,
-    /// Each revoked lease, with a revision before its revocation.
+    /// Each revoked lease, with an exclusive lower bound for the revision of its revocation.
     revoked: HashMap<LeaseId, i64>,
 }
 
+/// One put or deletion in the WAL. `entry` and `write` are positions, as in [`LoggedPut`].
 struct KeyWrite<'a> {
     entry: usize,
     write: usize,
@@ -62,7 +63,7 @@ struct KeyWrite<'a> {
 }
 
 /// Infers each key's state after `entries`. `newest` holds the newest record of each key, by id.
-/// `anchors` pair entries with the revisions they wrote, and `end` stands for the following entry.
+/// `anchors` pair entries with the revisions they wrote. `end` is the entry and revision after `entries`.
 pub(crate) fn guess_key_states(
     entries: &[Entry],
     anchors: &[Anchor],
@@ -92,7 +93,7 @@ pub(crate) fn guess_key_states(
                 lower_bound,
                 upper_bound,
             };
-            let Action::DeleteUntil(end) = &write.action else {
+            let Action::DeleteUntil(range_end) = &write.action else {
                 guesser.apply(write.key, &key_write);
                 continue;
             };
@@ -101,7 +102,7 @@ pub(crate) fn guess_key_states(
                 sorted_keys.sort_unstable_by_key(|key| keys.name(*key));
             }
             let first = sorted_keys.partition_point(|key| keys.name(*key) < keys.name(write.key));
-            let in_range = |key: &&KeyId| is_below(keys.name(**key), end);
+            let in_range = |key: &&KeyId| is_below(keys.name(**key), range_end);
             for key in sorted_keys[first..].iter().take_while(in_range) {
                 guesser.apply(*key, &key_write);
             }
@@ -129,11 +130,11 @@ impl Guesser<'_> {
             _ => (stored_lease, true),
         };
         match self.revoked.get(&lease).filter(|_| lease != LeaseId::NONE) {
-            Some(before) => Guess {
+            Some(lower_bound) => Guess {
                 outcome: Outcome::Deleted {
                     is_unconditional: true,
                 },
-                min_revision: guess.min_revision.max(before + 1),
+                min_revision: guess.min_revision.max(lower_bound + 1),
                 is_certain,
             },
             None => guess,

@@ -4,7 +4,8 @@
 //!
 //! A record is *linked* if a verified tree, which etcd evidently wrote (see `roots`), leads to it. It is
 //! *confirmed* if it matches a WAL entry, or is linked in a file that does not predate the last compaction or
-//! restore. It is *torn* if its content is taken to be wrong. An *anchor* ties a WAL entry to a revision. The
+//! restore. It is *torn* if its content is taken to be wrong. A tree or leaf *skips* a record if it holds
+//! only the record's neighbors, as after a compaction. An *anchor* ties a WAL entry to a revision. The
 //! history shows up to which revision the data is complete, and which revisions may be lost.
 
 use std::ops::RangeInclusive;
@@ -55,19 +56,19 @@ impl<'a> History<'a> {
             Some(database) => database.verified.compact_revision,
             None => last_compaction(inputs, &timeline),
         };
-        let best = inputs.authoritative_databases().max_by_key(|db| {
+        let most_intact = inputs.authoritative_databases().max_by_key(|db| {
             let tree = &db.verified.tree;
             let coverage = tree.coverage(compact_revision);
             (!db.has_checksum_mismatch(), coverage, tree.intact_until())
         });
-        let primary = primary.or(best).ok_or(SalvageError::NoRecords)?;
+        let primary = primary.or(most_intact).ok_or(SalvageError::NoRecords)?;
         // A sound file that ends before the compaction is merely old, so it counts as a backup.
         let evidence_of_linked = |database: &Database| {
-            let mut deciding = inputs.authoritative_databases().chain([primary]);
-            let is_deciding = deciding.any(|db| std::ptr::eq(db, database));
+            let mut authoritative = inputs.authoritative_databases().chain([primary]);
+            let is_authoritative = authoritative.any(|db| std::ptr::eq(db, database));
             let tree = &database.verified.tree;
             match tree.intact_until().main > compact_revision {
-                _ if !is_deciding => RecordEvidence::Backup,
+                _ if !is_authoritative => RecordEvidence::Backup,
                 true => RecordEvidence::Complete,
                 false if tree.is_whole() && database.is_sound => RecordEvidence::Backup,
                 false => RecordEvidence::Linked,
@@ -84,22 +85,22 @@ impl<'a> History<'a> {
             primary,
         };
         // A file that was compacted later lacks records that this history needs, so skip it.
-        let comparable = inputs
+        let usable_dbs = inputs
             .authoritative_databases()
             .filter(|db| db.verified.compact_revision <= compact_revision);
-        let others = comparable.clone().filter(|db| !std::ptr::eq(*db, primary));
+        let others = usable_dbs.clone().filter(|db| !std::ptr::eq(*db, primary));
         history.compare_with_trees(others.chain([primary]));
         history.compare_with_log();
         if let Some(log) = log {
             history.compare_with_other_logs(inputs, log);
         }
-        let successors = history.compare_with_leaves(comparable);
+        let successors = history.compare_with_leaves(usable_dbs);
         history.mark_skipped_by_leaves(successors);
         Ok(history)
     }
 
-    /// Marks the values that entries outside `log` contradict. Damage splits a WAL into parts, and another
-    /// member's WAL can begin earlier.
+    /// Sets `is_torn` where entries outside `log` contradict a value. Such entries exist if damage has split
+    /// a WAL into parts, or if another member's WAL begins earlier.
     fn compare_with_other_logs(&mut self, inputs: &Inputs, log: &Log) {
         let others = inputs.logs.iter().filter(|other| {
             other.index_before_first < log.index_before_first
@@ -150,7 +151,7 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Marks the records at `first..end` as omitted by a tree, if a compaction can explain that.
+    /// Marks the records at `first..end` as skipped by a tree, if a compaction can explain that.
     fn mark_skipped_by_tree(&mut self, first: usize, end: usize) {
         for found in self.records.get_mut(first..end).unwrap_or_default() {
             if found.record.revision.main <= self.compact_revision {
@@ -237,7 +238,7 @@ impl<'a> History<'a> {
         }
     }
 
-    /// The last record from `revision` on that the WAL matches, or that closely follows another.
+    /// The last record from `revision` on that the WAL matches, or that closely follows a plausible record.
     pub fn last_plausible_record(&self, mut revision: i64) -> Option<&FoundRecord<'a>> {
         let mut last = None;
         for found in &self.records[self.position(Revision::first_of(revision))..] {
@@ -301,14 +302,14 @@ impl<'a> History<'a> {
     pub fn lost_revisions(&self) -> Vec<RangeInclusive<i64>> {
         // Up to the compact revision, missing revisions are normal, so only gaps in the tree show a loss.
         let mut lost = Vec::new();
-        let mut until = self.primary.verified.tree.intact_until();
+        let mut gap_start = self.primary.verified.tree.intact_until();
         for run in &self.primary.verified.tree.runs {
-            if is_before(until, run.first) {
-                lost.push((until.main, run.first.main.min(self.compact_revision)));
+            if is_before(gap_start, run.first) {
+                lost.push((gap_start.main, run.first.main.min(self.compact_revision)));
             }
-            until = until.max(run.until);
+            gap_start = gap_start.max(run.until);
         }
-        lost.push((until.main, self.compact_revision));
+        lost.push((gap_start.main, self.compact_revision));
         // After the compact revision, every revision must have its records.
         let mut expected = Revision::first_of(self.compact_revision + 1);
         for found in self.records.iter().filter(|found| found.is_confirmed()) {
@@ -341,7 +342,7 @@ fn anchor_records(inputs: &Inputs, wanted: RecordEvidence) -> impl Iterator<Item
         .map(|(record, _)| record)
 }
 
-/// Pairs each record with its evidence, which is `linked` if a verified tree leads to it.
+/// Pairs each record with its evidence. Those that a verified tree leads to get the evidence `linked`.
 fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = SourcedRecord<'_>> {
     let pages = &database.pages;
     let positions = pages.nodes.values().flat_map(|node| match node {

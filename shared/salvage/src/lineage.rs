@@ -35,9 +35,9 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
     match database.kind {
         // The leader sent this snapshot.
         DatabaseKind::Received => true,
-        // Operators can copy an old database into a data directory. If it holds no logged put, two
-        // signs suggest that: its index is past the WAL, or its index covers a logged put. After a
-        // restore, either sign rejects the file. Otherwise, both are needed.
+        // Operators can copy an old database into a data directory. A file without any logged put looks like
+        // such a copy if its index is past the WAL, or if it should have applied a logged put. If the WAL
+        // begins with a restore, either sign rejects the file. Otherwise, both are needed.
         DatabaseKind::Member if holds_logged_put => true,
         DatabaseKind::Member if best_log.is_restored => {
             !(is_past_known_indexes || should_hold_logged_put)
@@ -52,7 +52,7 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
             let may_predate_restore = best_log.is_restored && is_past_known_indexes;
             holds_recent_put && !may_predate_restore
         }
-        // Otherwise its newest put must be logged, unless it is damaged or predates all such puts.
+        // Otherwise the file's newest put must be logged, unless the file is damaged or predates `puts`.
         DatabaseKind::Single | DatabaseKind::Backup { .. } => {
             let is_put = |record: &usize| !database.pages.records[*record].revision.is_tombstone;
             let newest_put = database.verified.tree.records().rfind(is_put);
@@ -93,7 +93,7 @@ pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
     })
 }
 
-/// Whether two WALs are parts of one, or have a request in common. Each request has a unique id.
+/// Whether two logs are parts of one WAL, or share a request. Request ids rule out a match by chance.
 pub(crate) fn logs_are_related(a: &Log, b: &Log) -> bool {
     a.directory == b.directory
         || a.indexed_entries().any(|(index, our_entry)| {

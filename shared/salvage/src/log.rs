@@ -34,7 +34,7 @@ pub(crate) struct Entry {
     pub auth_revision: u64,
     /// Whether the request is a transaction that writes, and also reads at a given revision.
     pub reads_past_revision: bool,
-    /// Whether `--force-new-cluster` overwrote `request`. The database may have applied it before.
+    /// Whether `request` is one that `--force-new-cluster` removed, perhaps after the database applied it.
     pub is_overwritten: bool,
     /// The position of the entry's file in [`Log::segments`], and its offset there.
     segment: usize,
@@ -292,7 +292,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Applies a snapshot record. One from a leader replaces the uncommitted entries.
+    /// Applies a snapshot record. A snapshot that the leader sent replaces the uncommitted entries.
     fn add_snapshot(&mut self, snapshot: &SnapshotRecord) {
         // Only `snapshot restore` records a snapshot before the first election.
         self.is_restored |= snapshot.term == BOOTSTRAP_TERM;

@@ -24,7 +24,7 @@ fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
     for (path, index) in &inputs.raft_snapshots {
         reached.push((path.as_path(), *index));
     }
-    // Without a WAL, nothing shows that two databases count their indexes alike.
+    // Without a WAL, a restore may have restarted the indexes unnoticed, so ignore those of the databases.
     if !inputs.logs.is_empty() {
         for db in inputs.comparable_databases() {
             // Each bucket list is a version of bbolt's root bucket. Take the index from one that a meta

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Recognizes overflow pages that were not written with their leaf. They have no header, so only their
-//! content can show that. Every `bytes` argument begins at a page boundary.
+//! Recognizes overflow pages that never reached the disk, or were overwritten. Unlike a leaf's first page
+//! they have no header, so only their content shows this. Every `bytes` argument begins at a page boundary.
 
 use std::ops::Range;
 
@@ -9,8 +9,8 @@ use etcd_files::format::{PageHeader, PageKind, is_all_zeros};
 
 use crate::fragments::Fragment;
 
-/// A Kubernetes object ends with a zero byte, which can be all that a page holds of it.
-const TRAILING_ZEROS: usize = 2;
+/// A page with at most this many bytes of a record is not judged: Kubernetes objects end with a zero byte.
+const MAX_IGNORED_BYTES: usize = 2;
 /// This many zeros in a record can be the padding of another leaf.
 const MIN_PADDING: usize = 32;
 
@@ -20,7 +20,7 @@ pub(crate) enum Flaw {
     None,
     /// The value holds zeros or another record, as an intact tar file or etcd snapshot also would.
     Possible,
-    /// The value holds a page with its own number, or zeros that match page boundaries exactly.
+    /// The value holds a page header with the right page number, or zeros that match page boundaries exactly.
     /// That does not happen by chance, but a client can write such a value on purpose.
     Likely,
     /// The record cannot be decoded, or does not end where the next one begins.
@@ -56,20 +56,20 @@ pub(crate) fn detect_flaw(
     let flaws = starts.map(|start| {
         let end = record.end.min(start + page_bytes);
         let content = &bytes[start..end];
-        // Every sign needs a zero, and this search is much faster than that for a record.
-        if content.len() <= TRAILING_ZEROS || !content.contains(&0) {
+        // Every sign of damage contains a zero byte, and this test is much faster than `Fragment::find`.
+        if content.len() <= MAX_IGNORED_BYTES || !content.contains(&0) {
             return Flaw::None;
         }
         let is_zeroed = is_all_zeros(content);
         // Check for a run of zeros that begins exactly at this page, and ends with a page or the record.
-        let is_aligned = is_zeroed && bytes[..start].last() != Some(&0) && {
+        let has_aligned_zeros = is_zeroed && bytes[..start].last() != Some(&0) && {
             let zeros = bytes[start..record.end].iter().position(|byte| *byte != 0);
             zeros.map_or(content.len() >= MIN_PADDING, |zeros| {
                 zeros % page_bytes == 0
             })
         };
         let ends_like_leaf = has_padding(content) && (end == record.end || bytes[end] != 0);
-        if is_aligned
+        if has_aligned_zeros
             || matching_header(content, first_page + (start / page_bytes) as u64).is_some()
         {
             Flaw::Likely

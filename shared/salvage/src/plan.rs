@@ -59,11 +59,11 @@ pub(crate) struct Plan {
     pub auth_off_index: u64,
     /// Whether the evidence shows that no key of the base is missing or outdated.
     pub is_complete: bool,
-    /// The position of the backup that is assumed to be the one from which the cluster was restored.
+    /// The position in [`Inputs::databases`] of the backup that the cluster was presumably restored from.
     pub assumed_backup: Option<usize>,
     /// The confirmed records after the base, which the replay must reproduce.
     pub later_records: Vec<(Revision, KeyId)>,
-    /// The newest record that a WAL entry matches or that closely follows another, even if unconfirmed.
+    /// The newest record that is probably real, even if unconfirmed. It shows how far the cluster got.
     pub last_plausible_record: Option<Record>,
 }
 
@@ -73,9 +73,10 @@ pub(crate) struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    /// Tries the last commits, the pages and a whole WAL, in that order. A plan is *exact* if its keys are
-    /// complete and the raft index of its authentication data is known. A plan from the pages that is
-    /// inexact, or does not use a best WAL, is chosen only if no WAL can be replayed whole.
+    /// Returns the first of these plans that exists. *Exact* means that the keys are complete, and that the
+    /// raft index of the authentication data is known.
+    /// 1. An exact plan from a database's last commit, or else from the pages and a best WAL.
+    /// 2. A replay of a whole WAL, or else any plan from the pages.
     pub fn best_plan(&self) -> Result<Plan, SalvageError> {
         let is_exact = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::AtIndex(_));
         let databases = self.databases_newest_first();
@@ -132,9 +133,9 @@ impl Planner<'_> {
         Ok(base.map(|base| self.add_keys_and_leases(&history, base)))
     }
 
-    /// Takes the commit of the bucket list `list` as the base, or the last anchor up to it if the commit may
-    /// lack writes. Returns `None` if the commit is too old, or if the WAL contradicts its consistent index,
-    /// which can be damaged or from another commit.
+    /// Takes the commit that wrote `list` as the base. If the commit may lack writes, prefers the last anchor
+    /// at or before its revision. Returns `None` if the commit is too old, or if the WAL contradicts the
+    /// list's consistent index. That index can be damaged or from another commit.
     fn base_at_commit(&self, history: &History<'_>, list: &BucketList) -> Option<Plan> {
         let (database, index) = (history.primary, list.consistent_index);
         let revision = database.revision();
@@ -152,7 +153,7 @@ impl Planner<'_> {
         if let Some(log) = best_log
             && let IndexFit::ExtraWrites { anchor, entries } = fit_index(history, log, index)?
         {
-            // Some of these requests failed, or their records are lost. A replay from the anchor shows which.
+            // The extra writes either failed or lost their records. A replay from the anchor shows which.
             let mut base = self.base_at_anchor(history, BEST_LOG, anchor);
             let is_replayable = anchor.revision >= history.compact_revision
                 && !entries.iter().any(|entry| entry.is_overwritten);
@@ -160,6 +161,7 @@ impl Planner<'_> {
                 base.is_complete = is_complete;
                 return Some(base);
             }
+            // Without that replay, assume that they failed, unless the commit is damaged or past the WAL.
             let has_damaged_commit = !database.is_sound && database.bolt.meta.is_some();
             if continuing_log.is_none() || has_damaged_commit {
                 return None;
@@ -265,9 +267,11 @@ impl Planner<'_> {
                 anchor.revision >= history.compact_revision
                     && history.has_whole_revision(anchor.revision)
             });
-            // Prefer anchors up to `end`, the last revision whose state is known in full.
-            let end = history.complete_until().filter(|_| !is_retry);
-            let complete = usable.clone().filter(|anchor| Some(anchor.revision) <= end);
+            // Prefer the anchors whose state is known in full.
+            let complete_to = history.complete_until().filter(|_| !is_retry);
+            let complete = usable
+                .clone()
+                .filter(|anchor| Some(anchor.revision) <= complete_to);
             // Try one anchor for each version of the authentication data, because some may be lost.
             let mut tried_entries = 0..0;
             let anchors = complete.chain(usable).filter(|anchor| {
@@ -282,7 +286,7 @@ impl Planner<'_> {
                 .map(|anchor| self.base_at_anchor(&history, position, *anchor));
             // Take the first base whose authentication data survives, or else the first of all.
             if let Some(mut base) = bases.min_by_key(|base| base.auth == AuthState::Lost) {
-                base.is_complete = Some(base.revision) <= end;
+                base.is_complete = Some(base.revision) <= complete_to;
                 return Ok(self.add_keys_and_leases(&history, base));
             }
         }
@@ -294,20 +298,20 @@ impl Planner<'_> {
 
     /// Takes the state after the entry of `anchor` as the base. `position` selects the WAL.
     fn base_at_anchor(&self, history: &History<'_>, position: usize, anchor: Anchor) -> Plan {
-        let (log, first) = (&self.inputs.logs[position], anchor.entry + 1);
+        let (log, min_applied) = (&self.inputs.logs[position], anchor.entry + 1);
         // The base may extend over entries that change no key, to reach readable authentication data.
         let keeps_revision = |entry: &&Entry| {
             !entry.request.changes_keys() && !matches!(entry.request, Request::Alarm { .. })
         };
-        let same_revision = log.entries[first..].iter().take_while(keeps_revision);
-        let last = first + same_revision.count();
-        let auth_data = auth::buckets_at(self.inputs, log, &history.timeline.anchors, first..=last);
+        let same_revision = log.entries[min_applied..].iter().take_while(keeps_revision);
+        let applied = min_applied..=min_applied + same_revision.count();
+        let auth_data = auth::buckets_at(self.inputs, log, &history.timeline.anchors, applied);
         let index_after = |count: usize| log.index_before_first + count as u64;
         let (applied, auth, mut buckets) = match auth_data {
             Some((count, buckets)) => (count, AuthState::AtIndex(index_after(count)), buckets),
-            None => (first, AuthState::Lost, SmallBuckets::default()),
+            None => (min_applied, AuthState::Lost, SmallBuckets::default()),
         };
-        // The anchor is a put, which an alarm would have rejected.
+        // No alarm was active at the anchor, because etcd would have rejected the anchor's put.
         buckets.clear_alarms();
         Plan {
             revision: anchor.revision,

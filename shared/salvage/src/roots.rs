@@ -2,10 +2,10 @@
 
 //! Finds the real roots of the bucket `key` in a damaged file, and chooses the best of their trees.
 //!
-//! After lost writes, a meta page can lead to an old or reused page while an intact version lies
-//! elsewhere, so every branch is a candidate. A value can imitate a branch, so a candidate counts
-//! only if it links much of the file or much of what the WAL wrote. A "list" is one version of bbolt's
-//! root bucket, which names a root of the bucket `key`.
+//! After lost writes, a meta page can lead to an old or reused page while an intact version of the tree lies
+//! elsewhere, so every branch is a candidate. A client's value can imitate a branch, so a tree is *verified*
+//! only if it *links* (leads to) much of the file, or many *logged* puts, which a WAL also holds. A *list* is
+//! one version of bbolt's root bucket, and names a root of the bucket `key`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -18,7 +18,7 @@ use crate::keys::KeyId;
 use crate::pages::{Node, Pages, Record};
 use crate::tree::{MAX_DEPTH, Tree};
 
-/// The roots that are tried in one file. Each commit frees one, but bbolt soon reuses those pages.
+/// The most roots to try in one file. Each commit leaves an old root, but bbolt soon reuses those pages.
 const MAX_ROOTS: usize = 64;
 /// A lower bound on the leaves below a real inner branch, as bbolt keeps branches a quarter full. So a
 /// branch with fewer leaves before it has no left sibling.
@@ -39,15 +39,14 @@ pub(crate) struct VerifiedTrees {
     pub ambiguous_keys: BTreeSet<KeyId>,
 }
 
-/// The evidence below one page.
 #[derive(Clone, Copy, Default)]
 struct SubtreeEvidence {
     leaves: usize,
-    /// The number of records whose put is in a WAL, and the highest index of such a put.
     logged_puts: usize,
+    /// The highest raft index of a logged put.
     last_put_index: u64,
-    /// The highest revision of a put. Only a put repeats its revision in its value, so only that is
-    /// safe from a flipped bit.
+    /// The highest revision of a put. Unlike a deletion, a put repeats its revision in its value, so a
+    /// flipped bit in the revision is detected.
     highest_put: i64,
     /// The highest revision of a put or a deletion.
     highest_record: i64,
@@ -89,9 +88,9 @@ impl RootVerifier<'_> {
         let roots = self.candidate_roots(&mut evidence_by_page);
         let evidence = roots.iter().map(|(_, evidence)| *evidence);
         let total = evidence.fold(SubtreeEvidence::default(), SubtreeEvidence::add);
-        // Three estimates of the compact revision, in rising order. The first is what the lists record.
+        // Estimate the compact revision three times, in rising order. Start with what the lists record.
         let stored_compaction = self.stored_compaction(&roots);
-        // A revision that a leaf skips was compacted too. This estimate is the one returned.
+        // A revision that a leaf skips was compacted too. This becomes `VerifiedTrees::compact_revision`.
         let proven_compaction = stored_compaction.max(total.highest_skipped);
         // Trees are judged by the worst case, which adds the WAL's requests that may have been applied.
         let compaction = self
@@ -99,7 +98,7 @@ impl RootVerifier<'_> {
             .fold(proven_compaction, i64::max);
 
         // Walk each tree. A lost page may be replaced by a version whose puts the WAL confirms.
-        let (live_puts, inner_pages) = (self.oldest_live_puts(), self.listed_inner_pages());
+        let (live_puts, false_roots) = (self.oldest_live_puts(), self.false_roots());
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
             Some(Node::Leaf { records, .. }) => self.are_all_puts_logged(records.clone()),
             _ => evidence_by_page
@@ -108,7 +107,7 @@ impl RootVerifier<'_> {
         };
         let trees = roots.iter().map(|&(page, evidence)| {
             let mut tree = Tree::walk(self.pages, page, compaction);
-            if !inner_pages.contains(&page) {
+            if !false_roots.contains(&page) {
                 tree.first_revision = self.first_revision_if_root(&tree, evidence, &live_puts);
             }
             self.extend_last_run(&mut tree, stored_compaction);
@@ -160,10 +159,11 @@ impl RootVerifier<'_> {
         requested.filter(move |revision| *revision <= reached && !self.is_sound)
     }
 
-    /// Extends the tree's last run (consecutive readable records of a leaf) if a list names the root and the
-    /// run ends the rightmost leaf (`has_end`). A commit holds only whole transactions, so the run covers the
-    /// rest of its last revision. A compaction can remove the newest records, so the run also covers the
-    /// list's compact revision, unless the list may be outdated.
+    /// Widens the revisions that the tree's last run (consecutive readable records of a leaf) covers. This
+    /// applies only if a list names the root, and the run ends the rightmost leaf (`has_end`). It adds:
+    /// - The rest of the last revision, because a commit holds only whole transactions.
+    /// - All revisions up to the list's compact revision, because a compaction can remove the newest records.
+    ///   A list that may be outdated adds none.
     fn extend_last_run(&self, tree: &mut Tree, stored_compaction: i64) {
         let lists = self.lists_with_root(tree.root);
         let listed_compaction = lists.map(|list| list.compact_revision).max();
@@ -171,11 +171,11 @@ impl RootVerifier<'_> {
         if tree.has_end
             && let Some((last, listed)) = tree.runs.last_mut().zip(listed_compaction)
         {
-            let end = match may_be_outdated {
+            let compacted_until = match may_be_outdated {
                 true => 0,
                 false => listed.min(stored_compaction),
             };
-            last.until = Revision::first_of(last.until.main.max(end) + 1);
+            last.until = Revision::first_of(last.until.main.max(compacted_until) + 1);
         }
     }
 
@@ -196,7 +196,7 @@ impl RootVerifier<'_> {
         }
     }
 
-    /// Notes the keys that differ from the best tree's at the compaction, if `tree` is intact up to there.
+    /// Notes keys on which `tree` and the best tree disagree at `compaction`, if `tree` is intact that far.
     fn mark_ambiguous_keys(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
         let (records, best) = (&self.pages.records, &verified.tree);
         let is_compactable = |position: &usize| records[*position].revision.main <= compaction;
@@ -204,7 +204,7 @@ impl RootVerifier<'_> {
         if tree.intact_until().main <= compaction || in_best.clone().eq(in_tree.clone()) {
             return;
         }
-        let [in_best, in_tree] = [in_best, in_tree].map(|positions| {
+        let [live_in_best, live_in_tree] = [in_best, in_tree].map(|positions| {
             let mut live = vec![None; self.key_count];
             for record in positions.map(|position| &records[position]) {
                 live[record.key.position()] = Some(record).filter(|r| !r.revision.is_tombstone);
@@ -212,7 +212,7 @@ impl RootVerifier<'_> {
             live
         });
         let revision = |record: Option<&Record>| record.map(|record| record.revision);
-        for (a, b) in in_best.into_iter().zip(in_tree) {
+        for (a, b) in live_in_best.into_iter().zip(live_in_tree) {
             if revision(a) != revision(b) {
                 verified.ambiguous_keys.extend(a.or(b).map(|r| r.key));
             }
@@ -285,9 +285,9 @@ impl RootVerifier<'_> {
             Some(Node::Leaf { records, .. }) => return self.leaf_evidence(records.clone()),
             Some(Node::Branch(_)) if cache.contains_key(&page) => return cache[&page],
             Some(Node::Branch(children)) => {
-                for (child_index, &(entry, child)) in children.iter().enumerate() {
+                for (child_index, &(child_start, child)) in children.iter().enumerate() {
                     let next = children.get(child_index + 1).map(|(revision, _)| *revision);
-                    if self.pages.fits_parent_range(child, entry, next) {
+                    if self.pages.fits_parent_range(child, child_start, next) {
                         evidence = evidence.add(self.subtree_evidence(child, cache, depth + 1));
                     }
                 }
@@ -406,8 +406,8 @@ impl RootVerifier<'_> {
         oldest
     }
 
-    /// The pages that a list names as the root, although a branch links them after another child.
-    fn listed_inner_pages(&self) -> HashSet<u64> {
+    /// The pages that a list names as the root, but that have a left sibling and so are inner pages.
+    fn false_roots(&self) -> HashSet<u64> {
         let listed_roots: HashSet<_> = self.lists.iter().filter_map(|list| list.key_root).collect();
         let children = self.pages.nodes.values().flat_map(|node| match node {
             Node::Branch(children) => &children[1..],

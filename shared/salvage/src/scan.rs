@@ -37,7 +37,7 @@ struct Scan<'a> {
     database: u16,
     keys: &'a mut KeyInterner,
     memory: &'a mut MemoryBudget,
-    /// Reads the leaves that have another header among their overflow pages.
+    /// Reads a node in full if another header lies among its overflow pages. `None` only while it is in use.
     overlap_reader: Option<ReadAheadBuffer<'a>>,
     /// Limits the reads of `overlap_reader`, because every page could claim the whole file.
     overlap_bytes_left: u64,
@@ -135,7 +135,7 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Adds the node or bucket list at `page`. `None` only ends the reading of an invalid page early.
+    /// Adds the node or bucket list at `page`. Here and below, `Option<()>` only allows `?` on invalid pages.
     fn read_node(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
         let header = PageHeader::parse(bytes)?;
         let first = LeafElement::parse(bytes, 0)?;
@@ -196,10 +196,10 @@ impl Scan<'_> {
             verified_count(bytes, LeafElement::parse(bytes, 0)?.key_offset).unwrap_or(header_count);
         let file_offset = page * self.page_bytes as u64 + offset_in_page;
         let first = self.pages.records.len();
-        let (mut end, mut has_gap) = (0, false);
+        let (mut previous_end, mut last_was_unreadable) = (0, false);
         for index in 0..count {
             let Some(element) = LeafElement::parse(bytes, index) else {
-                has_gap = true;
+                last_was_unreadable = true;
                 break;
             };
             let previous = self.pages.records[first..].last().map(|last| last.revision);
@@ -207,16 +207,17 @@ impl Scan<'_> {
                 .key(bytes)
                 .and_then(parse_plausible_revision)
                 .filter(|revision| {
-                    element.key_offset >= end
+                    element.key_offset >= previous_end
                         && previous.is_none_or(|last| is_before(last, *revision))
                 });
             let record = revision.and_then(|revision| {
-                end = element.end_offset();
+                let end = element.end_offset();
+                previous_end = end;
                 let range =
                     usize::try_from(element.value_offset()).ok()?..usize::try_from(end).ok()?;
                 self.read_record(bytes, file_offset, revision, range)
             });
-            let follows_gap = std::mem::replace(&mut has_gap, record.is_none());
+            let follows_gap = std::mem::replace(&mut last_was_unreadable, record.is_none());
             if let Some(mut record) = record {
                 let next = LeafElement::parse(bytes, index + 1).filter(|_| index + 1 < count);
                 if !self.has_intact_end(bytes, element, next) {
@@ -229,7 +230,7 @@ impl Scan<'_> {
         let records = first..self.pages.records.len();
         if !records.is_empty() {
             // `is_cut` means that the leaf may have had more records after the last one that was read.
-            let is_cut = has_gap || packed_end(bytes, count).is_err();
+            let is_cut = last_was_unreadable || packed_end(bytes, count).is_err();
             self.pages
                 .nodes
                 .insert(page, Node::Leaf { records, is_cut });
@@ -250,10 +251,10 @@ impl Scan<'_> {
         };
         let page_of = |end: u64| (end - 1) / self.page_bytes as u64;
         // The next key is evidence only if it ends in the same overflow page as this record.
-        let is_shared = page_of(next.key_offset) > 0
+        let shares_page = page_of(next.key_offset) > 0
             && page_of(next.key_offset) == page_of(next.value_offset());
         next.key_offset == element.end_offset()
-            && (!is_shared || next.key(bytes).and_then(parse_plausible_revision).is_some())
+            && (!shares_page || next.key(bytes).and_then(parse_plausible_revision).is_some())
     }
 
     /// Decodes the record in `range` of `bytes`, which begin at the file offset `file_offset`.
@@ -272,8 +273,8 @@ impl Scan<'_> {
             false => (kv.mod_revision == revision.main && !kv.key.is_empty()) || length == 0,
         };
         let whole = rest.get(..length).and_then(parse).filter(is_plausible);
-        // The start of a damaged record still names its key. Without the last 16 bytes, the parser treats the
-        // record as partial, and stops within the value.
+        // The start of a damaged record still names its key. Hide the last 16 bytes, so that the parser
+        // treats the record as partial and stops within the value.
         let kv = whole.or_else(|| {
             let head = rest.len().min(length.saturating_sub(16));
             parse(&rest[..head]).filter(is_plausible)
@@ -299,7 +300,7 @@ impl Scan<'_> {
 }
 
 /// Derives the number of elements from the position of the first key, which follows the element table.
-/// The header's count may be damaged, so the other positions confirm the result.
+/// The header's count may be damaged, so the result is checked against the elements' offsets instead.
 fn verified_count(page: &[u8], first_key_offset: u64) -> Option<u16> {
     let count = (first_key_offset - PAGE_HEADER_BYTES as u64) / LeafElement::BYTES as u64;
     u16::try_from(count)

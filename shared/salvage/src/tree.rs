@@ -15,7 +15,7 @@ pub(crate) const MAX_DEPTH: usize = 16;
 /// The most versions of a lost page that [`Tree::repair_from_other_versions`] tries.
 const MAX_VERSIONS: usize = 8;
 
-/// Consecutive records of one leaf. From `first` to just before `until`, the tree had no others.
+/// Consecutive records of one leaf. The run *covers* `first..until`: the tree had no other record there.
 #[derive(Clone)]
 pub(crate) struct RecordRun {
     /// Positions in [`Pages::records`].
@@ -30,7 +30,7 @@ pub(crate) struct Tree {
     pub runs: Vec<RecordRun>,
     /// The first revision of each page on the way from the root to the compact revision.
     path_to_compaction: Vec<Revision>,
-    /// The first revision that the root names, if the page is known to be a root.
+    /// The first revision in the page `root`. `None` if that may be an inner page of a larger tree.
     pub first_revision: Option<Revision>,
     /// Whether the last run is the end of the last leaf.
     pub has_end: bool,
@@ -63,17 +63,17 @@ impl Tree {
                 let mut start = records.start;
                 for run in pages.records[records.clone()].chunk_by(|_, b| !b.follows_gap) {
                     let end = start + run.len();
-                    let is_last = end == records.end && !is_cut;
+                    let ends_leaf = end == records.end && !is_cut;
                     let until = next
-                        .filter(|_| is_last)
+                        .filter(|_| ends_leaf)
                         .unwrap_or(next_sub_revision(run[run.len() - 1].revision));
                     self.runs.push(RecordRun {
                         records: start..end,
                         first: run[0].revision,
                         until,
                     });
-                    self.has_end = next.is_none() && is_last;
-                    self.has_gap |= !is_last || run[0].follows_gap;
+                    self.has_end = next.is_none() && ends_leaf;
+                    self.has_gap |= !ends_leaf || run[0].follows_gap;
                     start = end;
                 }
             }
@@ -110,9 +110,9 @@ impl Tree {
         let end = compact_revision + 1;
         let runs = self.runs.iter();
         let covered = runs.map(|run| run.until.main.min(end) - run.first.main.min(end));
-        let before = self.first_revision.map_or(0, |oldest| oldest.main.min(end));
+        let before_root = self.first_revision.map_or(0, |oldest| oldest.main.min(end));
         let is_intact = self.intact_until().main >= end;
-        (is_intact, before + covered.sum::<i64>())
+        (is_intact, before_root + covered.sum::<i64>())
     }
 
     /// The first revision from which records may be lost. An empty store is at revision 1.
@@ -132,21 +132,21 @@ impl Tree {
         until
     }
 
-    /// Replaces a lost subtree with another version that is intact up to the compact revision and
-    /// confirmed by the log. Every commit rewrites the pages that lead to the newest records, so a
-    /// power cut usually damages those.
+    /// Replaces a lost subtree with another version that is intact up to the compact revision. `is_confirmed`
+    /// says whether the WAL confirms a version's top page. A power cut usually damages the pages that lead to
+    /// the newest records, because every commit rewrites them.
     pub fn repair_from_other_versions(
         mut self,
         pages: &Pages,
         compact_revision: i64,
         is_confirmed: impl Fn(u64) -> bool,
     ) -> Self {
-        let intact = self.intact_until();
-        if self.first_revision.is_none() || intact.main > compact_revision {
+        let gap_start = self.intact_until();
+        if self.first_revision.is_none() || gap_start.main > compact_revision {
             return self;
         }
         let deepest_first = self.path_to_compaction.iter().rev();
-        for &first in deepest_first.filter(|revision| !is_before(intact, **revision)) {
+        for &first in deepest_first.filter(|revision| !is_before(gap_start, **revision)) {
             let nodes = pages.nodes.iter();
             let versions = nodes.filter(|(page, node)| {
                 pages.revision_range(node).is_some_and(|b| b.0 == first) && is_confirmed(**page)

@@ -76,7 +76,7 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
         let source = source.ok_or_else(|| context.no_survivor_error())?;
         let (path, directory) = (self.path(context), context.options.snapshot_dir());
         create_private_dir(&directory).map_err(|error| unwritable_refusal(&directory, &error))?;
-        // The name depends only on the run, so that a file which a killed process left is removed.
+        // The name depends only on the run, so a resumed run removes the file that a killed process left.
         let partial = directory.join(format!("etcd-{}.db.part", context.lock_holder.run));
         let _ = fs::remove_file(&partial);
         check_space(&directory, source.database_bytes())?;
@@ -120,8 +120,8 @@ pub async fn save_snapshot(
     })?;
     let _progress = context.progress("checking the snapshot", None);
     let began = Instant::now();
-    let (copy, trailer) = (partial.to_owned(), sum.trailer.clone());
-    let check = move || check_streamed(&copy, trailer);
+    let (file, trailer) = (partial.to_owned(), sum.trailer.clone());
+    let check = move || check_streamed(&file, trailer);
     let report = tokio::task::spawn_blocking(check).await;
     let report =
         report.map_err(|error| Failure::failed(format!("the check was aborted: {error}")))?;
@@ -176,7 +176,7 @@ async fn download(
         }
         Ok::<_, Failure>(progress)
     };
-    // The file must be closed before the caller removes it.
+    // Wait for the writer even after an error: the file must be closed before the caller removes it.
     let (transferred, written) = tokio::join!(transfer, writer);
     transferred?;
     let written = written.map_err(io::Error::from).and_then(|result| result);

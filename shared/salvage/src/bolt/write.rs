@@ -22,25 +22,24 @@ const MIN_ELEMENTS: usize = 2;
 /// The first key of a page, and its number.
 type Child = (Vec<u8>, u64);
 
-/// Writes a new bbolt file from start to end.
 pub(crate) struct BoltWriter<'a> {
     out: BufWriter<&'a File>,
     next_page: u64,
     buckets: BucketRecords,
 }
 
-/// Writes one bucket. It holds one leaf and the first key of each earlier leaf.
+/// Writes one bucket. Only the current `leaf` and the first key of each written leaf stay in memory.
 pub(crate) struct BucketWriter<'w, 'a> {
     file: &'w mut BoltWriter<'a>,
     holds_buckets: bool,
     leaf: Node,
-    children: Vec<Child>,
+    leaves: Vec<Child>,
 }
 
 /// The elements of a page that has not been written yet.
 #[derive(Default)]
 struct Node {
-    /// The offset in `data`, the length of the key, and the length of the value or the child page.
+    /// For each element: (offset in `data`, key length, value length in a leaf or child page in a branch).
     elements: Vec<(usize, usize, u64)>,
     data: Vec<u8>,
 }
@@ -68,7 +67,7 @@ impl<'a> BoltWriter<'a> {
         fill(&mut bucket)?;
         // A bucket's value is its root page and a sequence number of 0. An inline bucket has the root page 0,
         // and its leaf follows.
-        let value = if bucket.children.is_empty() && bucket.leaf.bytes() <= MAX_INLINE_BYTES {
+        let value = if bucket.leaves.is_empty() && bucket.leaf.bytes() <= MAX_INLINE_BYTES {
             let page = bucket.leaf.encode(0, PageKind::Leaf, holds_buckets)?;
             [&[0; BucketHeader::BYTES][..], &page].concat()
         } else {
@@ -127,7 +126,7 @@ impl<'w, 'a> BucketWriter<'w, 'a> {
             file,
             holds_buckets,
             leaf: Node::default(),
-            children: Vec::new(),
+            leaves: Vec::new(),
         }
     }
 
@@ -147,14 +146,14 @@ impl<'w, 'a> BucketWriter<'w, 'a> {
     fn write_leaf(&mut self) -> io::Result<()> {
         let (leaf, holds_buckets) = (&mut self.leaf, self.holds_buckets);
         let child = self.file.write(leaf, PageKind::Leaf, holds_buckets)?;
-        self.children.push(child);
+        self.leaves.push(child);
         Ok(())
     }
 
     /// Writes the last leaf and all branches, and returns the root page.
     fn finish_tree(mut self) -> io::Result<u64> {
         self.write_leaf()?;
-        let mut level = self.children;
+        let mut level = self.leaves;
         let (kind, holds_buckets) = (PageKind::Branch, false);
         loop {
             if let [(_, root)] = level[..] {
