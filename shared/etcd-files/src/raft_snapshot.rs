@@ -12,8 +12,7 @@ use super::identity::ConfState;
 use super::source::Source;
 use super::window::ReadAheadBuffer;
 
-/// Bytes hashed at a time.
-const CHUNK_BYTES: u64 = 1024 * 1024;
+const HASH_CHUNK_BYTES: u64 = 1024 * 1024;
 /// A message with more fields than this is invalid. Real ones have two.
 const MAX_FIELDS: usize = 64;
 /// Real metadata has a few hundred bytes.
@@ -56,9 +55,9 @@ struct Metadata {
     term: u64,
 }
 
-/// A length-delimited or number field of a protobuf message inside a file.
+/// The value of a protobuf field. A byte string is not read, but only located in the file.
 enum Field {
-    Number(u64),
+    Varint(u64),
     Bytes { offset: u64, bytes: u64 },
 }
 
@@ -67,7 +66,7 @@ enum Field {
 pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
     let fault = match read_metadata(source) {
         Ok(ReadOutcome::Sound(metadata)) => return RaftSnapshot::from_metadata(name, metadata),
-        Ok(ReadOutcome::Crc { stored, computed }) => {
+        Ok(ReadOutcome::CrcMismatch { stored, computed }) => {
             FileFault::new(FileFaultKind::SnapshotCrc { stored, computed }).with_messages(&[
                 "snap: crc mismatch",
                 "crc mismatch",
@@ -118,7 +117,7 @@ impl RaftSnapshot {
 
 enum ReadOutcome {
     Sound(Metadata),
-    Crc { stored: u32, computed: u32 },
+    CrcMismatch { stored: u32, computed: u32 },
     Broken(&'static str),
 }
 
@@ -135,7 +134,7 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
     let mut data = None;
     for (number, field) in outer {
         match (number, field) {
-            (1, Field::Number(crc)) => stored = u32::try_from(crc).ok(),
+            (1, Field::Varint(crc)) => stored = u32::try_from(crc).ok(),
             (2, Field::Bytes { offset, bytes }) => data = Some((offset, bytes)),
             _ => {}
         }
@@ -146,13 +145,13 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
     let mut computed = 0;
     let mut hashed_bytes = 0;
     while hashed_bytes < bytes {
-        let chunk = (bytes - hashed_bytes).min(CHUNK_BYTES);
+        let chunk = (bytes - hashed_bytes).min(HASH_CHUNK_BYTES);
         let part = window.read(offset + hashed_bytes, usize::try_from(chunk).unwrap_or(0))?;
         computed = crc32c::crc32c_append(computed, part);
         hashed_bytes += chunk;
     }
     if computed != stored {
-        return Ok(ReadOutcome::Crc { stored, computed });
+        return Ok(ReadOutcome::CrcMismatch { stored, computed });
     }
     let Some(inner) = fields(&mut window, offset, offset + bytes)? else {
         return Ok(ReadOutcome::Broken("its content is not a protobuf message"));
@@ -193,7 +192,7 @@ pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> 
     Some(store)
 }
 
-/// Locates the fields of the message in `from..to`. Returns `None` if it is invalid.
+/// Returns the fields of the message in `from..to` with their field numbers, or `None` if it is invalid.
 fn fields(
     window: &mut ReadAheadBuffer<'_>,
     from: u64,
@@ -212,7 +211,7 @@ fn fields(
         let (number, wire_type) = (tag >> 3, tag & 7);
         match wire_type {
             0 => {
-                fields.push((number, Field::Number(value)));
+                fields.push((number, Field::Varint(value)));
                 offset = next;
             }
             2 if value <= to - next => {

@@ -11,8 +11,7 @@ use super::source::Source;
 
 /// The size of the SHA-256 that follows the pages.
 const TRAILER_BYTES: usize = 32;
-/// Bytes hashed at a time.
-const CHUNK_BYTES: usize = 1024 * 1024;
+const HASH_CHUNK_BYTES: usize = 1024 * 1024;
 
 /// The SHA-256 at the end of a snapshot and that of the preceding bytes, both in hex.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -33,13 +32,12 @@ pub(crate) fn has_trailer(file_bytes: u64) -> bool {
     file_bytes % 512 == TRAILER_BYTES as u64
 }
 
-/// Returns a snapshot's stored and computed checksums.
 pub(crate) fn compute_trailer(source: &dyn Source) -> io::Result<Trailer> {
     let mut verifier = SnapshotVerifier::default();
-    let mut chunk = vec![0; CHUNK_BYTES];
+    let mut chunk = vec![0; HASH_CHUNK_BYTES];
     let mut offset = 0;
     while offset < source.len() {
-        let bytes = (source.len() - offset).min(CHUNK_BYTES as u64) as usize;
+        let bytes = (source.len() - offset).min(HASH_CHUNK_BYTES as u64) as usize;
         let part = chunk.get_mut(..bytes).unwrap_or_default();
         source.read_exact_at(offset, part)?;
         verifier.push(part);

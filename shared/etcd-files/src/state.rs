@@ -40,8 +40,8 @@ pub(crate) struct Walk<'a> {
     pub(crate) key_bucket: Option<BucketTree>,
 }
 
-/// Walks the tree of `meta`. If two parents or overflow ranges may claim one page, the walk is repeated on
-/// one thread, because parallel threads could blame either claim.
+/// Walks the tree of `meta`. If a page seems to have two owners, the fault goes to the one that is walked
+/// second. The walk is then repeated on one thread, so that the report does not depend on timing.
 pub(crate) fn walk_state<'a>(
     source: &'a dyn Source,
     meta: &Meta,
@@ -86,7 +86,7 @@ fn walk_once<'a>(
     let mut nested = Vec::new();
     let mut walker = Walker::new(&context, Mode::Verify);
     let (identity, compaction) =
-        walk_small_buckets(&mut walker, &buckets, &mut tallies, &mut nested);
+        walk_buckets_except_key(&mut walker, &buckets, &mut tallies, &mut nested);
 
     // The bucket `key` is walked last, because its scan needs the stored compact revision.
     let key_index = buckets.iter().position(|bucket| bucket.name == "key");
@@ -133,9 +133,8 @@ fn walk_once<'a>(
     }
 }
 
-/// Walks every bucket except `key`, adds to `tallies` and `nested`, and decodes [`METADATA_BUCKETS`]. Only
-/// those become a `SmallBucket`. The others, such as `lease`, are only checked and counted.
-fn walk_small_buckets<'b>(
+/// Adds to `tallies` and `nested`, and decodes [`METADATA_BUCKETS`]. Other buckets are checked and counted.
+fn walk_buckets_except_key<'b>(
     walker: &mut Walker<'_, '_>,
     buckets: &'b [BucketTree],
     tallies: &mut [UnitTally],
@@ -237,7 +236,7 @@ impl Walk<'_> {
             };
             // A message's `age` is the range of bbolt versions that print it.
             let mut predicted = fault.etcd_says.iter();
-            let has_old_bbolt_message = predicted.any(|text| text.age == BboltVersions::Before137);
+            let has_old_bbolt_message = predicted.any(|it| it.age == BboltVersions::Before137);
             if has_old_bbolt_message || !self.context.visited.get(found) {
                 continue;
             }

@@ -188,7 +188,7 @@ enum Change {
     Membership(ConfChange),
 }
 
-/// `etcdserverpb.Request`. A v3 request also decodes as this: its field 2 is empty or a nested v2 request.
+/// `etcdserverpb.Request`. A v3 request also decodes as this, with `method` empty or holding a v2 request.
 #[derive(Message)]
 struct Request {
     #[prost(bytes = "vec", tag = "2")]
@@ -217,7 +217,7 @@ impl FullEntry {
         if !request.method.first()?.is_ascii_uppercase() {
             request = Request::decode(&*request.method).ok()?;
         }
-        // etcd 3.5 itself puts the cluster version and the members' attributes, and 3.6 converts both.
+        // Skip etcd 3.5's own writes of the cluster version and member attributes, which 3.6 can replay.
         let path = request.path;
         let is_attributes = path.starts_with(b"/0/members/") && path.ends_with(b"/attributes");
         let is_internal = request.method == b"PUT" && (path == b"/0/version" || is_attributes);
@@ -230,8 +230,8 @@ impl ConfChange {
     const REMOVE: i32 = 1;
     const ADD_LEARNER: i32 = 3;
 
-    /// Applies the change to the v2 `members`. If the v3 database has not applied it yet, the member's state
-    /// is copied from `v3` instead, so that the two member lists stay comparable.
+    /// Applies the change in entry `index` to the v2 `members`. If the v3 database has not reached that
+    /// entry, the member's state is copied from `v3` instead, so that the two lists stay comparable.
     fn replay(&self, index: u64, v3: &Identity, members: &mut BTreeMap<String, bool>) {
         let id = format!("{:x}", self.member);
         let in_v3 = v3.members.iter().find(|member| member.id == id);
@@ -240,7 +240,7 @@ impl ConfChange {
         let is_learner = match self.kind {
             _ if Some(index) > v3.consistent_index => is_learner_in_v3,
             Self::REMOVE => None,
-            // The WAL also contains the additions that etcd rejected.
+            // Skip a member that v3 lacks, because the WAL also contains additions that etcd rejected.
             _ if is_learner_in_v3.is_none() => return,
             Self::ADD_OR_PROMOTE => Some(false),
             // An existing member keeps its role.

@@ -75,7 +75,7 @@ pub async fn abandon(
     for (from, to) in &run.set_aside {
         context.note(&format!("The run had moved {from} to {to}."));
     }
-    // After a recovery or a removal, the member list no longer leads to every node.
+    // Name each ssh node in the health command: a recovery or removal can drop it from the member list.
     let discovered = context.cluster.settings().nodes.all();
     for machine in discovered.into_iter().filter_map(|node| node.machine.ok()) {
         if let Some(destination) = machine.name().strip_prefix("ssh://") {
@@ -89,7 +89,7 @@ pub async fn abandon(
     Ok(exit::DONE)
 }
 
-/// Refuses if a process on another machine holds the run's lock in etcd.
+/// Refuses if the run is active elsewhere: its lock in etcd has a token that the local journal does not know.
 async fn check_not_running(context: &Context, observation: &Observation) -> Result<(), ShownError> {
     let run = context.run();
     match context.cluster.lock_holder(observation).await {
@@ -106,8 +106,8 @@ async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<us
     if !matches!(run.operation, Kind::Node | Kind::Remove | Kind::Recover) {
         return Ok(0);
     }
-    // Try the member that the run was changing first, by name, because it may have neither a member list
-    // entry nor a process. A helper pod may be created only on this member's node.
+    // Start with the member that the run was changing. Find it by the name that the user gave, because it may
+    // be neither listed nor running. A helper pod may be created only on this member's node.
     if run.operation != Kind::Recover
         && let Ok(resolved) = target::find(observation, &run.named, /* is_node */ true)
     {
@@ -154,7 +154,7 @@ async fn unlock(
     let Ok(view) = node.manager.observe().await else {
         return Ok(NodeLock::Unknown);
     };
-    // The user may have deleted the lock file and left the record.
+    // A run also leaves a record on the node. Use that record if the user has deleted the lock file.
     let recorded_run = view.record.map(|record| record.run);
     let holder = view.lock.map(|lock| lock.run).or(recorded_run);
     if holder.as_ref() == Some(&context.lock_holder.run) {

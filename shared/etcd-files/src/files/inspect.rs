@@ -129,7 +129,7 @@ fn check_all_files(
     };
     let start_index = check_wal_from_snapshot(files, progress, report)?;
     if files.kind == FilesKind::DataDir {
-        // etcd replaces a database that is behind the snapshot with that snapshot's `.snap.db`.
+        // If the database is behind the snapshot, etcd will use that snapshot's `.snap.db`, so check it too.
         if let (Some(dir), Some(index)) = (&files.snap_dir, start_index)
             && snapshot_databases.contains(&index)
             && applied_index(report).is_none_or(|applied| applied < index)
@@ -177,8 +177,8 @@ fn check_wal_from_snapshot(
     let check = |start| check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error));
     let mut wal = check(start)?;
     let wal_snapshot_index = wal.committed_snapshots().max();
-    // etcd 3.7 starts from the WAL's latest snapshot record, so check again from there. Damage may hide later
-    // records, so use a damaged WAL's record only if it is newer than the `.snap` files.
+    // etcd 3.7 ignores `.snap` files and starts from the WAL's latest snapshot record, so check again from
+    // there. Damage may hide later records, so trust a damaged WAL only if its record is after `start`.
     let is_record_trusted = wal_snapshot_index > start || wal.verdict != Verdict::Damaged;
     if !etcd_reads_snap_files(report) && wal_snapshot_index != start && is_record_trusted {
         snapshot_index = wal_snapshot_index;

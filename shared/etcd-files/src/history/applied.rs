@@ -20,8 +20,8 @@ use crate::report::{DbReport, DbState};
 use crate::source::Source;
 use crate::wal::{WalReport, Write, parse_segment_name, read_requests};
 
-/// How many entries up to the consistent index are compared. Older entries are not needed, because a loss of
-/// the latest writes includes those of the last applied entries.
+/// How many entries up to the consistent index are compared. This check looks for a loss of the newest
+/// writes, which shows in the last applied entries.
 const COMPARED_ENTRIES: u64 = 1000;
 
 /// Adds a fault to `report`, the check of `database`, if the WAL shows that its latest writes are
@@ -40,7 +40,7 @@ pub fn compare_with_log<S: Source>(
     }
     let metas = read_metas(database);
     let fault = find_lost_write(database, state, wal, open, progress);
-    // A member that runs on the file can have changed it in the meantime.
+    // Drop the fault if a running member has committed to the file during the search.
     if let Some(fault) = fault
         && read_metas(database) == metas
     {
@@ -72,10 +72,11 @@ fn find_lost_write<S: Source>(
         return None;
     }
     // This also marks the tree's pages as visited, which the search of unlinked pages below relies on.
-    let effective_entry = first_effective_entry(&context, bucket, &tail);
-    // An alarm or authentication may have rejected that entry. Only an unlinked record then proves a loss.
+    let writing_entry = first_entry_that_must_write(&context, bucket, &tail);
+    // With an alarm or authentication, etcd may have rejected `writing_entry`. In that case, or if there is
+    // no such entry, only a record in an unlinked page proves a loss.
     let is_unrestricted = identity.alarms.is_empty() && !identity.auth_is_enabled;
-    let (entry, page) = match effective_entry {
+    let (entry, page) = match writing_entry {
         Some(entry) if is_unrestricted => (entry, None),
         _ => {
             let (entry, page) = entry_with_unlinked_record(&context, content, &tail)?;
@@ -107,16 +108,16 @@ fn read_tail<S: Source>(
     last_write: LastWrite,
     consistent_index: u64,
 ) -> Option<AppliedLogTail> {
-    // A snapshot from the leader replaces entries without overwriting them in the WAL.
+    // Skip the entries up to the last snapshot: a leader's snapshot can leave outdated ones in the WAL.
     let snapshot = wal.last_snapshot.map_or(0, |snapshot| snapshot.index);
     let after = consistent_index
         .saturating_sub(COMPARED_ENTRIES)
         .max(snapshot);
-    let first = wal.segments.iter().rposition(|segment| {
+    let first_segment = wal.segments.iter().rposition(|segment| {
         parse_segment_name(&segment.name).is_some_and(|(_, first_index)| first_index <= after)
     });
     let mut tail = AppliedLogTail::new(last_write, consistent_index);
-    for segment in wal.segments.iter().skip(first.unwrap_or(0)) {
+    for segment in wal.segments.iter().skip(first_segment.unwrap_or(0)) {
         let source = open(&segment.name).ok()?;
         read_requests(&source, segment.used_bytes, after, |index, request| {
             tail.add(index, request);
@@ -148,15 +149,15 @@ fn last_write(
     } else {
         let (name, order) = (&bucket.name, bucket.order);
         let depth = bucket.split_depth(context);
-        let (units, _) = walker.split_into_units(name, order, &bucket.root_unit(), depth);
-        walker.walk(name, order, units.last()?, &mut sink);
+        let (subtrees, _) = walker.split_into_units(name, order, &bucket.root_unit(), depth);
+        walker.walk(name, order, subtrees.last()?, &mut sink);
     }
     change.map(LastWrite::Record)
 }
 
 /// Returns the first applied entry with a single-key write (`simple_write`) whose condition holds in the
 /// tree. Unless etcd rejected that entry, it wrote a record, which the tree lacks.
-fn first_effective_entry(
+fn first_entry_that_must_write(
     context: &WalkContext<'_>,
     bucket: &BucketTree,
     tail: &AppliedLogTail,
@@ -206,7 +207,7 @@ fn entry_with_unlinked_record(
             }
         }
     }
-    // Each deletion is compared with all ranges, so their number is limited.
+    // Limit the work below, which compares every unlinked tombstone with every range.
     range_deletions.truncate(COMPARED_ENTRIES as usize);
     let mut found = None;
     let next_revision = content.current_revision.checked_add(1)?;

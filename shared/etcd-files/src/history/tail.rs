@@ -8,29 +8,27 @@ use std::collections::BTreeSet;
 use super::change::{Change, Fingerprint};
 use crate::wal::{Request, Write};
 
-/// The last write that the tree shows.
 pub(super) enum LastWrite {
     Record(Change),
     /// A compaction removed the last record. It was a deletion, because a key's latest put is always kept.
     Compacted,
 }
 
-/// The WAL entries that follow the tree's last write, split at the consistent index. etcd replays
-/// the entries after that index when it starts.
+/// The WAL entries that follow the tree's last write. Those up to the database's consistent index count as
+/// *applied*. The later ones are *replayed*: etcd applies them when it starts.
 pub(super) struct AppliedLogTail {
     last_write: LastWrite,
     consistent_index: u64,
-    last_index: u64,
+    last_added_index: u64,
     /// The index and request of each applied entry that is certainly newer than `last_write`. Entries carry
     /// no revision, so several may match `last_write`. This list starts after the latest match.
     applied: Vec<(u64, Request)>,
-    /// The changes that the entries after the consistent index request.
-    replayed: BTreeSet<Change>,
-    /// Whether an entry after the consistent index puts a value that it does not state.
-    replays_any_put: bool,
-    /// Whether an entry after the consistent index deletes keys that it does not name.
-    replays_any_deletion: bool,
-    /// The index of an entry after the consistent index that can have made `last_write`.
+    replayed_changes: BTreeSet<Change>,
+    /// Whether a replayed put keeps the key's old value, which the WAL does not show.
+    replays_unknown_put: bool,
+    /// Whether a replayed entry deletes a range or revokes a lease. The WAL does not show their keys.
+    replays_unknown_deletion: bool,
+    /// The index of a replayed entry that may have made `last_write`.
     pub(super) replays_last_write: Option<u64>,
 }
 
@@ -39,11 +37,11 @@ impl AppliedLogTail {
         Self {
             last_write,
             consistent_index,
-            last_index: 0,
+            last_added_index: 0,
             applied: Vec::new(),
-            replayed: BTreeSet::new(),
-            replays_any_put: false,
-            replays_any_deletion: false,
+            replayed_changes: BTreeSet::new(),
+            replays_unknown_put: false,
+            replays_unknown_deletion: false,
             replays_last_write: None,
         }
     }
@@ -51,18 +49,18 @@ impl AppliedLogTail {
     /// Adds the entry at `index`. Call it in the order in which the entries were written.
     pub(super) fn add(&mut self, index: u64, request: Request) {
         // Start again after a gap in the log, because a missing entry may have made the last write.
-        if index.saturating_sub(self.last_index) > 1 {
+        if index.saturating_sub(self.last_added_index) > 1 {
             self.applied.clear();
         }
         // A new leader overwrites entries that were never committed.
         let kept_count = self.applied.partition_point(|(entry, _)| *entry < index);
         self.applied.truncate(kept_count);
-        self.last_index = index;
+        self.last_added_index = index;
         let is_applied = index <= self.consistent_index;
         let mut writes = request.writes.iter();
         let may_be_last_write = writes.any(|write| self.last_write.may_result_from(write));
-        // Forget the earlier requests if this request may be `last_write`, or turns off an alarm or
-        // authentication. Those restrictions may have rejected them, so their missing writes prove nothing.
+        // If this request made `last_write`, the earlier ones are already in the tree. If it turns off an
+        // alarm or authentication, etcd may have rejected them. In neither case can they prove a loss.
         if request.lifts_restriction || (is_applied && may_be_last_write) {
             self.applied.clear();
         } else if is_applied {
@@ -83,26 +81,28 @@ impl AppliedLogTail {
 
     fn note_replayed_write(&mut self, write: &Write) {
         match (Change::from_write(write), write) {
-            (Some(change), _) => drop(self.replayed.insert(change)),
-            (None, Write::Put { .. }) => self.replays_any_put = true,
-            (None, Write::Delete { .. } | Write::RevokeLease) => self.replays_any_deletion = true,
+            (Some(change), _) => drop(self.replayed_changes.insert(change)),
+            (None, Write::Put { .. }) => self.replays_unknown_put = true,
+            (None, Write::Delete { .. } | Write::RevokeLease) => {
+                self.replays_unknown_deletion = true;
+            }
         }
     }
 
     /// Returns the collected entries, or none if the log ends before the consistent index.
     pub(super) fn applied(&self) -> &[(u64, Request)] {
-        match self.last_index < self.consistent_index {
+        match self.last_added_index < self.consistent_index {
             true => &[],
             false => &self.applied,
         }
     }
 
-    /// Whether an entry after the consistent index can have made this change.
+    /// Whether a replayed entry may have made this change.
     pub(super) fn may_replay(&self, change: &Change) -> bool {
-        self.replayed.contains(change)
+        self.replayed_changes.contains(change)
             || match change {
-                Change::Put { .. } => self.replays_any_put,
-                Change::Delete { .. } => self.replays_any_deletion,
+                Change::Put { .. } => self.replays_unknown_put,
+                Change::Delete { .. } => self.replays_unknown_deletion,
             }
     }
 }

@@ -100,10 +100,8 @@ impl LeafElement {
 }
 
 impl BucketHeader {
-    /// The size of the header, which an inline page follows.
     pub const BYTES: usize = 16;
 
-    /// Reads the header at the start of a bucket's value.
     pub fn parse(value: &[u8]) -> Option<Self> {
         Some(Self {
             root: u64_at(value, 0)?,

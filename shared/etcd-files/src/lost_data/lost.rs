@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reports which keys and Kubernetes objects a damaged database has lost.
+//! Reports which keys and Kubernetes objects a damaged database has lost. A *lost range* holds the revisions
+//! below a damaged page. Their keys are learnt from copies that are *found* in damaged or unused pages.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -18,7 +19,6 @@ const MAX_EXAMPLES: usize = 20;
 /// The number of non-Kubernetes keys listed.
 const MAX_OTHER_KEYS: usize = 50;
 
-/// Identifies the data that a walk could not reach.
 pub(crate) fn find_lost_data(walk: &Walk<'_>, threads: usize) -> LostData {
     let mut data = LostData::default();
     // etcd stores all client data in the bucket named "key".
@@ -45,7 +45,7 @@ pub(crate) fn find_lost_data(walk: &Walk<'_>, threads: usize) -> LostData {
         && !found.records().is_empty()
     {
         readable = find_readable(&walk.context, bucket, &found, threads);
-        // Records that are still readable from a damaged page are not lost.
+        // A found record is not lost if the tree still reaches it.
         for revision_id in &readable.records {
             found.remove(*revision_id);
         }
@@ -56,19 +56,19 @@ pub(crate) fn find_lost_data(walk: &Walk<'_>, threads: usize) -> LostData {
 
 /// Names the keys whose newest revision is gone, and counts those that lost only older ones.
 fn classify_lost_keys(found: &FoundRecords, readable: &ReadableRecords, data: &mut LostData) {
-    let mut newest = HashMap::new();
+    let mut newest_lost = HashMap::new();
     for (&revision_id, &Record { key, is_deletion }) in found.records() {
-        let latest = newest.entry(key).or_insert((revision_id, is_deletion));
+        let latest = newest_lost.entry(key).or_insert((revision_id, is_deletion));
         *latest = (revision_id, is_deletion).max(*latest);
     }
     data.found_revisions = found.records().len() as u64;
-    data.found_keys = newest.len() as u64;
+    data.found_keys = newest_lost.len() as u64;
     let mut resources: BTreeMap<String, (u64, Vec<Resource>)> = BTreeMap::new();
-    for (key, number) in found.keys() {
-        let Some(&(revision_id, is_deletion)) = newest.get(&number) else {
+    for (key, key_number) in found.keys() {
+        let Some(&(revision_id, is_deletion)) = newest_lost.get(&key_number) else {
             continue;
         };
-        let has_newer_readable_record = readable.newest.get(&number) > Some(&revision_id);
+        let has_newer_readable_record = readable.newest.get(&key_number) > Some(&revision_id);
         if has_newer_readable_record || is_deletion {
             data.history_only_keys += 1;
         } else if let Some(resource) = resource_of(key) {

@@ -3,9 +3,9 @@
 //! Checks, counts and hashes the records of the bucket `key`, in as few passes as possible.
 //!
 //! Threads walk separate subtrees, called units, and pass the records to a `Sink`. The first pass computes
-//! each unit's CRC. A stored record is *compacted* if it is at or below the compact revision. etcd's hash
-//! omits such a record if it is a deletion or its key has a later record. The first pass saves the running
-//! CRC (a *checkpoint*) after each compacted record, so omitting one usually needs no second read.
+//! each unit's CRC. A record at or below the compact revision is called *compacted*, although still stored.
+//! etcd's hash omits such a record if it is a deletion or its key has a later record. The first pass saves
+//! the running CRC (a *checkpoint*) after each compacted record, so omitting one rarely needs a second read.
 
 use std::ops::RangeInclusive;
 
@@ -99,13 +99,13 @@ pub(crate) fn scan_keys(
 ) -> KeyScan {
     let compact = compaction.revision();
     // The caller may ask for the hash as it would be after a later compaction.
-    let hash_compacted = hash_options.compacted_at.unwrap_or(0).max(compact);
+    let hash_compact_revision = hash_options.compacted_at.unwrap_or(0).max(compact);
     // Keys cannot be counted at a compacted revision.
-    let count_revision = hash_options.at.filter(|&at| at >= hash_compacted);
+    let count_revision = hash_options.at.filter(|&at| at >= hash_compact_revision);
     let limits = RevisionLimits {
         up_to: count_revision.unwrap_or(i64::MAX),
-        hash_compacted,
-        complete_after: compact,
+        hash_compact_revision,
+        file_compact_revision: compact,
     };
     let mut scan = Scan::run(context, bucket, limits, threads);
     let mut sequence = Sequence::after_compaction(compact);
@@ -113,24 +113,24 @@ pub(crate) fn scan_keys(
     for unit_sequence in spans.clone().flat_map(|span| &span.sequence) {
         sequence.append(unit_sequence);
     }
-    let first_revision = spans.clone().map(|span| span.from).min();
-    let last_revision = spans.map(|span| span.to).max();
+    let first_revision = spans.clone().map(|span| span.first_revision).min();
+    let last_revision = spans.map(|span| span.last_revision).max();
     // An empty store is at revision 1.
     let revision = last_revision.unwrap_or(1).max(compact).max(1);
     let hash_revision = hash_options.at.unwrap_or(revision);
     let hash = if scan.faults.is_damaged() {
         HashOutcome::NotComputed
-    } else if hash_revision < hash_compacted || hash_revision > revision {
+    } else if hash_revision < hash_compact_revision || hash_revision > revision {
         HashOutcome::NotComparable {
             revision: hash_revision,
-            compact_revision: hash_compacted,
+            compact_revision: hash_compact_revision,
             current_revision: revision,
         }
     } else {
-        HashOutcome::Computed(scan.hash(hash_compacted, hash_revision))
+        HashOutcome::Computed(scan.hash(hash_compact_revision, hash_revision))
     };
     // `snapshot restore --bump-revision` writes an empty key, which no range request returns.
-    let bump_keys = u64::from(scan.is_bumped);
+    let bump_keys = u64::from(scan.has_revision_bump);
     let by_bytes = scan.prefixes.by_bytes();
     let mut by_revisions = by_bytes.clone();
     by_revisions.sort_by(|a, b| b.revisions.cmp(&a.revisions).then(a.prefix.cmp(&b.prefix)));
@@ -165,9 +165,9 @@ struct RevisionLimits {
     /// Keys are counted at this revision.
     up_to: i64,
     /// The hash treats records up to this revision as compacted.
-    hash_compacted: i64,
-    /// The file's own compact revision, after which no record may be missing.
-    complete_after: i64,
+    hash_compact_revision: i64,
+    /// No record may be missing after this revision.
+    file_compact_revision: i64,
 }
 
 /// The state between the passes over the bucket. `tallies` and `spans` have one element for each unit, and
@@ -183,7 +183,7 @@ struct Scan<'s, 'a> {
     count: KeyCount,
     prefixes: PrefixTally,
     deletions: u64,
-    is_bumped: bool,
+    has_revision_bump: bool,
     tally: UnitTally,
     faults: FaultLog,
     lost: Vec<LostRange>,
@@ -200,7 +200,7 @@ impl<'s, 'a> Scan<'s, 'a> {
     ) -> Self {
         let mut splitter = Walker::new(context, Mode::Verify);
         // Root 0 marks an inline bucket, which has no pages of its own and is walked separately below.
-        let (units, upper_pages) = if bucket.root == 0 {
+        let (units, tally_above_units) = if bucket.root == 0 {
             (Vec::new(), UnitTally::default())
         } else {
             bucket.split(&mut splitter, threads)
@@ -225,7 +225,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             walked.sinks.push(sink);
         }
 
-        // Merge the results of the threads. `upper_pages` counts the pages above the units.
+        // Merge the results of the threads.
         let mut scan = Self {
             context,
             bucket,
@@ -235,8 +235,8 @@ impl<'s, 'a> Scan<'s, 'a> {
             count: KeyCount::default(),
             prefixes: PrefixTally::default(),
             deletions: 0,
-            is_bumped: false,
-            tally: upper_pages,
+            has_revision_bump: false,
+            tally: tally_above_units,
             faults: splitter.faults,
             lost: splitter.lost_ranges,
             nested: walked.nested,
@@ -248,7 +248,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         for sink in walked.sinks {
             scan.prefixes.merge(sink.prefixes);
             scan.deletions += sink.deletions;
-            scan.is_bumped |= sink.is_bumped;
+            scan.has_revision_bump |= sink.has_revision_bump;
             for span in sink.spans {
                 if let Some(slot) = scan.spans.get_mut(span.unit) {
                     *slot = Some(span);
@@ -264,7 +264,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         scan
     }
 
-    /// Counts the keys that the first pass put in `latest`, and walks again for those that did not fit.
+    /// Counts the keys in `latest`, a table of limited size, and walks again for the keys that did not fit.
     fn count_keys(&mut self, mut latest: LatestRecords, up_to: i64) {
         self.count = latest.count();
         while let Some(next) = latest.next_pass() {
@@ -301,7 +301,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             self.bucket.walk(&mut walker, &mut sink);
             vec![sink]
         } else {
-            let name = (self.bucket.name.as_str(), self.bucket.order);
+            let name_and_order = (self.bucket.name.as_str(), self.bucket.order);
             let needs_reread = |unit: usize| known_crcs.get(unit).is_some_and(Option::is_none);
             let tallies = self.tallies.iter().enumerate();
             let to_reread = tallies.filter(|(unit, _)| needs_reread(*unit));
@@ -311,7 +311,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             walk_units(
                 self.context,
                 Mode::Reread,
-                name,
+                name_and_order,
                 &self.units,
                 self.threads,
                 needs_reread,
@@ -351,10 +351,10 @@ impl<'s, 'a> Scan<'s, 'a> {
             return Some(whole_unit);
         };
         // The hash ends at `revision`, and the first pass did not note where that is in the unit.
-        if span.to > revision {
+        if span.last_revision > revision {
             return None;
         }
-        if span.from > compact_revision {
+        if span.first_revision > compact_revision {
             return Some(whole_unit);
         }
         // The hash also omits compacted deletions, which the `superseded` bitmap does not identify.
@@ -402,8 +402,8 @@ fn crc_without(checkpoints: &[(u32, u32)], left_out: &[u64], end: CrcAndBytes) -
 #[derive(Clone)]
 struct UnitSpan {
     unit: usize,
-    from: i64,
-    to: i64,
+    first_revision: i64,
+    last_revision: i64,
     has_deletions: bool,
     /// The running CRC and byte count after each compacted record, as far as memory allows.
     checkpoints: Vec<(u32, u32)>,
@@ -419,7 +419,7 @@ struct LatestSink<'a> {
     superseded: &'a SupersededRecords,
     up_to: i64,
     unit: usize,
-    record: u32,
+    record_index: u32,
 }
 
 impl<'a> LatestSink<'a> {
@@ -429,13 +429,13 @@ impl<'a> LatestSink<'a> {
             superseded,
             up_to,
             unit: 0,
-            record: 0,
+            record_index: 0,
         }
     }
 
     fn track_newest(&mut self, revision: Revision, key: &[u8]) {
         if revision.main <= self.up_to {
-            let position = RecordPosition::new(self.unit, self.record, revision.is_tombstone);
+            let position = RecordPosition::new(self.unit, self.record_index, revision.is_tombstone);
             if let Some(older) = self.latest.put(key, position) {
                 self.superseded.add(older);
             }
@@ -446,14 +446,14 @@ impl<'a> LatestSink<'a> {
 impl Sink for LatestSink<'_> {
     fn begin_unit(&mut self, index: usize) {
         self.unit = index;
-        self.record = 0;
+        self.record_index = 0;
     }
 
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         if let Some((revision, kv)) = Revision::parse(key).zip(KeyValue::parse(head, value_bytes)) {
             self.track_newest(revision, kv.key);
         }
-        self.record = self.record.saturating_add(1);
+        self.record_index = self.record_index.saturating_add(1);
         None
     }
 }
@@ -464,7 +464,7 @@ struct KeySink<'a> {
     prefixes: PrefixTally,
     deletions: u64,
     /// Whether the file was restored with `--bump-revision`.
-    is_bumped: bool,
+    has_revision_bump: bool,
     spans: Vec<UnitSpan>,
     limits: RevisionLimits,
     /// Whether the hash treats the current record as compacted.
@@ -486,7 +486,7 @@ impl<'a> KeySink<'a> {
             latest: LatestSink::new(latest, superseded, limits.up_to),
             prefixes: PrefixTally::default(),
             deletions: 0,
-            is_bumped: false,
+            has_revision_bump: false,
             spans: Vec::new(),
         }
     }
@@ -501,19 +501,18 @@ impl<'a> KeySink<'a> {
         };
         self.deletions += u64::from(revision.is_tombstone);
         let unit = self.latest.unit;
-        let (from, to) = (revision.main, revision.main);
-        self.is_compacted = revision.main <= self.limits.hash_compacted;
+        self.is_compacted = revision.main <= self.limits.hash_compact_revision;
         let has_deletions = revision.is_tombstone;
         match self.spans.last_mut().filter(|span| span.unit == unit) {
             Some(span) => {
-                span.from = span.from.min(from);
-                span.to = span.to.max(to);
+                span.first_revision = span.first_revision.min(revision.main);
+                span.last_revision = span.last_revision.max(revision.main);
                 span.has_deletions |= has_deletions;
             }
             None => self.spans.push(UnitSpan {
                 unit,
-                from,
-                to,
+                first_revision: revision.main,
+                last_revision: revision.main,
                 has_deletions,
                 checkpoints: Vec::new(),
                 lacks_checkpoint: false,
@@ -521,7 +520,7 @@ impl<'a> KeySink<'a> {
             }),
         }
         let is_revision_bump = value_bytes == 0 && revision.sub == 0 && !revision.is_tombstone;
-        if revision.main > self.limits.complete_after
+        if revision.main > self.limits.file_compact_revision
             && let Some(span) = self.spans.last_mut()
         {
             let next = Sequence::from_record(revision, is_revision_bump);
@@ -538,7 +537,7 @@ impl<'a> KeySink<'a> {
         // the new revision (`modifyLatestRevision` in etcdutl/snapshot/v3_snapshot.go). etcd treats
         // it as a key with an empty name, so it survives compaction and is hashed.
         if is_revision_bump {
-            self.is_bumped |= revision.main <= self.latest.up_to;
+            self.has_revision_bump |= revision.main <= self.latest.up_to;
             return None;
         }
         self.prefixes.add(kv.key, key.len() as u64 + value_bytes, 1);
@@ -558,7 +557,7 @@ impl Sink for KeySink<'_> {
 
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         let fault = self.check(key, head, value_bytes);
-        self.latest.record = self.latest.record.saturating_add(1);
+        self.latest.record_index = self.latest.record_index.saturating_add(1);
         fault
     }
 

@@ -85,19 +85,18 @@ impl SupersededRecords {
 
 /// Hashes the same records as etcd (`WriteKeyValue` in `mvcc/hash.go`, equivalent since 3.3).
 ///
-/// It skips records after `revision`, and a deletion at `compact_revision`. Any other record up to
-/// `compact_revision` is hashed only if it is its key's live value at `revision`. etcd does not apply
-/// that last filter if no key is live at `revision`.
+/// It skips records after `revision`, and a deletion at `compact_revision`. If any key exists at `revision`
+/// (`has_live_keys`), it also skips each record up to `compact_revision` that is a deletion or superseded.
 pub(crate) struct HashSink<'a> {
     pub(crate) superseded: &'a SupersededRecords,
     pub(crate) compact_revision: i64,
     pub(crate) revision: i64,
     pub(crate) has_live_keys: bool,
-    /// The index, CRC and byte count of each unit.
+    /// The index, CRC and byte count of each unit walked so far. The last is the current unit.
     pub(crate) hashes: Vec<(usize, u32, u64)>,
     superseded_bits: Vec<u64>,
     record_index: u32,
-    includes_record: bool,
+    hashes_current_record: bool,
 }
 
 impl<'a> HashSink<'a> {
@@ -115,7 +114,7 @@ impl<'a> HashSink<'a> {
             hashes: Vec::new(),
             superseded_bits: Vec::new(),
             record_index: 0,
-            includes_record: false,
+            hashes_current_record: false,
         }
     }
 
@@ -150,10 +149,10 @@ impl Sink for HashSink<'_> {
     }
 
     fn record(&mut self, key: &[u8], head: &[u8], _value_bytes: u64) -> Option<FaultKind> {
-        self.includes_record =
+        self.hashes_current_record =
             Revision::parse(key).is_some_and(|revision| self.is_hashed(revision));
         self.record_index = self.record_index.saturating_add(1);
-        if self.includes_record {
+        if self.hashes_current_record {
             self.write(key);
             self.write(head);
         }
@@ -161,7 +160,7 @@ impl Sink for HashSink<'_> {
     }
 
     fn continue_value(&mut self, piece: &[u8]) {
-        if self.includes_record {
+        if self.hashes_current_record {
             self.write(piece);
         }
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks the records of WAL segments, and distinguishes damage from a torn record, which is a last
-//! write that a crash left incomplete.
+//! Checks the records of WAL segments, and distinguishes damage from a torn record: a last write that a crash
+//! left incomplete. The list of strings passed with each fault is what etcd is predicted to print for it.
 
 use prost::Message as _;
 
@@ -32,20 +32,28 @@ const RECORD_SEARCH_BYTES: u64 = 4 * 1024 * 1024;
 /// Checks consecutive segments and their running checksum, as etcd's decoder does.
 #[derive(Debug, Default)]
 pub(crate) struct WalChecker {
-    crc: u32,
-    metadata: Option<Vec<u8>>,
+    running_crc: u32,
+    first_metadata: Option<Vec<u8>>,
     pub(crate) identity: Option<WalIdentity>,
     pub(crate) hard_state: Option<HardState>,
     pub(crate) first_entry: Option<EntryPosition>,
     pub(crate) last_entry: Option<EntryPosition>,
     pub(crate) snapshots: Vec<EntryPosition>,
     pub(crate) faults: Vec<FileFault>,
-    /// The indexes before and after each gap in the entries, with its file and offset.
-    gaps: Vec<(u64, u64, String, u64)>,
+    gaps: Vec<Gap>,
     /// The last segment, if it has grown to the size at which etcd starts the next one.
     full_last_segment: Option<String>,
-    /// Set after a fault beyond which the running checksum cannot be verified.
+    /// Set by a fault beyond which the running checksum is unknown. No record is read while it is set.
     pub(crate) is_broken: bool,
+}
+
+/// A jump in the entries' indexes. `segment` and `offset` locate the entry `next_index`.
+#[derive(Debug)]
+struct Gap {
+    previous_index: u64,
+    next_index: u64,
+    segment: String,
+    offset: u64,
 }
 
 impl WalChecker {
@@ -127,15 +135,18 @@ impl WalChecker {
         }
         let snapshot_indexes = self.snapshots.iter().map(|snapshot| snapshot.index);
         let snapshot_index = snapshot_indexes.max().unwrap_or(0);
-        for (after, found, name, offset) in std::mem::take(&mut self.gaps) {
+        for gap in std::mem::take(&mut self.gaps) {
             // A gap is normal if a snapshot from the leader covers it.
-            if found > snapshot_index.saturating_add(1) {
-                let kind = FileFaultKind::EntryGap { after, found };
+            if gap.next_index > snapshot_index.saturating_add(1) {
+                let kind = FileFaultKind::EntryGap {
+                    after: gap.previous_index,
+                    found: gap.next_index,
+                };
                 let messages = [
                     "slice bounds out of range",
                     "wal: slice bounds out of range",
                 ];
-                self.add_fault(kind, &name, offset, &messages);
+                self.add_fault(kind, &gap.segment, gap.offset, &messages);
             }
         }
         // The commit index must lie within the WAL. After damage, the WAL's end is unknown.
@@ -173,18 +184,18 @@ impl WalChecker {
         };
         if kind == RecordKind::Crc {
             // The running checksum is 0 in the first segment that is read, so there is nothing to compare.
-            if self.crc != 0 && record.crc != self.crc {
+            if self.running_crc != 0 && record.crc != self.running_crc {
                 let kind = FileFaultKind::ChainCrc {
                     stored: record.crc,
-                    computed: self.crc,
+                    computed: self.running_crc,
                 };
                 self.stop_with_fault(kind, name, offset, &["crc mismatch"]);
                 return false;
             }
-            self.crc = record.crc;
+            self.running_crc = record.crc;
             return true;
         }
-        let computed = crc32c::crc32c_append(self.crc, record.data());
+        let computed = crc32c::crc32c_append(self.running_crc, record.data());
         if computed != record.crc {
             if is_last && is_torn(window, offset, next) {
                 self.report_torn_record(name, window, offset);
@@ -197,7 +208,7 @@ impl WalChecker {
             }
             return false;
         }
-        self.crc = computed;
+        self.running_crc = computed;
         let is_decoded = self.add_content(kind, record.data(), name, offset).is_ok();
         if !is_decoded {
             let why = "its content cannot be decoded".to_owned();
@@ -224,7 +235,6 @@ impl WalChecker {
             }
             RecordKind::Snapshot => {
                 let SnapshotRecord { index, term } = SnapshotRecord::decode(data)?;
-                // Only the newest snapshots matter.
                 if self.snapshots.len() >= 2 * MAX_SNAPSHOTS {
                     self.snapshots.drain(..MAX_SNAPSHOTS);
                 }
@@ -239,7 +249,7 @@ impl WalChecker {
     fn check_metadata(&mut self, data: &[u8], name: &str, offset: u64) {
         self.identity = self.identity.or_else(|| parse_metadata(data));
         let head = data.get(..COMPARED_METADATA_BYTES).unwrap_or(data);
-        if *self.metadata.get_or_insert_with(|| head.to_vec()) != head {
+        if *self.first_metadata.get_or_insert_with(|| head.to_vec()) != head {
             let messages = ["wal: conflicting metadata found"];
             self.stop_with_fault(FileFaultKind::MetadataConflict, name, offset, &messages);
         }
@@ -249,7 +259,12 @@ impl WalChecker {
         if let Some(last) = self.last_entry {
             // A lower index is not a gap. It overwrites uncommitted entries.
             if index > last.index.saturating_add(1) && self.gaps.len() < MAX_GAPS {
-                self.gaps.push((last.index, index, name.to_owned(), offset));
+                self.gaps.push(Gap {
+                    previous_index: last.index,
+                    next_index: index,
+                    segment: name.to_owned(),
+                    offset,
+                });
             }
         }
         let position = EntryPosition { index, term };
@@ -277,8 +292,8 @@ impl WalChecker {
         let trailing_bytes = bytes.saturating_sub(offset).min(TRAILING_SEARCH_BYTES);
         let trailing = window.read(offset, usize::try_from(trailing_bytes).unwrap_or(0));
         let has_trailing_data = trailing.is_ok_and(|bytes| bytes.iter().any(|&byte| byte != 0));
-        let records_end = offset.saturating_add(RECORD_SEARCH_BYTES);
-        if is_last && let Some(follows_at) = find_record(window, offset, records_end) {
+        let search_end = offset.saturating_add(RECORD_SEARCH_BYTES);
+        if is_last && let Some(follows_at) = find_record(window, offset, search_end) {
             let kind = FileFaultKind::RecordsBehindEnd { follows_at };
             self.add_fault(kind, name, offset, &[]);
         } else if has_trailing_data {
@@ -308,21 +323,22 @@ impl WalChecker {
         self.add_fault(kind, name, offset, &[]);
     }
 
-    /// Records that the member starts from the next segment, and needs no earlier entries.
+    /// Call this before checking the segment that the member starts from. Marks the faults so far as
+    /// preceding that segment, and resets the checksum and `is_broken`, so that the check resumes after
+    /// earlier damage.
     pub(crate) fn mark_start_segment(&mut self) {
         for fault in &mut self.faults {
             fault.set_before_start();
         }
         // etcd uses a new decoder from here (`wal.ReadAll`).
-        self.crc = 0;
+        self.running_crc = 0;
         if std::mem::take(&mut self.is_broken) {
             self.first_entry = None;
             self.last_entry = None;
         }
     }
 
-    /// Records a fault but, unlike `stop_with_fault`, lets the check continue. `messages` are those
-    /// that etcd is predicted to print for it.
+    /// Records a fault but, unlike `stop_with_fault`, lets the check continue.
     fn add_fault(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
         let fault = FileFault::new(kind).in_file(name).at_offset(offset);
         self.faults.push(fault.with_messages(messages));

@@ -16,10 +16,9 @@ use super::report::EntryPosition;
 /// election starts term 2.
 pub const BOOTSTRAP_TERM: u64 = 1;
 
-/// The entries of a WAL that raft would load, without their contents.
+/// The entries that raft would load from a WAL, without their contents, and the member's terms and votes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalHistory {
-    /// The raft index before the first of `entries`.
     offset: u64,
     entries: Vec<LogEntry>,
     /// The latest snapshot that a leader sent in place of entries.
@@ -29,7 +28,7 @@ pub struct WalHistory {
     /// The member's current term, from its latest state record.
     term: u64,
     member_changes: Vec<MemberChange>,
-    /// The term in which each member first announced itself.
+    /// By member id, the term of the first entry in which that member published its client URLs.
     #[serde(rename = "started")]
     first_start_terms: BTreeMap<u64, u64>,
     arrival: FirstDataArrival,
@@ -99,14 +98,14 @@ pub enum ChangeKind {
     ForcedRemove,
 }
 
-/// When the member first received data from a leader. The last three states follow each other in order.
+/// When the member first received data from a leader. It advances from `NotYet` to `TermPending` to `InTerm`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 enum FirstDataArrival {
     /// The start of the WAL was purged, so this state never changes.
     #[default]
     Unknown,
     NotYet,
-    /// Data has arrived, but the leader's term is in the state record that etcd writes after the entries.
+    /// Data has arrived. The leader's term will be in the next state record, which follows the entries.
     #[serde(rename = "BeforeNextState")]
     TermPending,
     InTerm(u64),
@@ -224,7 +223,7 @@ impl WalHistory {
         self.commit
     }
 
-    /// The changes among the held entries, in order.
+    /// The changes of the member list among the held entries, in order.
     pub fn member_changes(&self) -> &[MemberChange] {
         &self.member_changes
     }

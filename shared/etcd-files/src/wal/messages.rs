@@ -160,6 +160,7 @@ pub struct Transaction {
 /// `etcdserverpb.Compare`.
 #[derive(Message)]
 pub struct Compare {
+    /// The operator, such as [`COMPARE_EQUAL`].
     #[prost(int32, tag = "1")]
     pub result: i32,
     #[prost(int32, tag = "2")]
@@ -170,6 +171,7 @@ pub struct Compare {
     pub version: i64,
     #[prost(int64, tag = "5")]
     pub create_revision: i64,
+    /// etcd's `mod_revision`, which is compared if `target` is [`COMPARE_MOD_REVISION`].
     #[prost(int64, tag = "6")]
     pub revision: i64,
     #[prost(bytes = "vec", tag = "64")]

@@ -36,7 +36,7 @@ impl WalScan {
     /// # Errors
     /// A segment cannot be read, or has changed since the check.
     pub fn read(directory: &Path, report: &WalReport) -> io::Result<Self> {
-        // etcd reads from the segment `starts_in`. Read older ones too, unless they have a fault.
+        // The member needs only the segments from `starts_in` on. Skip the older ones if they have a fault.
         let has_old_damage = report.faults.iter().any(|fault| fault.is_before_start);
         let mut first_segment = 0;
         if has_old_damage && let Some(starts_in) = &report.starts_in {
@@ -164,7 +164,7 @@ impl ConfChange {
         MemberChange {
             position,
             member_id: self.member_id,
-            // The first number is a `raftpb.ConfChangeType`.
+            // `self.kind` is a `raftpb.ConfChangeType`.
             kind: match (self.kind, self.request_id) {
                 // Every removal that went through the API has a request id.
                 (1, 0) => ChangeKind::ForcedRemove,
@@ -183,7 +183,7 @@ impl ConfChange {
 /// The fields of `etcdserverpb.InternalRaftRequest` that identify etcd's own requests, or set a password.
 #[derive(Message)]
 struct Request {
-    /// Every health check lists the alarms through the WAL.
+    /// Counts as etcd's own request, because each health check writes such an entry to list the alarms.
     #[prost(message, optional, tag = "10")]
     alarm: Option<()>,
     #[prost(message, optional, tag = "1300")]

@@ -30,8 +30,8 @@ pub struct EntryId {
 }
 
 impl EntryId {
-    /// Whether one of the leader's segments has this entry. `read(offset, length)` fetches a part of the
-    /// segment. Returns `None` if a read fails, or if the fetched records are inconclusive.
+    /// Whether a segment of the leader, `file_bytes` long, has this entry. `read(offset, length)` fetches a
+    /// part of it. Returns `None` if a read fails, or if the fetched records are inconclusive.
     pub async fn is_in_segment<F>(
         self,
         file_bytes: u64,
@@ -49,7 +49,7 @@ impl EntryId {
             }
             Some(entries.first().is_none_or(|first| first.index > self.index))
         };
-        let start = last_block_before(file_bytes, is_after_entry).await?;
+        let start = bisect_blocks(file_bytes, is_after_entry).await?;
         for bytes in [4 * BLOCK_BYTES, LARGE_PROBE_BYTES] {
             if let Some(is_found) = self.is_among(&WalTail::parse(&read(start, bytes).await?)) {
                 return Some(is_found);
@@ -62,15 +62,17 @@ impl EntryId {
     fn is_among(self, records: &WalTail) -> Option<bool> {
         match records.entries.iter().find(|it| it.index == self.index) {
             Some(entry) if *entry == self => Some(true),
-            // A later record may replace an entry that is not committed yet.
-            Some(_) => (records.commit_index >= self.index || records.is_at_end).then_some(false),
-            None => (records.is_at_end && records.last_index? < self.index).then_some(false),
+            // Another entry has this index. Unless that one is committed, a later record may replace it.
+            Some(_) => (records.commit_index >= self.index || records.reaches_end).then_some(false),
+            None => {
+                (records.reaches_end && records.last_entry_index? < self.index).then_some(false)
+            }
         }
     }
 }
 
 /// Returns the offset of the last block for which `is_too_far` is false, or else 0, by bisection.
-async fn last_block_before<F>(file_bytes: u64, is_too_far: impl Fn(u64) -> F) -> Option<u64>
+async fn bisect_blocks<F>(file_bytes: u64, is_too_far: impl Fn(u64) -> F) -> Option<u64>
 where
     F: Future<Output = Option<bool>>,
 {
@@ -85,7 +87,7 @@ where
     Some(low * BLOCK_BYTES)
 }
 
-/// What the last records of a segment show. `commit_index` and `entry_term` are 0 if no record gives them.
+/// What consecutive records of a segment show. `commit_index` and `entry_term` are 0 if no record has them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WalTail {
     pub commit_index: u64,
@@ -97,9 +99,9 @@ pub struct WalTail {
     pub is_whole_segment: bool,
     /// The entries that no later record here replaces, in order.
     entries: Vec<EntryId>,
-    last_index: Option<u64>,
+    last_entry_index: Option<u64>,
     /// Whether preallocated space follows these records.
-    is_at_end: bool,
+    reaches_end: bool,
 }
 
 impl WalTail {
@@ -113,7 +115,7 @@ impl WalTail {
         let read = &read;
         let is_unused =
             |offset| async move { Some(is_all_zeros(&read(offset, PROBE_BYTES).await?)) };
-        let last_block = last_block_before(file_bytes, is_unused).await?;
+        let last_block = bisect_blocks(file_bytes, is_unused).await?;
         let end = last_block + BLOCK_BYTES + PROBE_BYTES;
         let mut tail = Self::default();
         for earlier_bytes in [BLOCK_BYTES, LARGE_PROBE_BYTES] {
@@ -138,6 +140,7 @@ impl WalTail {
         self.entries.truncate(kept);
     }
 
+    /// Decodes any part of a segment, starting at the first whole record in `bytes`.
     fn parse(bytes: &[u8]) -> Self {
         let mut tail = Self::default();
         let mut window = ReadAheadBuffer::new(&bytes);
@@ -151,7 +154,7 @@ impl WalTail {
         }
         let rest = bytes.get(offset as usize..).unwrap_or_default();
         tail.is_whole_segment = first == 0 && is_all_zeros(rest);
-        tail.is_at_end = !rest.is_empty() && is_all_zeros(rest);
+        tail.reaches_end = !rest.is_empty() && is_all_zeros(rest);
         tail
     }
 
@@ -167,7 +170,7 @@ impl WalTail {
             RecordKind::Entry => {
                 let entry = FullEntry::decode(record.data()).ok()?;
                 self.entry_term = self.entry_term.max(entry.term);
-                self.last_index = Some(entry.index);
+                self.last_entry_index = Some(entry.index);
                 self.discard_entries_after(entry.index.checked_sub(1)?);
                 self.entries.push(EntryId {
                     index: entry.index,

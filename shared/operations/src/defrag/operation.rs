@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps of a defragmentation, and its state between them.
-//! A *run* is one defragmentation. If its process is interrupted, a later process resumes it.
+//! Plans a defragmentation, and holds its state between the steps. A *run* is one defragmentation, and a
+//! later *process* resumes it after an interruption. With `--quota`, a run also restarts the voters.
 
 use async_trait::async_trait;
 use base::error::ShownError;
@@ -38,7 +38,7 @@ pub struct Defrag {
     /// The analysis of the database's contents before the compaction.
     pub(super) contents: Option<Contents>,
     pub(super) quota: QuotaRecord,
-    /// The quota changes that were checked on the nodes for the plan.
+    /// The quota changes that `check_nodes` planned. `quota_refusals` holds the problems that it found.
     pub(super) checked_changes: Vec<CheckedChange>,
     pub(super) quota_refusals: Vec<Refusal>,
     /// Whether an earlier process of this run has begun to restart members with the new quota.
@@ -105,7 +105,7 @@ impl Defrag {
         observation: Observation,
         quota_bytes: Option<u64>,
     ) -> Result<Self, ShownError> {
-        // The empty target excludes no member.
+        // Allow requests to every healthy voter: an empty target excludes none.
         context.set_peers(&observation, &Target::default());
         let (view, run) = (ClusterView::new(&observation), context.run());
         let quota = QuotaRecord::open(&context, &view, quota_bytes)?;
@@ -115,10 +115,11 @@ impl Defrag {
             context.run_mut().snapshot = None;
         }
         let had_alarm = view.has_nospace_alarm();
-        // `old_id` is the member that the user named, which needs less reclaimable space to be selected.
+        // A member that the user named needs less reclaimable space to be selected.
+        let named_member = run.old_id;
         let mut selected: Vec<_> = view
             .voters()
-            .filter(|member| match run.old_id {
+            .filter(|member| match named_member {
                 Some(id) => {
                     member.id() == id && (had_alarm || member.may_shrink() || member.is_at_quota())
                 }
@@ -190,8 +191,8 @@ impl Defrag {
         let view = self.view();
         // `live_share` is the fraction of the data that a compaction keeps.
         let has_little_history = self.contents.as_ref().and_then(Contents::live_share) > Some(0.9);
-        let is_compact = view.member(id).is_some_and(|member| !member.may_shrink());
-        self.quota.includes(id) && has_little_history && is_compact
+        let has_little_free_space = view.member(id).is_some_and(|member| !member.may_shrink());
+        self.quota.includes(id) && has_little_history && has_little_free_space
     }
 
     /// Whether requests use the pods' etcdctl, which can neither hold the lock nor send a snapshot.
@@ -232,9 +233,9 @@ async fn connect_for_quota(
     Ok((cluster, observation))
 }
 
-/// Observes the cluster. If only the pods' etcdctl reaches the members, a helper pod can read a
-/// client certificate. Creating that pod is a write, so it is done only if there is work and no
-/// NOSPACE alarm. `is_member_named` says that the user selected one member.
+/// Observes the cluster, and compares the members' data if there is work and no NOSPACE alarm. In that case,
+/// if only the pods' etcdctl reaches the members, a helper pod may read a client certificate. No pod is
+/// created otherwise, because that is a write to etcd.
 async fn connect(
     environment: &Environment,
     is_member_named: bool,
@@ -297,8 +298,8 @@ impl Operation for Defrag {
             steps.push(Box::new(Compact));
         }
         for (position, member) in self.members.iter().enumerate() {
-            // A selected leader is the last member. With a quota change, each later step moves
-            // the leadership itself.
+            // Move the leadership before the last member, which is the leader if that was selected. With a
+            // quota change, this is left to `Defragment` and `RaiseQuota`, which also move it.
             if position + 1 == self.members.len() && self.quota.members.is_empty() {
                 steps.push(Box::new(TransferLeadership(MoveLeader {
                     from: Some(member.id),
@@ -349,8 +350,8 @@ impl Operation for Defrag {
         Ok((Outcome::Withdrawn, sentence.to_owned()))
     }
 
-    /// Closes a refused run, because no member is left half changed between two steps. Returns `None` to keep
-    /// the run open if the members may now have different quotas.
+    /// Returns the outcome that closes a refused run. There is nothing to undo, as no member is half changed
+    /// between steps. Returns `None`, which keeps the run open, if the members' quotas may now differ.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
         if self.quota.has_changed_a_member() && self.context.run().furthest < Some(StepId::Disarm) {
             return Ok(None);

@@ -22,8 +22,8 @@ use crate::steps::{ClusterOperation as _, MoveLeader};
 /// A kubelet reads its manifests at least every 20 s.
 const KUBELET_DELAY: Duration = Duration::from_secs(25);
 /// While a restarted member is not healthy yet, its node is checked for a crash at this interval.
-const NODE_INTERVAL: Duration = Duration::from_secs(15);
-/// How long a member may keep running with its previous quota.
+const CRASH_CHECK_INTERVAL: Duration = Duration::from_secs(15);
+/// How long after the edit of its settings a member may still report its previous quota.
 const RESTART_DEADLINE: Duration = Duration::from_secs(150);
 
 pub(super) struct RaiseQuota(pub Voter);
@@ -67,7 +67,7 @@ impl Step<Defrag> for RaiseQuota {
     /// is checked a second time just before the restart, because the leader may have been moved.
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         if defrag.quota.is_restarting {
-            return defrag.repeat_last_change(Direction::Apply).await;
+            return defrag.apply_or_undo_last_change(Direction::Apply).await;
         }
         let node = defrag.open_voter_node(&self.0).await?;
         defrag.recheck().await?;
@@ -118,7 +118,7 @@ impl Defrag {
             self.context.note(&format!(
                 "the next member to roll back is {name}, to a quota of {quota}"
             ));
-            self.repeat_last_change(Direction::Undo).await?;
+            self.apply_or_undo_last_change(Direction::Undo).await?;
         }
         // Another run, or the user, may have raised the quota of a member that this run had not reached.
         let raised = self
@@ -141,8 +141,8 @@ impl Defrag {
         Ok((Outcome::RolledBack, sentence))
     }
 
-    /// Applies or undoes the last entry of `quota.changes`. Its member may already be down.
-    async fn repeat_last_change(&mut self, direction: Direction) -> Result<(), Failure> {
+    /// Restarts the member of the last entry of `quota.changes`. That member may already be down.
+    async fn apply_or_undo_last_change(&mut self, direction: Direction) -> Result<(), Failure> {
         let Some(change) = self.quota.changes.last().cloned() else {
             return Ok(());
         };
@@ -156,8 +156,8 @@ impl Defrag {
         if !self.was_removed(id) {
             let node = self.open_voter_node(&change.member).await?;
             self.check_safe_to_start(&change.member, &node).await?;
+            // Observe again, because inspecting the node takes time.
             self.observe(/* with_hashes */ false).await?;
-            // Decide on a new observation, because inspecting the node takes time.
             self.view().restart_blocker(id).map_or(Ok(()), refuse)?;
             self.transfer_leadership_from(id).await?;
             self.context.check_before_change().await?;
@@ -188,7 +188,8 @@ impl Defrag {
             Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
             other => other.map_err(|error| self.restart_failure(error.into_shown()))?,
         }
-        // The kubelet may yet restart the pod for a manifest that an interrupted attempt wrote.
+        // A pod that already had the wanted quota would pass the wait at once, although the kubelet may still
+        // restart it for a manifest that an interrupted attempt wrote.
         let min_wait = match had_wanted_quota && is_pod {
             true => KUBELET_DELAY,
             false => Duration::ZERO,
@@ -226,7 +227,7 @@ impl Defrag {
                 _ if began.elapsed() > self.context.options.wait_timeout() + min_wait => {
                     break "the time of `--wait` has passed".to_owned();
                 }
-                None if node_checked_at.elapsed() > NODE_INTERVAL => {
+                None if node_checked_at.elapsed() > CRASH_CHECK_INTERVAL => {
                     node_checked_at = Instant::now();
                     if let Ok(node_view) = node.manager.observe().await
                         && has_failed_to_start(&node_view)

@@ -57,7 +57,7 @@ impl Defrag {
             return Ok(node);
         }
         if located.process.is_some() {
-            return self.refuse_quota_change(&format!(
+            return self.refuse_automatic_change(&format!(
                 "{name} runs neither in Docker, nor as a static pod, nor as a systemd service"
             ));
         }
@@ -72,11 +72,11 @@ impl Defrag {
     }
 
     /// Refuses a change that the operator can still make by hand, unlike `refuse_unsafe_restart`.
-    fn refuse_quota_change<T>(&self, why: &str) -> Result<T, Failure> {
+    fn refuse_automatic_change<T>(&self, why: &str) -> Result<T, Failure> {
         refuse(self.view().cannot_raise_quota(self.quota.bytes, why))
     }
 
-    /// Refuses a start that would harm the cluster. The member may be down.
+    /// Refuses a start that would harm the cluster, or else returns the node's state. The member may be down.
     pub(super) async fn check_safe_to_start(
         &self,
         voter: &Voter,
@@ -134,8 +134,8 @@ impl Defrag {
             return self.refuse_unsafe_restart(voter, &why);
         }
 
-        // A restored copy can have the same ids, so only etcd's file lock shows that it uses this
-        // database. Check that before the obstacles, because some of them advise a manual restart.
+        // Matching ids do not prove that etcd runs on this database, which may be a restored copy. Only its
+        // file lock does. Check the lock before the obstacles, some of which advise a manual restart.
         if node.manager.is_database_unused().await? {
             let sentence = format!(
                 "{} cannot be restarted safely: it is not using the database in \"{}\"",
@@ -155,7 +155,7 @@ impl Defrag {
         {
             let why = describe_obstacle(obstacle);
             return match MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal) {
-                true => self.refuse_quota_change(&why),
+                true => self.refuse_automatic_change(&why),
                 false => self.refuse_unsafe_restart(voter, &why),
             };
         }
@@ -174,14 +174,14 @@ impl Defrag {
         let Some(old_bytes) =
             running_quota.filter(|_| running_quota == configured_bytes(&node_view.settings))
         else {
-            return self.refuse_quota_change(&format!(
+            return self.refuse_automatic_change(&format!(
                 "{} does not run with the quota in its settings",
                 node_view.place
             ));
         };
         let plan = match node.manager.plan_quota(self.quota.bytes).await {
             Err(NodeError::Refused(refusal)) if refusal.id == RefusalId::CannotRaiseQuota => {
-                return self.refuse_quota_change(&refusal.sentence);
+                return self.refuse_automatic_change(&refusal.sentence);
             }
             other => other?,
         };
@@ -211,7 +211,7 @@ impl Defrag {
             .mark_overridden(blockers.unwrap_or_default())
     }
 
-    /// Checks all nodes for the plan, so that no member is restarted if another one cannot be.
+    /// Fills `checked_changes` and `quota_refusals` up front, so that no member restarts if another cannot.
     pub(super) async fn check_nodes(&mut self) -> Result<(), Failure> {
         let view = self.view();
         // A blocked cluster is refused anyway, so its nodes need no check.

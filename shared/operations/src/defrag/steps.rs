@@ -107,8 +107,8 @@ impl Step<Defrag> for Defragment {
         Some(self.0.name.clone())
     }
 
-    /// A member reports too little free space after a compaction, so it can look defragmented when it is
-    /// not. The journal must therefore also record this step as done.
+    /// Requires both a small database and a journal entry, unless the member only needs the new quota. The
+    /// size alone can mislead, because a member reports too little free space after a compaction.
     fn is_done(&self, defrag: &Defrag) -> bool {
         let (view, done) = (defrag.view(), defrag.context.run().done);
         let is_small = view
@@ -193,7 +193,7 @@ impl Step<Defrag> for Disarm {
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         defrag.recheck().await?;
-        check_quota(defrag)?;
+        refuse_if_near_quota(defrag)?;
         let (context, view) = (&defrag.context, defrag.view());
         let alarms = view.alarms().into_iter();
         for alarm in alarms.filter(|alarm| alarm.kind == AlarmKind::NoSpace) {
@@ -207,16 +207,15 @@ impl Step<Defrag> for Disarm {
     }
 }
 
-/// Refuses if a voter's database is still close to its quota.
-fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
-    let (selected_member, contents) = (defrag.context.run().old_id, defrag.contents.as_ref());
-    let refusal = defrag.view().over_quota_refusal(selected_member, contents);
+fn refuse_if_near_quota(defrag: &Defrag) -> Result<(), Failure> {
+    let (named_member, contents) = (defrag.context.run().old_id, defrag.contents.as_ref());
+    let refusal = defrag.view().over_quota_refusal(named_member, contents);
     refusal.map_or(Ok(()), refuse)
 }
 
-/// Checks that several writes succeed. A defragmented database has no free pages, and each commit copies its
-/// last page, so it grows until the earlier copies can be reused. With large values, that growth can reach
-/// the quota again.
+/// Checks that etcd keeps accepting writes. A defragmented database has no free pages, so the first commits
+/// grow the file: each copies the last page, and the old copies cannot be reused at once. With large values,
+/// that growth can reach the quota again.
 async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
     // Far below the quota, that growth is harmless and one write is enough.
     let is_small = |m: &MemberView<'_>| {
@@ -234,7 +233,7 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
         let view = defrag.view();
         let is_full = view.voters().any(MemberView::is_at_quota) || view.has_nospace_alarm();
         if defrag.had_alarm || is_full {
-            check_quota(defrag)?;
+            refuse_if_near_quota(defrag)?;
         }
         // Report a failed write only now, because the quota refusal above explains it better.
         written?;

@@ -36,12 +36,12 @@ fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Opt
     let settings = &state.node.settings;
     let has_separate_peer_ca = certificate.setting == "peer-cert-file"
         && settings.get("peer-trusted-ca-file") != settings.get("trusted-ca-file");
-    let survivor = state.most_advanced()?.observed;
+    let healthy_member = state.most_advanced()?.observed;
     let tls = match has_separate_peer_ca {
-        true => &survivor.peer_tls,
-        false => &survivor.client_tls,
+        true => &healthy_member.peer_tls,
+        false => &healthy_member.client_tls,
     };
-    // The CA in use may be the wrong one. Trust it only if it verified a healthy member's port.
+    // This tool may have been given the wrong CA. Go on only if that CA verified a healthy member's port.
     tls.value()?.verified.as_ref().ok()?;
     let chain = Vec::from_iter(certificate.chain.iter().cloned().map(CertificateDer::from));
     let (leaf, intermediates) = chain.split_first()?;

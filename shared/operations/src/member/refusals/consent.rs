@@ -43,7 +43,7 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
         ));
     }
     if is_same_cluster {
-        // If the member that founded the cluster is wiped, it founds another with the same ids.
+        // Equal ids do not rule out a separate cluster: a wiped founder starts a new one with the same ids.
         let lists_only_itself = matches!(&files.members[..], [only] if only.id == member);
         let is_list_reliable = files.is_database_sound || files.is_alone_in_log;
         let has_split_off = (lists_only_itself && is_list_reliable)
@@ -57,8 +57,8 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
     describe_separate_writes(state, files, cluster)
 }
 
-/// Whether a jump in revision shows that the running cluster comes from a recovery, which already
-/// discarded the data in `files`. That holds only if the member has not run alone or been restored.
+/// Whether a recovery has already discarded the data in `files`. A recovery raises the revision by a large
+/// step, which `supersedes` detects. A member that ran alone or was restored never counts as discarded.
 fn was_discarded_by_recovery(files: &DivergedFileSummary, cluster_revision: i64) -> bool {
     let had_peers = files.members.len() > 1 && !files.is_alone_in_log;
     had_peers && !files.is_restored && supersedes(cluster_revision, files.revision.unwrap_or(0))
@@ -71,13 +71,13 @@ fn describe_separate_writes(
     cluster: ClusterId,
 ) -> Option<String> {
     let name = &state.target.name;
-    let live_revision = state.live_revision();
+    let reported_revision = state.live_revision();
     // An empty database is at revision 1. An unknown revision (`None`) also counts as empty here. A restored
     // database never counts as empty, because its WAL does not show what the database holds.
-    let is_empty = live_revision.max(files.revision) <= Some(1) && !files.is_restored;
-    // Comparing the files proves nothing if the running member has since passed their revision.
+    let is_empty = reported_revision.max(files.revision) <= Some(1) && !files.is_restored;
+    // `is_contained_in_cluster` covers only the files as they were read. The member may have written since.
     let cluster_has_its_data =
-        is_empty || (files.is_contained_in_cluster && live_revision <= files.revision);
+        is_empty || (files.is_contained_in_cluster && reported_revision <= files.revision);
     match files.writes {
         Some(0) if cluster_has_its_data => None,
         // Its files could not be read, but it reported that it has never stored a key.
@@ -92,7 +92,7 @@ fn describe_separate_writes(
     }
 }
 
-/// If a flag can override `refusal`, adds a command for each choice. `verb` is `node` or `remove`.
+/// If a flag can override `refusal`, adds a command for each choice. `verb` is the subcommand to repeat.
 pub(super) fn with_choices(
     refusal: Refusal,
     state: &ReplacementState,
@@ -117,8 +117,8 @@ pub(super) fn with_choices(
     if refusal.id == RefusalId::HeldByAService {
         return refusal.with_commands([consent_command]);
     }
-    // The remaining case is that the member has data which the cluster lacks. If that data also seems to be
-    // another member's, `consent_command` would still be refused, so offer only a recovery.
+    // Otherwise the member has data that the cluster lacks. If the data seems to belong to another member,
+    // `consent_command` would be refused as `NotTheMember`, so offer only a recovery.
     let mismatch = super::target::check(state, &state.candidate(options));
     if mismatch.is_some_and(|other| other.id == RefusalId::NotTheMember) {
         let remedy = "Clients may have been told that those writes succeeded. Before you rename that data, check whether a recovery can keep it:".to_owned();
