@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One cause on several members is shown as one finding. The JSON report keeps one for each member,
-//! because scripts select findings by their subject.
+//! Groups the findings that report the same problem on several members, so that it is shown once. The JSON
+//! report keeps a finding for each member, because scripts select findings by their subject.
 
 use crate::model::{Choice, Finding, Subject};
 
@@ -71,7 +71,7 @@ fn choice_texts(finding: &Finding) -> impl Iterator<Item = String> {
     finding.remedy.choices.iter().map(Choice::text)
 }
 
-/// Adds the new commands. One that both lists end with, such as the next check, stays last.
+/// Appends the new commands. If both lists end with the same command, such as a check, it stays last.
 fn merge_commands(commands: &mut Vec<String>, more: &[String]) {
     let last = commands.pop_if(|last| more.last() == Some(last));
     add_new(commands, more.iter());

@@ -26,8 +26,8 @@ const DIVERGENCE_RULES: &[&str] = &[
 const CHOOSE_DATA_TEXT: &str = "Keep clients from writing, and choose which data to keep, because writes \
                       cannot be merged. The other data is set aside, not deleted.";
 
-/// Replaces the findings about diverged members with one about the cluster, because no member can be
-/// called wrong when no majority agrees.
+/// Replaces the findings about diverged members with a single finding about the cluster. When no majority
+/// agrees on the data, no member can be called wrong.
 pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if !view.has_diverged() {
         return;
@@ -41,7 +41,7 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
         None => identity::SPLIT.finding(Subject::Cluster, ""),
     };
     let histories = view.histories();
-    // A divergence with one history means that only a separately restored member shows its data.
+    // `has_diverged` also holds if the only visible data is that of a member that was restored alone.
     if let [only] = &histories[..] {
         finding.cause = format!(
             "{} was restored as a cluster of its own, without the others",
@@ -67,14 +67,13 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
     }
     // Withdraw any advice to replace a member, which would discard its history without saying so.
     let is_replacement = |command: &String| command.contains("etcd-replace node");
-    let replaces = |f: &Finding| f.remedy.all_commands().any(is_replacement);
-    for other in findings.iter_mut().filter(|f| replaces(f)) {
+    let advises_replacement = |f: &Finding| f.remedy.all_commands().any(is_replacement);
+    for other in findings.iter_mut().filter(|f| advises_replacement(f)) {
         other.remedy = Remedy::new("Choose which data to keep first.", []);
     }
     let finding = view.advise_histories(finding);
     findings.push(finding.clone());
-    // Hide the findings that are only symptoms of the divergence.
-    let effects = [
+    let symptom_ids = [
         DIVERGENCE_RULES,
         AFTER_SEPARATE_RESTORES,
         &[addresses::MOVED.id],
@@ -83,7 +82,7 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
     hide_consequences(
         findings,
         |f| *f == finding,
-        |f| *f != finding && effects.contains(&f.id.as_str()),
+        |f| *f != finding && symptom_ids.contains(&f.id.as_str()),
     );
 }
 
@@ -93,7 +92,7 @@ impl ClusterView<'_> {
     pub(super) fn advise_histories(&self, mut finding: Finding) -> Finding {
         let histories = self.histories();
         let answering = self.members.iter().filter(|m| m.observed.answered());
-        // Separately restored members list only themselves, so their configured peers are counted too.
+        // A separately restored member lists only itself, so only its settings reveal peers that are silent.
         let has_unseen_peer = self.members_to_reunite().len() > answering.count();
         if self.silent_related_members().next().is_some() || has_unseen_peer {
             let text = format!(
@@ -103,7 +102,9 @@ impl ClusterView<'_> {
             finding.remedy = Remedy::new(text, [self.recover_dry_run_command()]);
             return finding;
         }
-        let choices = histories.iter().map(|history| self.recovery_from(history));
+        let choices = histories
+            .iter()
+            .map(|history| self.recovery_choice_with_loss(history));
         finding
             .with_remedy(self.choice_introduction())
             .with_choices(choices)
@@ -127,7 +128,7 @@ impl ClusterView<'_> {
                 self.choice_introduction(),
                 [
                     replace.with_loss(describe_loss(cluster_history, [member_history].into_iter())),
-                    self.recovery_from(member_history),
+                    self.recovery_choice_with_loss(member_history),
                 ],
             ),
             // One side's data is unknown, so the losses can be described only in general.
@@ -159,8 +160,7 @@ impl ClusterView<'_> {
         }
     }
 
-    /// Builds the `recovery_choice` for a known history, and adds the writes that it loses.
-    fn recovery_from(&self, history: &History<'_>) -> Choice {
+    fn recovery_choice_with_loss(&self, history: &History<'_>) -> Choice {
         let histories = self.histories();
         let others = histories
             .iter()

@@ -9,7 +9,7 @@ use base::shell::quote;
 use crate::model::{Choice, Finding, ProcessState};
 use crate::view::{ClusterView, InitialPeers, MemberView, bootstrap_ids, parse_initial_cluster};
 
-/// The log signatures of a join with wrong `--initial-*` settings. They occur only without a raft log.
+/// The ids of the log messages about wrong `--initial-*` settings. etcd logs them only if it has no raft log.
 const JOIN_ERRORS: &[&str] = &[
     "count-unequal",
     "peerurl-nomatch",
@@ -89,29 +89,33 @@ impl ClusterView<'_> {
         (!has_unique_name).then(|| format!("name={}", quote(name)))
     }
 
-    /// Returns why a stopped, unlisted process can safely join, or `None` if it may hold another
-    /// cluster's data.
+    /// Decides whether to advise adding an unlisted etcd to this cluster, and returns the finding's cause if
+    /// so. A join sets the etcd's data aside, so it must have no data, or have been a member of this cluster.
+    /// Returns `None` if neither is shown, if it is configured only for other peers or may be running, if
+    /// there is no quorum to add it, or if its process or this cluster's id is unknown.
     pub(super) fn reason_to_join(&self, member: &MemberView<'_>) -> Option<&'static str> {
         let config = &member.observed.process.as_ref()?.config;
         let cluster = self.observation.cluster_id?;
         if !member.is_down() || !self.quorum_holds() {
             return None;
         }
+        // Whether the peers in its `--initial-cluster` are in this cluster's member list.
         let peers = self.initial_peers(config);
+        // Case 1: it has no data to lose. A failed join also shows this (see `JOIN_ERRORS`).
         if member.has_no_data() || member.has_failed_to_join() {
             let is_unrelated = matches!(peers, InitialPeers::NoneAreMembers(_));
             return (!is_unrelated).then_some(
                 "etcd is installed there without data, and it is not in the member list",
             );
         }
-        // A recovery changes the cluster id, so the comparison below would fail. `etcd-replace node` checks
-        // the member list in the process's files instead.
+        // Case 2: a recovery gave this cluster a new id, so even a former member would fail the id test of
+        // case 3. Its peers suffice here, because `etcd-replace node` checks the member list in its files.
         if self.is_recovered() && peers == InitialPeers::SomeAreMembers {
             return Some(
                 "its settings name members of this cluster, but it is not in the member list",
             );
         }
-        // It may have data, so its cluster id must match: as logged, or as derived from its flags.
+        // Case 3: its peers are members, and its cluster id (logged, or else derived from its flags) matches.
         let logged_cluster = member
             .log()
             .and_then(|log| log.diagnosis.identity.cluster_id.as_ref()?.parse().ok());

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Judges a member's speed from etcd's metrics and from timed reads. The node's figures are used
-//! only to explain a delay that these show.
+//! Judges a member's speed from etcd's metrics and from timed reads. The load on its node never makes a
+//! member count as slow, and only explains a delay. From strict to loose, the tests are `is_slow`,
+//! `may_be_slow` and `is_delayed`.
 
 use base::human::human_bytes;
 use etcd_logs::Finding as LogFinding;
@@ -17,7 +18,7 @@ pub(super) const ELECTIONS_METRIC: &str = "etcd_server_leader_changes_seen_total
 pub(super) const LATE_HEARTBEATS_METRIC: &str = "etcd_server_heartbeat_send_failures_total";
 /// etcd's own limit for a slow request, and its default heartbeat interval.
 pub(super) const SLOW_SECONDS: f64 = 0.1;
-/// A write can wait for one sync to end and then for its own, so this mean makes it slow.
+/// The mean sync time at which writes become slow. A write can wait for a running sync and then for its own.
 pub(super) const SLOW_FSYNC_SECONDS: f64 = SLOW_SECONDS / 2.0;
 
 /// The latency figures of one member during a measurement: a few seconds in which reads are timed.
@@ -26,8 +27,9 @@ pub(super) struct Latency<'v, 'a> {
     pub node: Option<&'a NodeLoad>,
     /// `None` unless the metrics were sampled both before and after the measurement.
     pub metrics: Option<&'a Metrics>,
-    /// The time between those samples, which includes the initial observation.
+    /// The time between the two samples, which starts before the reads. Without `metrics`, `read_seconds`.
     pub seconds: f64,
+    /// The WAL syncs between the two samples. `None` without `metrics`, or if no sync finished.
     pub fsync: Option<Timing>,
     /// Each entry times one serializable and one linearizable read.
     reads: &'a [ReadTimes],
@@ -92,7 +94,7 @@ impl<'v, 'a> Latency<'v, 'a> {
             .map(move |read| (read.linearizable_seconds - network_seconds).max(0.0))
     }
 
-    /// Whether the slow delays add up to half of the reading period, and to at least a second.
+    /// Whether the delays of `SLOW_SECONDS` or more add up to half of `read_seconds`, and at least a second.
     fn was_slow_half_the_time(&self, delays: impl Iterator<Item = f64>) -> bool {
         delays.filter(|it| *it >= SLOW_SECONDS).sum::<f64>() >= (self.read_seconds / 2.0).max(1.0)
     }
@@ -118,15 +120,15 @@ impl<'v, 'a> Latency<'v, 'a> {
             || self.counter_increase(LATE_HEARTBEATS_METRIC) >= Some(many_late_heartbeats)
     }
 
-    /// Like `is_slow`, but includes delays that may come from the connection. Only the load on the node
-    /// can show that the member caused those.
+    /// Like `is_slow`, but includes delays that may come from this tool's connection to the member. Callers
+    /// must find a cause in the node's load before they blame the member.
     pub fn may_be_slow(&self) -> bool {
         self.is_slow()
             || self.was_slow_half_the_time(self.read_delays())
             || !self.member.observed.answered()
     }
 
-    /// Whether the member showed any delay or election.
+    /// Whether the member showed even one delay or election.
     pub fn is_delayed(&self) -> bool {
         let counters = [
             self.slow_requests(),

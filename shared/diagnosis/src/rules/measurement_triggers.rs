@@ -37,7 +37,7 @@ pub fn needs_measurement(view: &ClusterView<'_>) -> bool {
     has_sign && !has_known_fault(view)
 }
 
-/// Whether a member is cut off or lagging. Links are tested only then, because a test adds to etcd's log.
+/// Whether to test the peer connections too. That adds lines to etcd's log, so a member must seem to lag.
 pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
     has_lagging_member(view) && !has_known_fault(view)
 }
@@ -57,12 +57,12 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
         return Vec::new();
     }
     // Every member syncs each write, so a member with no finished sync is overdue if another made several.
-    let others_sync = latencies
+    let have_others_synced = latencies
         .iter()
         .any(|latency| latency.fsync.is_some_and(|syncs| syncs.count >= 5.0));
     let is_stalled = |latency: &&Latency<'_, '_>| {
         let is_sync_overdue = latency.fsync.is_none()
-            && (others_sync || pending_proposals(latency.member) > Some(0.0));
+            && (have_others_synced || pending_proposals(latency.member) > Some(0.0));
         latency.metrics.is_some() && (is_sync_overdue || latency.is_still_waiting())
     };
     latencies
@@ -81,8 +81,8 @@ pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
         || findings().iter().any(is_fault_other_than_slowness)
 }
 
-/// Whether a measurement would show anything. A member that hangs or has no leader can be measured only on
-/// its node. `answers_as_listed` means that it responds with the ids in the member list.
+/// Whether a measurement would show anything. A member that hangs or has no leader can be measured only with
+/// access to its node. `answers_as_listed` means that the member responds with the ids in the member list.
 fn can_measure(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let has_node_access = matches!(view.observation.access.via, Via::Ssh | Via::Local);
     if member.answers_as_listed {
@@ -146,7 +146,7 @@ fn has_slow_round_trip(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool 
 fn has_logged_lag(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let is_lag = |id: &str| SLOW_SIGNATURES.contains(&id) || id == "peer-unhealthy";
     let recent = logged_within(view, member, RECENT_SECONDS);
-    // A link that fails in one direction keeps losing and regaining its connection, so it can look resolved.
+    // Also search the messages that look resolved, because a link that fails one way keeps reconnecting.
     let log = member.log();
     let resolved = log.iter().flat_map(|log| &log.diagnosis.earlier);
     let is_flapping = resolved
@@ -155,8 +155,8 @@ fn has_logged_lag(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     is_flapping || recent.iter().any(|it| is_lag(&it.id) && it.count >= 3)
 }
 
-/// Whether the member responds slowly, a request that needs a quorum took much longer than one that does
-/// not, or the member answered at least 250 ms later than another.
+/// Whether the member responds slowly, took much longer for a request that needs a quorum than for a local
+/// (serializable) read, or took at least 250 ms longer for that local read than another member did.
 fn has_delayed_answer(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     // Through `kubectl exec`, the time of a request is mostly that of starting a process.
     if view.observation.access.via == Via::ApiExec {
@@ -188,7 +188,7 @@ fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
         let Some(metrics) = member.observed.metrics.value() else {
             return false;
         };
-        let is_recent = window(metrics) != Window::Lifetime;
+        let has_two_samples = window(metrics) != Window::Lifetime;
         let has_warning = || {
             let findings = disk::check_latencies(member, metrics)
                 .into_iter()
@@ -197,14 +197,14 @@ fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
         };
         pending_proposals(member) >= Some(3.0)
             || timing(metrics, FSYNC_METRIC, "").is_some_and(|it| it.mean() >= SLOW_FSYNC_SECONDS)
-            || (is_recent && has_warning())
-            || (member.log().is_none() && has_slow_share(metrics))
+            || (has_two_samples && has_warning())
+            || (member.log().is_none() && has_slow_tail(metrics))
     })
 }
 
-/// Whether 1 % of the syncs, or 1 % of the requests and at least five, were slow. This may cover
-/// the process's whole lifetime, so it is used only if there is no log to show recent slowness.
-fn has_slow_share(metrics: &Metrics) -> bool {
+/// Whether 1 % of the syncs were slow, or 1 % of the requests (and at least five). The figures may cover the
+/// process's whole lifetime, so they are used only if there is no log to show recent slowness.
+fn has_slow_tail(metrics: &Metrics) -> bool {
     let count = |name| counter_increase(metrics, name).unwrap_or(0.0);
     let requests = count("etcd_mvcc_range_total") + count("etcd_mvcc_put_total");
     let has_slow_requests = count("etcd_server_slow_apply_total") >= (requests / 100.0).max(5.0);

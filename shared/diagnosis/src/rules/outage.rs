@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Handles an outage whose cause is known, such as expired certificates on every member. When the findings
-//! are merged, that cause hides those that follow from it, whose advice would lead away from the repair.
+//! Handles an outage whose cause is known, such as expired certificates on every member. `merge` calls this
+//! to hide the symptoms, such as the lost quorum, because their advice would distract from the repair.
 
 use super::family::{
     addresses, certificates, expiry, identity, kubelet, kubernetes, membership, process,
@@ -10,7 +10,7 @@ use super::family::{
 use super::{ClusterView, MemberView, rank};
 use crate::model::{Finding, ProcessState, Severity, Subject};
 
-/// The causes after whose repair the quorum returns by itself, or whose remedy includes the recovery.
+/// Causes that need no separate advice on the quorum: it returns after the repair, or the remedy restores it.
 const OUTAGE_CAUSES: &[&str] = &[
     expiry::EXPIRED.id,
     certificates::EMPTY_FILE.id,
@@ -83,7 +83,7 @@ fn returns_after_repair(member: &MemberView<'_>, findings: &[Finding]) -> bool {
     has_data && own_findings.any(|it| is_outage_cause(it) && !stays_down(it))
 }
 
-/// Whether the finding may cause an outage. Its rule lowers the rank if the fault does not stop the member.
+/// Whether the finding may cause an outage. These rules rank a fault below `CAUSE` if it stops no member.
 pub(super) fn is_outage_cause(finding: &Finding) -> bool {
     OUTAGE_CAUSES.contains(&finding.id.as_str()) && finding.rank >= rank::CAUSE
 }

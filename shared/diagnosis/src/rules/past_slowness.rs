@@ -70,13 +70,13 @@ pub(super) fn from_log(
     let symptom = past_tense_text(&log_finding.id)?;
     let is_old = age_seconds(view, member, log_finding) > Some(CURRENT_LINE_SECONDS);
     let is_current = match log_finding.id.as_str() {
-        // Measured fsyncs supersede the line. Without them, it is current if recent or the member is slow.
+        // The line is current only if no fsync was measured, and the line is recent or the member still slow.
         "slow-fsync" => {
             Latency::from_member(member).is_none_or(|latency| latency.fsync.is_none())
                 && (!is_old || member.responds_slowly())
         }
         "overload" => !is_old,
-        // The other signatures name no cause. If they continue, a measurement reports the slowness.
+        // The other messages show only symptoms. If the slowness continues, a measurement reports it.
         _ => false,
     };
     let logged_at = log_finding.last.time;
@@ -90,8 +90,8 @@ pub(super) fn from_log(
     (!is_current).then_some(finding)
 }
 
-/// Runs `rules` on both periods between the samples, which are `earlier`, `before` and `now` from oldest to
-/// newest. The findings of the older period are reported as past.
+/// Runs `rules` on the latest period (from the sample `before` to `now`) and, if there is a third sample, on
+/// the older period (from `earlier` to `before`). The findings of the older period are reported as past.
 pub(super) fn check_each_period(
     member: &MemberView<'_>,
     metrics: &Metrics,
@@ -114,12 +114,13 @@ pub(super) fn check_each_period(
     findings
 }
 
-/// Lowers a finding from a very short measurement to info. Without a measurement, restates it as past if
-/// `period` began long ago and the member works well now.
+/// Weakens a finding whose `period` says little about the present. If the period is a very short measurement,
+/// the finding becomes info. If it began at an old cached sample and the member works well now, the finding
+/// is restated as past.
 fn downgrade_if_brief_or_old(finding: &mut Finding, member: &MemberView<'_>, period: &Metrics) {
     let measurement = member.observed.measurement.as_ref();
     if let Some(measurement) = measurement.filter(|it| it.has_metrics) {
-        // One brief delay does not reach the thresholds of the rules that count events.
+        // These two rules keep their severity, because one brief delay cannot reach their event counts.
         let counts_events = finding.id == "leader-changes" || finding.id == "proposals-failed";
         if measurement.seconds < SHORTEST_RATE_SECONDS && !counts_events {
             (finding.severity, finding.rank) = (Severity::Info, rank::INDEPENDENT);

@@ -72,7 +72,8 @@ fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
         || (has_silent_member && peers.any(|it| differs(it)))
 }
 
-/// Copies the measurement from `measured` to `later`, unless a fault or restart distorted the measurement.
+/// Returns the second observation (`later`) with the measurement of the first (`measured`). If a fault or a
+/// restart distorted the measurement, returns `later` with a note instead.
 pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
     let mut combined = later.clone();
     let mut is_distorted = has_known_fault(&ClusterView::new(&later));
@@ -92,13 +93,14 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
 
 fn copy_measurement(old: &MemberObservation, member: &mut MemberObservation) {
     member.measurement.clone_from(&old.measurement);
-    let has_both_samples = old.measurement.as_ref().is_some_and(|it| it.has_metrics);
+    let has_final_sample = old.measurement.as_ref().is_some_and(|it| it.has_metrics);
     if let Probe::Answered { value: metrics, .. } = &mut member.metrics
         && let Some(old_metrics) = old.metrics.value()
     {
-        // `before` must be the sample from the start of the measurement, and `earlier` the previous check's.
-        // If the measurement took no final sample, `old_metrics` has these two in `now` and `before`.
-        (metrics.before, metrics.earlier) = match has_both_samples {
+        // Keep the new sample `now`. Set `before` to the sample from the start of the measurement, and
+        // `earlier` to the previous check's. If the measurement took no final sample, those two samples are
+        // still in `old_metrics.now` and `old_metrics.before`.
+        (metrics.before, metrics.earlier) = match has_final_sample {
             true => (old_metrics.before.clone(), old_metrics.earlier.clone()),
             false => (Some(old_metrics.now.clone()), old_metrics.before.clone()),
         };

@@ -8,7 +8,7 @@ use crate::model::{Alarm, ListedMember, MemberId, Status};
 /// Stands for the leader in a follower's row of a status table, which does not name it.
 pub const UNNAMED_LEADER: MemberId = MemberId(u64::MAX);
 
-/// The saved output of etcdctl on one node. A loopback endpoint means something else on each node.
+/// The saved output of etcdctl on one node. Nodes are kept apart, because each has its own loopback address.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct EtcdctlOutput {
     pub members: Vec<ListedMember>,
@@ -16,7 +16,7 @@ pub struct EtcdctlOutput {
     pub answers: Vec<Answer>,
 }
 
-/// What one endpoint answered to `endpoint status` and `endpoint health`.
+/// One endpoint's answers to `endpoint status` and `endpoint health`. `None` if that output was not saved.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Answer {
     pub endpoint: String,
@@ -37,8 +37,7 @@ impl Answer {
         self.status.as_ref()?.as_ref().ok()
     }
 
-    /// Returns the state that this answer shows, if any, with a description for the report. In
-    /// `status` and `health`, `None` means that the command's output was not saved.
+    /// Returns the state that this answer shows, if any, with a description for the report.
     fn state(&self) -> Option<(SavedState, String)> {
         Some(match (&self.status, &self.health) {
             (Some(Ok(status)), None | Some(Err(_))) if status.leader.0 == 0 => (
@@ -113,7 +112,7 @@ impl Roster {
         let logged_states = Vec::from_iter(self.members.iter().map(|member| member.state));
         let newest_leader = newest_named_leader(answers).unwrap_or(UNNAMED_LEADER);
         let mut states = Vec::from_iter(answers.iter().filter_map(|it| Some((*it, it.state()?))));
-        // Apply failed connections first, so that an answer on another node overwrites them.
+        // Apply failed connections first, so that they are overwritten if another node reached the member.
         states.sort_by_key(|(_, (state, _))| *state != SavedState::Unreachable);
         for (answer, (state, detail)) in states {
             let id = answer
@@ -134,7 +133,8 @@ impl Roster {
             }
             reconcile(member, logged_states.get(member_index), state, detail);
         }
-        // etcdctl may have run earlier or on an isolated node, so it cannot disprove the logs' leader.
+        // If the answers overwrote every logged sign of a leader, report a conflict. etcdctl may have run
+        // earlier or on an isolated node, so it cannot disprove the logs.
         if !self.shows_leader() {
             for (member, logged_state) in self.members.iter_mut().zip(logged_states) {
                 if logged_state.shows_leader() && (member.is_voter || member.id.is_none()) {

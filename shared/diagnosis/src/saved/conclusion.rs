@@ -32,7 +32,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
     let platform = logs
         .iter()
         .find_map(|log| log.diagnosis.window.stats.platform);
-    let worst_log = logs.iter().map(|log| log.diagnosis.verdict).max();
+    let worst_log_verdict = logs.iter().map(|log| log.diagnosis.verdict).max();
     let Some(mut roster) = build_roster(logs, outputs) else {
         return Conclusion {
             verdict: Verdict::Unknown,
@@ -54,7 +54,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         true => verdict_with_leader(&roster),
         false => verdict_without_leader(&roster, &view),
     };
-    let is_damaged = worst_log == Some(etcd_logs::Verdict::Damaged);
+    let has_logged_damage = worst_log_verdict == Some(etcd_logs::Verdict::Damaged);
     // Add at most one problem to the summary. Minor ones count only if the cluster is otherwise healthy.
     if verdict != Verdict::QuorumLost
         && let Some(problem) = serious_problem(&findings, &alarms)
@@ -62,16 +62,16 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         verdict = Verdict::Degraded;
         summary += &format!("; {problem}");
     } else if verdict == Verdict::Healthy {
-        if !is_damaged && let Some(warning) = findings.first() {
+        if !has_logged_damage && let Some(warning) = findings.first() {
             verdict = Verdict::Warning;
             summary += &format!("; {}", warning.title);
         } else if let Some(cause) = logs.iter().find_map(logged_cause) {
-            verdict = match is_damaged {
+            verdict = match has_logged_damage {
                 true => Verdict::Degraded,
                 false => Verdict::Warning,
             };
             summary += &format!("; {cause}");
-        } else if worst_log.is_some_and(|worst| worst != etcd_logs::Verdict::Sound) {
+        } else if worst_log_verdict.is_some_and(|worst| worst != etcd_logs::Verdict::Sound) {
             verdict = Verdict::Unknown;
             summary += "; a log is inconclusive";
         }
@@ -103,11 +103,12 @@ fn logged_cause(log: &MemberLog) -> Option<String> {
     Some(format!("{}: {}", member_name(log), finding.cause))
 }
 
-/// Lists the members and their states for the cluster whose ID occurs most often in the input. Members of
-/// other clusters count as down, unless this cluster's input shows them with a leader. A tie gives `None`.
+/// Lists the members and their states for the cluster whose ID occurs most often in the input, or returns
+/// `None` if several IDs tie. A member with another ID counts as down, unless other input shows it with a
+/// leader in the chosen cluster.
 fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
     let mut logs = Vec::from_iter(logs.iter().filter(|log| !log.is_from_other_programs()));
-    // If etcdctl reached no member, its flags may be wrong, so it counts only without logs.
+    // If etcdctl reached no member, its flags may be wrong. Use such output only if there are no logs.
     let usable = outputs
         .iter()
         .filter(|output| logs.is_empty() || output.reached_etcd());
@@ -176,7 +177,7 @@ fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> 
         Some(Vec::from_iter(members.map(|member| member.name.as_str())).join(", "))
             .filter(|names| !names.is_empty())
     };
-    // Prefer the known voters. The rest have no ID, and are probably the same voters under other names.
+    // Fall back to members without an ID only if no voter matches, as they are probably voters' other names.
     names_with_role(/* is_voter */ true).or_else(|| names_with_role(/* is_voter */ false))
 }
 

@@ -67,8 +67,8 @@ pub(super) const EXPENSIVE: Rule = Rule {
 
 const MIB: f64 = 1_048_576.0;
 
-/// Finds a cause on this member that waiting for another slow member cannot explain. The disk is checked
-/// after the CPU limit and paging, because both lengthen the syncs that etcd measures.
+/// Finds a cause that must lie in this member, and cannot come from waiting for a slow peer. A CPU limit and
+/// paging also lengthen the syncs that etcd measures, so they are checked before the disk is blamed.
 pub(super) fn local_cause(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     cpu_limit(view, latency)
         .or_else(|| paging(latency))
@@ -148,7 +148,8 @@ pub(super) fn cpu_starvation(latency: &Latency<'_, '_>) -> Option<Finding> {
 
 /// Blames slow syncs or commits on another writer, a lack of CPU, or else the disk itself.
 fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
-    // A very slow disk may complete no sync during the measurement, so also look for slow syncs in the log.
+    // A very slow disk may finish no WAL sync during the measurement. Slow database commits then count as a
+    // slow disk if etcd has also logged slow syncs.
     let recent = logged_within(view, latency.member, CURRENT_LINE_SECONDS);
     let logs_slow_syncs = recent.iter().any(|line| line.id == "slow-fsync");
     let committing = "writing its database";
@@ -205,7 +206,7 @@ fn disk_contention(latency: &Latency<'_, '_>) -> Option<Finding> {
     Some(CONTENDED.finding(latency.member.subject(), cause))
 }
 
-/// Says what is known about the causes of slow writes other than the disk, to follow a sentence.
+/// Formats the clauses, each starting with "; ", about causes of slow writes other than the disk.
 fn describe_other_causes(latency: &Latency<'_, '_>) -> String {
     let mut checks = node_checks(latency).to_vec();
     if let Some(writer) = latency.node.and_then(heavy_writer).map(describe_writer) {
@@ -216,17 +217,18 @@ fn describe_other_causes(latency: &Latency<'_, '_>) -> String {
     describe_exclusions(&checks)
 }
 
-/// Whether a lack of CPU explains slow writes that took `share` of the measurement. The CPU wait is
-/// summed over all threads, but only one thread syncs, so it must be three times the write time.
-/// Stolen time slows all work evenly, so it must reach 50% to explain half of a write.
+/// Whether a lack of CPU explains slow writes that took `share` of the measurement. The CPU wait is summed
+/// over all threads, of which only one syncs, so the wait must be three times the write time. Time that the
+/// hypervisor steals slows all work evenly, so it must reach 50% to explain half of a write's duration.
 fn cpu_explains_writes(node: &NodeLoad, share: f64) -> bool {
     node.cpu_wait_share >= Some((share * 3.0).max(1.0)) || node.steal_share >= Some(0.5)
 }
 
-/// Returns the program that keeps etcd's disk busy. The kernel does not say to which disk a process
-/// writes, so the disk's own figures have to agree.
+/// Returns another program that writes far more than etcd. The kernel does not say to which disk a process
+/// writes. So if etcd's disk is known, it must be busy, and receive writes at a rate that fits the program's.
 fn heavy_writer(node: &NodeLoad) -> Option<&DiskWriter> {
-    let min_rate = (node.written_bytes_per_second? * 3.0).max(MIB);
+    let etcd_rate = node.written_bytes_per_second?;
+    let min_rate = (etcd_rate * 3.0).max(MIB);
     let writer = node
         .top_writer
         .as_ref()
@@ -260,7 +262,7 @@ fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Opti
     let is_frequent = slow_count >= (latency.seconds / 2.0).max(3.0);
     let is_large =
         sent_per_second >= 5.0 * MIB && sent_per_second * latency.seconds >= slow_count * MIB;
-    // One large list is normal, and so are slow requests that only waited.
+    // Require three traces: one large LIST is normal, and so are requests that were slow only from waiting.
     let is_traced = trace.is_some_and(|trace| trace.count >= 3);
     let signs = [is_frequent, is_large, is_traced];
     if signs.iter().filter(|is_present| **is_present).count() < 2 {

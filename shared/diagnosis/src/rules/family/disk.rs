@@ -55,15 +55,13 @@ pub(crate) const SPACE_LOW: Rule = Rule {
     reference: "docs/guides/replace.md",
 };
 
-/// A histogram and its thresholds in seconds.
+/// A histogram, and the severity for each limit (in seconds, highest first) that its p99 may exceed.
 struct Thresholds {
     rule: &'static Rule,
     metric: &'static str,
     description: &'static str,
-    /// The thresholds for the period between two samples, highest first.
-    sampled: &'static [(f64, Severity)],
-    /// The thresholds for the period since the process started.
-    lifetime: &'static [(f64, Severity)],
+    between_samples: &'static [(f64, Severity)],
+    since_start: &'static [(f64, Severity)],
 }
 
 const THRESHOLDS: &[Thresholds] = &[
@@ -71,19 +69,19 @@ const THRESHOLDS: &[Thresholds] = &[
         rule: &SLOW,
         metric: FSYNC_METRIC,
         description: "WAL fsync p99",
-        sampled: &[
+        between_samples: &[
             (1.0, Severity::Degraded),
             (0.1, Severity::Warning),
             (0.01, Severity::Info),
         ],
-        lifetime: &[(0.01, Severity::Info)],
+        since_start: &[(0.01, Severity::Info)],
     },
     Thresholds {
         rule: &COMMIT_SLOW,
         metric: COMMIT_METRIC,
         description: "backend commit p99",
-        sampled: &[(0.25, Severity::Warning), (0.025, Severity::Info)],
-        lifetime: &[(0.025, Severity::Info)],
+        between_samples: &[(0.25, Severity::Warning), (0.025, Severity::Info)],
+        since_start: &[(0.025, Severity::Info)],
     },
 ];
 
@@ -116,8 +114,8 @@ fn latency_finding(
 ) -> Option<Finding> {
     let window = window(metrics);
     let table = match window {
-        Window::Seconds(_) => thresholds.sampled,
-        Window::Lifetime => thresholds.lifetime,
+        Window::Seconds(_) => thresholds.between_samples,
+        Window::Lifetime => thresholds.since_start,
     };
     // The disk histograms have no labels, so there is at most one percentile.
     let (_, seconds) = p99(metrics, thresholds.metric).into_iter().next()?;

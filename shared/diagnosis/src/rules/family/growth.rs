@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Predicts a full database, and notices when the history is no longer compacted. Both rules read the
-//! members' metrics, of which there are up to three samples: `earlier`, `before` and `now`, oldest first.
+//! Predicts a full database, and notices when old revisions (the *history*) are no longer compacted. Both
+//! rules read up to three samples of a member's metrics: `earlier`, `before` and `now`, oldest first.
 
 use base::human::{human_bytes, pluralize};
 
@@ -32,7 +32,7 @@ const HISTORY_SECONDS: f64 = 900.0;
 const MIB: f64 = 1024.0 * 1024.0;
 const MIN_GROWTH_BYTES: f64 = MIB / 16.0;
 /// The approximate overhead that etcd stores with each value.
-const RECORD_BYTES: f64 = 150.0;
+const OVERHEAD_BYTES: f64 = 150.0;
 const TOP_COMMAND: &str = "kubectl etcd-health top";
 
 const GROWING: Rule = Rule {
@@ -128,7 +128,7 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast>
     let fills_before_compaction = free_bytes <= rate * HISTORY_SECONDS
         || was_never_compacted
         || not_compacted(view, member).is_some();
-    let sustained_rate = if fills_before_compaction {
+    let forecast_rate = if fills_before_compaction {
         rate
     } else {
         // Only what survives a compaction counts: the long-term trend or the new keys, whichever is larger.
@@ -136,11 +136,11 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast>
         let key_rate = new_key_rate(rate, increase(before, now, KEYS)?, puts, free_bytes);
         trend.min(rate).max(key_rate)
     };
-    let seconds_left = Some(free_bytes / sustained_rate).filter(|it| *it < FORECAST_SECONDS)?;
+    let seconds_left = Some(free_bytes / forecast_rate).filter(|it| *it < FORECAST_SECONDS)?;
     let bytes = |bytes: f64| human_bytes(bytes as i64);
     let cause = format!(
         "at {} a second, it reaches its quota in about {}",
-        bytes(sustained_rate),
+        bytes(forecast_rate),
         format_duration(seconds_left)
     );
     let evidence = format!(
@@ -159,12 +159,14 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast>
 }
 
 /// Returns the growth between two samples that are `seconds` apart. Over a short time, compactions and long
-/// reads distort the size in use, so the result is kept between the bytes written without and with overhead.
+/// reads distort the size in use. The result is then clamped to at least the bytes that clients wrote, and at
+/// most those bytes plus an estimate of etcd's overhead.
 fn growth_bytes(before: &MetricSample, now: &MetricSample, seconds: f64) -> Option<f64> {
     let growth = increase(before, now, USED_BYTES)?;
     match increase(before, now, PUT_BYTES) {
         Some(written) if seconds < HISTORY_SECONDS => {
-            let written_with_overhead = written * 1.5 + increase(before, now, PUTS)? * RECORD_BYTES;
+            let written_with_overhead =
+                written * 1.5 + increase(before, now, PUTS)? * OVERHEAD_BYTES;
             Some(growth.max(written).min(written_with_overhead))
         }
         _ => Some(growth),
@@ -174,13 +176,13 @@ fn growth_bytes(before: &MetricSample, now: &MetricSample, seconds: f64) -> Opti
 /// Returns the part of `total_rate`, in bytes per second, that comes from steadily added keys.
 fn new_key_rate(total_rate: f64, new_keys: f64, puts: f64, free_bytes: f64) -> f64 {
     let rate = total_rate * (new_keys / puts).min(1.0);
-    // A few new keys may be one deployment, so they count only if they are very large.
+    // A few new keys may be one deployment, so they count only if their rate fills the quota in an hour.
     let is_steady = new_keys >= 10.0 || (new_keys >= 3.0 && rate * HOUR > free_bytes);
     if is_steady { rate } else { 0.0 }
 }
 
-/// Returns the growth per second since `before`, minus the writes of the last `HISTORY_SECONDS`, which a
-/// compaction may still remove. Returns `None` if the period is shorter or nothing is left.
+/// Returns the long-term growth in bytes per second. It excludes `HISTORY_SECONDS` worth of writes, which a
+/// compaction may still remove. `None` if the samples are no further apart than that, or no growth remains.
 fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let rate = |name| Some(increase(before, now, name)? / seconds);
@@ -241,8 +243,8 @@ fn suggests_growth(member: &MemberView<'_>) -> Option<bool> {
     }
     let quota = member.reported_quota_bytes()? as f64;
     let used = value(now, USED_BYTES)?;
-    // Few free pages suggest growth, because regular compactions leave some and a file grows only without
-    // any. "Few" is the larger of 4 MiB and 2 % of the size in use, but at most 25 % of that size.
+    // A file grows only when it has no free pages, and regular compactions leave some, so few free pages
+    // suggest growth. "Few" is the larger of 4 MiB and 2 % of `used`, but at most 25 % of `used`.
     let has_few_free_pages =
         value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
     let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);

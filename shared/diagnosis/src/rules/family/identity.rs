@@ -128,7 +128,7 @@ pub(crate) const MAJORITY_STARTED_OVER: Rule = Rule {
 };
 
 /// The id that etcd derives from its default peer URL and token.
-const DEFAULT_CLUSTER: ClusterId = ClusterId(0xcdf8_1819_4e3a_8c32);
+const DEFAULT_CLUSTER_ID: ClusterId = ClusterId(0xcdf8_1819_4e3a_8c32);
 
 /// Looks for a second or re-created cluster, and compares each member's ids with the member list.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
@@ -136,6 +136,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         return;
     };
     findings.extend(several_clusters(view, cluster));
+    // The note is set if the cache of an earlier run records a larger cluster at these addresses.
     if let Some(note) = view.observation.access.replaced_cluster_note() {
         let cause = "it has different ids or older data than the cluster seen earlier";
         let mut finding = CLUSTER_REPLACED.finding(Subject::Cluster, cause);
@@ -160,6 +161,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let revision = format!("revision {}", view.majority_revision().unwrap_or(0));
             let finding = MAJORITY_STARTED_OVER.finding(member.subject(), cause);
             let finding = finding.with_evidence("status of the majority", revision);
+            // A history is a group of members with the same data. If several are visible, offer each of them.
             let can_choose_history = member.answers_as_listed && view.histories().len() > 1;
             findings.push(match can_choose_history {
                 true => view.advise_histories(finding),
@@ -203,8 +205,8 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     view.advise_replacement(finding.with_remedy(FOREIGN_CLUSTER.remedy), member)
 }
 
-/// Warns if only the member that bootstrapped the cluster is listed, while former members still exist. It
-/// may have restarted without its data, but the others may also have been removed on purpose.
+/// Warns if the founding member is the only voter, while former members still exist. Either the founder
+/// restarted without its data and formed the cluster again, or the others were removed on purpose.
 fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     let first_member = view.sole_bootstrap_member()?.label();
     let others = view
@@ -307,7 +309,7 @@ fn other_cluster_finding(
         Some(n) => format!("a different cluster of {n} members responds at its address"),
         None => "it was started as a member of another cluster".to_owned(),
     };
-    if header.cluster_id == DEFAULT_CLUSTER && view.may_be_restored(member) {
+    if header.cluster_id == DEFAULT_CLUSTER_ID && view.may_be_restored(member) {
         cause.push_str("; it has the id that `snapshot restore` gives without `--initial-cluster`");
     } else if let Some(why) = explain_cluster_id(member, expected, header.cluster_id) {
         cause += &format!("; {why}");
@@ -320,7 +322,7 @@ fn other_cluster_finding(
         ),
     );
     if let Some(process) = &member.observed.process
-        && let Some(flags) = flags_text(member)
+        && let Some(flags) = initial_cluster_flags(member)
     {
         let source = format!("flags of {}", process::evidence_source(process));
         finding = finding.with_evidence(source, flags);
@@ -328,8 +330,7 @@ fn other_cluster_finding(
     view.advise_replacement(finding, member)
 }
 
-/// The flags that decide the ids.
-fn flags_text(member: &MemberView<'_>) -> Option<String> {
+fn initial_cluster_flags(member: &MemberView<'_>) -> Option<String> {
     let config = &member.observed.process.as_ref()?.config;
     let words: Vec<_> = [
         "initial-cluster-state",

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Turns the signatures (known messages) at the end of a member's log into findings. `etcd_logs` has already
-//! matched the log against its catalogue (docs/reference/log-signatures.md), and each match is a
-//! `LogFinding`. A finding uses the signature's id, unless a rule detects the same problem.
+//! matched the log against its catalogue (docs/reference/log-signatures.md). Each match is a `LogFinding`,
+//! and becomes a `Finding` of the report. That keeps the signature's id, unless it is in `EQUIVALENT_RULES`.
 
 use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 
@@ -34,7 +34,7 @@ const EQUIVALENT_RULES: &[(&str, &Rule)] = &[
     ("clock", &clock::DIFFERS),
 ];
 
-/// These signatures are ignored, because the alarms that etcd reports are more current.
+/// Logged alarms. They are ignored if the member is healthy or the live alarm list, which is newer, was read.
 const ALARM_SIGNATURES: &[&str] = &["nospace", "alarm-raised", "corrupt-cluster"];
 
 /// Problems that are not fatal, and have ended once the member responds.
@@ -71,7 +71,7 @@ fn unhealthy_findings(
     let mut findings = Vec::new();
     for log_finding in log.all_findings().filter(|it| !is_superseded(it)) {
         let mut finding = unhealthy_finding(view, member, log, log_finding);
-        // Earlier messages do not explain a crash, and would hide the line that does.
+        // These findings are merged later. Quote only the line that explains the crash, or it is buried.
         if has_crashed && !log.is_crash_cause(log_finding) {
             finding.evidence.clear();
         }
@@ -87,7 +87,7 @@ fn unhealthy_finding(
     log: &LogReading,
     log_finding: &LogFinding,
 ) -> Finding {
-    let mut finding = quoting_finding(view, member, log, log_finding);
+    let mut finding = to_finding(view, member, log, log_finding);
     if is_harmless(log_finding) {
         // Such a message never kept a member from running, and it explains nothing.
         finding.severity = Severity::Info;
@@ -95,7 +95,7 @@ fn unhealthy_finding(
     }
     finding.severity = Severity::Degraded;
     finding.rank = rank_as_explanation(view, member, log, log_finding);
-    // Both sides log a mismatch, and this member's response shows that it has the cluster's id.
+    // Both sides log a cluster id mismatch. This member answers with the right id, so its peer is at fault.
     if log_finding.id == identity::CLUSTER_ID_MISMATCH.id && member.answers_as_listed {
         return finding
             .with_title("the member's log reports a peer with another cluster id")
@@ -130,7 +130,7 @@ fn rank_as_explanation(
         && (view.waits_for_quorum(member)
             || member.process_state() == ProcessState::Exited
             || member.no_response_error(&out_of_reach).is_some());
-    // The offsets order these among the other rules' causes. The line that crashed etcd outranks most.
+    // A larger offset outranks more of the other rules' causes. The line that crashed etcd outranks most.
     if was_stopped || was_still_working || is_slowness_irrelevant {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, log_finding) {
@@ -180,9 +180,9 @@ fn healthy_finding(
     // etcd 3.6 and later do not log that a mismatch was resolved, so live answers take precedence.
     let has_live_answer =
         member.observed.hash_kv.value().is_some() || member.observed.alarms.value().is_some();
-    let is_resolved =
+    let has_ended =
         would_prevent_serving || (id(log_finding) == "hash-divergence" && has_live_answer);
-    if is_resolved
+    if has_ended
         || shows_no_own_fault(log_finding, member.health.is_healthy())
         || ALARM_SIGNATURES.contains(&id(log_finding))
     {
@@ -192,7 +192,7 @@ fn healthy_finding(
     if let Some(earlier) = past_slowness::from_log(view, member, log_finding) {
         return Some(earlier);
     }
-    let finding = quoting_finding(view, member, log, log_finding);
+    let finding = to_finding(view, member, log, log_finding);
     let severity = match equivalent_rule(member, log_finding) {
         Some(rule) => rule.severity,
         None if is_harmless(log_finding) => Severity::Info,
@@ -202,7 +202,7 @@ fn healthy_finding(
         let finding = finding.with_severity(Severity::Degraded);
         return Some(finding.with_rank(rank::CAUSE + 3));
     }
-    // A problem of a working member does not explain other findings.
+    // Stay below `rank::SYMPTOM`, because a problem of a working member explains none of its other findings.
     let rank = finding.rank.min(rank::INDEPENDENT + 5);
     Some(finding.with_severity(severity).with_rank(rank))
 }
@@ -220,13 +220,14 @@ fn unlisted_finding(
     if !log.is_crash_cause(cause) || has_exited_without_removal {
         return None;
     }
-    let mut finding = quoting_finding(view, member, log, cause);
+    let mut finding = to_finding(view, member, log, cause);
     finding.severity = Severity::Degraded;
     finding.rank = rank::CAUSE + 24;
     Some(add_catalogue_remedy(view, member, log, cause, finding))
 }
 
-fn quoting_finding(
+/// Builds a finding that quotes the last matching line, worded by the equivalent rule or else the signature.
+fn to_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
@@ -273,7 +274,7 @@ fn equivalent_rule(member: &MemberView<'_>, log_finding: &LogFinding) -> Option<
     Some(rule)
 }
 
-/// Adds the catalogue's remedy. A replacement is only advised if it cannot lose data.
+/// Adds the signature's remedy and the commands for it. A replacement is advised only if it cannot lose data.
 fn add_catalogue_remedy(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -50,7 +50,6 @@ const NOT_APPLIED: Rule = Rule {
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
 
-/// Applies the three rules to the static pod directory of each node.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for folder in &view.observation.manifest_folders {
         let member = member_of(view, folder);

@@ -169,16 +169,16 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     check_unlisted(view, findings);
 }
 
-/// Reports the machines (endpoints and nodes) that are in `view.members` but not in the member list. Adding
-/// one to the cluster is advised only if it has no data, or the unlisted machines cannot be the real cluster.
+/// Reports the machines (endpoints and nodes) that this check found but etcd's member list lacks.
 fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if view.answering_cluster().is_none() {
         return;
     }
     let unmatched = view.members.iter().filter(|m| is_unmatched(view, m));
-    // If the answering cluster started with empty data, the unlisted machines may be the real cluster, which
-    // has the data. A recovery rules this out, because it leaves destroyed machines unlisted on purpose.
-    let may_be_real_cluster =
+    // If at least as many machines are unlisted as vote, they may be the original cluster with the data, and
+    // the answering cluster may have started empty. Joining a machine that may have data is then unsafe.
+    // After `etcd-replace recover`, the count means nothing: destroyed machines are left unlisted on purpose.
+    let may_be_original_cluster =
         !view.is_recovered() && unmatched.clone().count() >= view.quorum.voters;
     for member in unmatched {
         // A restarted member accepts connections without responding for as long as it has no quorum.
@@ -195,7 +195,7 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         };
         let aliases = possible_aliases(view, member);
         let mut finding = NOT_LISTED.finding(member.subject(), cause);
-        let may_join = !may_be_real_cluster || member.has_no_data();
+        let may_join = !may_be_original_cluster || member.has_no_data();
         if let Some(reason) = view.reason_to_join(member).filter(|_| may_join) {
             reason.clone_into(&mut finding.cause);
             let text =
@@ -209,9 +209,9 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .with_alternative("Add it to the cluster.", leave_out);
         } else if !aliases.is_empty() {
             finding.cause += &format!("; it may be another address of {aliases}");
-        } else if hangs || may_be_real_cluster {
+        } else if hangs || may_be_original_cluster {
             finding = finding.with_severity(Severity::Degraded);
-            // After `--force-new-cluster`, only the operator knows which side has the data to keep.
+            // It could join, but either side may have the data to keep, as after `--force-new-cluster`.
             if view.reason_to_join(member).is_some() {
                 finding = view.advise_choice_of_data(finding, member);
             }
@@ -265,8 +265,8 @@ fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     })
 }
 
-/// Names the listed members that were not reached either. An unlisted address that does not answer may be
-/// a second address of one of them.
+/// If nothing was seen at this unlisted address, names the listed members that were not reached either,
+/// because it may be their second address. Otherwise returns an empty string.
 fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
     if member.observed.answered() || member.observed.process.is_some() {
         return String::new();
@@ -329,7 +329,7 @@ fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             urls.entry(url).or_default().push(listed.id);
         }
     }
-    // Helm charts let each member also advertise the Service, which leads to any of them. That is
+    // With Helm charts, all members also advertise the URL of one Kubernetes Service. Such a shared URL is
     // not a conflict if each member also has a client URL of its own.
     let is_unique = |url: &String| urls.get(url.as_str()).is_some_and(|ids| ids.len() == 1);
     let service_urls: Vec<&str> = urls
@@ -411,14 +411,14 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let Some(kubernetes) = &view.observation.kubernetes else {
         return;
     };
-    let matched: Vec<_> = view
+    let members_with_nodes: Vec<_> = view
         .listed()
         .map(|(listed, member)| (listed, member, node_of(&kubernetes.nodes, listed, member)))
         .collect();
-    if matched.iter().all(|(_, _, node)| node.is_none()) {
+    if members_with_nodes.iter().all(|(_, _, node)| node.is_none()) {
         return;
     }
-    for (listed, member, node) in &matched {
+    for (listed, member, node) in &members_with_nodes {
         if node.is_none() {
             let cause = "no node has an address of its peer or client URLs";
             let removal = view.remove_command(member);
@@ -432,7 +432,7 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     let roles = etcd_roles(kubernetes);
     for node in &kubernetes.nodes {
-        let has_member = matched
+        let has_member = members_with_nodes
             .iter()
             .any(|(_, _, n)| n.is_some_and(|n| n.name == node.name));
         let role = node.roles.iter().find(|r| roles.contains(&r.as_str()));

@@ -78,7 +78,7 @@ pub(crate) const OOM: Rule = Rule {
     remedy: "Raise the memory limit or free up memory, then check the database size.",
     reference: "https://etcd.io/docs/latest/op-guide/hardware/",
 };
-/// The `logs` family reports this rule, because from outside the port just does not respond.
+/// Only the log reveals the lock, so the `logs` family reports this rule. Clients just see a silent port.
 pub(super) const DB_LOCKED: Rule = Rule {
     id: "db-locked",
     title: "the database is locked by another process",
@@ -158,8 +158,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             continue;
         };
         if member.listed().is_none() {
-            let unclear = ambiguous_process(view, member, process);
-            findings.extend(unclear.or_else(|| unlisted_process(view, member, process)));
+            let ambiguous = ambiguous_process(view, member, process);
+            findings.extend(ambiguous.or_else(|| unlisted_process(view, member, process)));
             continue;
         }
         let copied = data_of_other_member(view, member);
@@ -288,12 +288,12 @@ fn state_finding(
     if let Some(error) = process.error.as_deref().filter(|e| !e.is_empty()) {
         finding = finding.with_evidence(evidence_source(process), error);
     }
-    Some(advise_start(view, member, process, finding, command))
+    Some(advise_next_step(view, member, process, finding, command))
 }
 
 /// Adds `command`, which starts or unpauses the process or shows its log. If a start would be unsafe, adds a
-/// warning instead. The `starts` module later warns of hazards in the member's files.
-fn advise_start(
+/// warning instead. `rules::start_safety` later warns of hazards in the member's files.
+fn advise_next_step(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
@@ -330,8 +330,8 @@ fn advise_start(
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
-    // Without a quorum, only the member's files show whether a start is safe. A member with force-new-cluster
-    // skips this advice to keep the warning above, and the caller passes no start command for it.
+    // Without a quorum, only the member's files show whether a start is safe. With force-new-cluster, keep
+    // the remedy "Do not start it yet" instead. `command` is `None` in that case, so no start is advised.
     if is_down && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
         return match view.quorum_is_lost() {
             true => finding.with_remedy(
@@ -479,7 +479,7 @@ fn unlisted_process(
     }
     let unlisted_revision = member.revision().filter(|revision| *revision > 0);
     let revisions = view.revision().zip(unlisted_revision);
-    // A recovery bumps the revision, so a process that it left out is far behind the cluster.
+    // `etcd-replace recover` raises the revision by a large step, so an etcd that it left out is far behind.
     let finding = if revisions.is_some_and(|(new, old)| crate::recovery::supersedes(new, old)) {
         let cause = "it serves much older data, as a member from before a recovery does";
         let remedy = "Stop it and keep it from restarting. Its clients see old data, and their writes never reach this cluster.";

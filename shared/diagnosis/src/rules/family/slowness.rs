@@ -43,8 +43,8 @@ const UNDETERMINED: Rule = Rule {
     reference: "docs/reference/slowness.md",
 };
 
-/// The findings that a measured cause explains on the same member. On other members, it explains
-/// them only if their severity is `Info`. `overload` is a log signature.
+/// The findings that a measured cause explains if they concern the slow member itself, or have the severity
+/// `Info`. `overload` is the id of a log message in the catalogue of `etcd_logs`.
 const SAME_MEMBER_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
 /// The findings that a measured cause explains on every member.
 const CLUSTER_SYMPTOMS: &[&str] = &[
@@ -84,7 +84,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         causes.extend(member_causes(view, &latencies, has_link_fault));
     }
     let times_out = |finding: &Finding| TIMEOUTS.contains(&finding.id.as_str());
-    // An alarm also fails the health pages, so they indicate timeouts only if there is none.
+    // An alarm also makes /health and /readyz fail, so `TIMEOUTS` count only if no alarm is active.
     let clients_time_out = view.alarms().is_empty() && findings.iter().any(times_out);
     let slow_subjects = Vec::from_iter(causes.iter().map(|cause| cause.subject.clone()));
     for (index, cause) in causes.iter_mut().enumerate() {
@@ -95,7 +95,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             continue;
         };
         set_rank(cause, member, clients_time_out);
-        // A second cause on one member must not be merged into the first.
+        // `merge` keeps one cause for each member. An independent rank keeps a second cause visible.
         if slow_subjects[..index].contains(&cause.subject) {
             cause.rank = rank::INDEPENDENT + 9;
         }
@@ -119,6 +119,7 @@ fn is_symptom(finding: &Finding, slow_member: &Subject, has_link_fault: bool) ->
         || (is_own_or_minor && SAME_MEMBER_SYMPTOMS.contains(&id))
 }
 
+/// Prepends advice to move the leadership to a fast member, or a warning that the leader is too slow for it.
 fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjects: &[Subject]) {
     let is_stalled = view.is_slow()
         || view
@@ -128,7 +129,8 @@ fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjec
         let advice = "Every write waits for this leader. It is so slow that `move-leader` is unlikely to succeed. ";
         return cause.remedy.text.insert_str(0, advice);
     }
-    // A slow leader delays every follower's reads, so any measured member with no cause of its own is fast.
+    // Read times are no guide, because a slow leader delays every follower's reads. Instead, a member counts
+    // as fast if it was measured and no cause was found on it.
     let is_fast = |member: &MemberView<'_>| {
         !slow_subjects.contains(&member.subject())
             && Latency::from_member(member).is_some_and(|latency| latency.metrics.is_some())
@@ -148,26 +150,26 @@ fn is_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     view.leader().map(MemberView::id).or_else(followed) == Some(member.id())
 }
 
-/// Tries the explanations from the most to the least certain, and returns the first kind that applies.
+/// Tries three kinds of cause on all members, the most certain first, and stops at the first kind found.
 fn member_causes(
     view: &ClusterView<'_>,
     latencies: &[Latency<'_, '_>],
     has_link_fault: bool,
 ) -> Vec<Finding> {
-    let check_each = |find_cause: &dyn Fn(&Latency<'_, '_>) -> Option<Finding>| {
+    let find_on_members = |find_cause: &dyn Fn(&Latency<'_, '_>) -> Option<Finding>| {
         let causes = latencies.iter().filter_map(find_cause);
         Vec::from_iter(causes.map(|cause| with_member_comparison(view, latencies, cause)))
     };
-    let causes = check_each(&|latency| bottlenecks::local_cause(view, latency));
-    // Stop here, or a member that only waits for the slow one would be blamed for its busy node.
+    let causes = find_on_members(&|latency| bottlenecks::local_cause(view, latency));
+    // Skip the weaker checks. They would blame a busy node whose member only waits for a slow peer or link.
     if has_link_fault || !causes.is_empty() {
         return causes;
     }
-    let causes = check_each(&|latency| {
+    let causes = find_on_members(&|latency| {
         slow_round_trip(view, latency).or_else(|| bottlenecks::cpu_starvation(latency))
     });
     if causes.is_empty() {
-        check_each(&|latency| undetermined(view, latency))
+        find_on_members(&|latency| undetermined(view, latency))
     } else {
         causes
     }

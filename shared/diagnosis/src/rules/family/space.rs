@@ -168,7 +168,6 @@ pub(crate) fn is_fragmented(status: &Status) -> bool {
     })
 }
 
-/// Reports a database with many free pages, and advises a defragmentation if that is safe.
 fn fragmentation(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

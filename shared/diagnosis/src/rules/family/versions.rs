@@ -129,14 +129,13 @@ const DEFECTS: &[(&Rule, Releases, Severity, &str)] = &[
     ),
 ];
 
-/// Reports known defects, then differing storage versions, then differing minor versions.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (rule, releases, severity, cause) in DEFECTS {
-        // An unmaintained release's minor defects are omitted, because `END_OF_LIFE` advises an upgrade.
-        let is_minor_defect = *severity == Severity::Info && rule.id != END_OF_LIFE.id;
+        // An unmaintained release's mild defects are omitted, because `END_OF_LIFE` advises an upgrade.
+        let is_mild_defect = *severity == Severity::Info && rule.id != END_OF_LIFE.id;
         let affected = group_labels_by(view.responding_members(), |member| {
             let version = member.version()?;
-            let is_omitted = is_minor_defect && releases::END_OF_LIFE.contains(version);
+            let is_omitted = is_mild_defect && releases::END_OF_LIFE.contains(version);
             (releases.contains(version) && !is_omitted).then_some(version)
         });
         if !affected.is_empty() {
