@@ -58,7 +58,7 @@ pub enum UpgradeVerdict {
     Blocked,
 }
 
-/// One problem, or one thing that was not checked.
+/// A blocker, a warning, or a skipped check. For a skipped check, `title` names what was not checked.
 #[derive(Clone, Debug, Serialize)]
 pub struct UpgradeItem {
     pub id: &'static str,
@@ -214,7 +214,6 @@ fn has_settings(config: &EtcdConfig) -> bool {
 
 const V2_KEYS_REMEDY: &str = "On 3.5 with --enable-v2, migrate and delete the v2 keys, users and roles. Then lower --snapshot-count until every member has written a new raft snapshot.";
 
-/// Checks one member's files.
 pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> UpgradeReport {
     let mut report = UpgradeReport::new(target);
     if data.is_damaged {

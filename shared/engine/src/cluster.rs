@@ -23,12 +23,13 @@ use tokio::sync::mpsc;
 use crate::lock;
 use crate::{Backend, Options, endpoints};
 
-/// How long the members may be silent while only another cluster responds.
+/// How long to wait for the discovered cluster to answer again, while only another cluster responds.
 const SILENCE_SECONDS: u32 = 10;
-/// A handshake takes milliseconds, and seconds on an overloaded machine.
+/// Allows for an overloaded machine, on which a handshake takes seconds instead of milliseconds.
 const SLOW_DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A handle to the cluster that the access flags select. It caches the discovery of the members.
+/// The cluster that the access flags, such as `--ssh`, select. *Discovery* finds its members and how to reach
+/// them. The result is cached, so that a run can probe the members repeatedly.
 pub struct Cluster {
     backend: Rc<dyn Backend>,
     settings: Settings,
@@ -40,7 +41,7 @@ pub struct Cluster {
 #[derive(Clone)]
 struct Discovery {
     /// `None` if no member responded.
-    cluster: Option<ClusterId>,
+    cluster_id: Option<ClusterId>,
     report: AccessReport,
     tls: TlsMaterial,
     /// The tunnel, such as a port-forward, that replaces direct connections.
@@ -60,8 +61,9 @@ impl Cluster {
         Self {
             backend,
             settings: Settings {
-                // The member may be in any cluster on the nodes, and a repair waits even for slow logins.
+                // Nodes can host several clusters, and the member to repair may be in any of them.
                 include_other_clusters: true,
+                // A repair waits even for slow logins.
                 is_repair: true,
                 ..settings
             },
@@ -77,7 +79,7 @@ impl Cluster {
         self
     }
 
-    /// The pods' etcdctl, if that is the only way to the members. [`client`](Self::client) then fails.
+    /// The etcdctl in etcd's pods, if nothing else reaches the members. [`client`](Self::client) then fails.
     pub fn etcdctl(&self) -> Option<PodEtcdctl> {
         self.discovery.borrow().as_ref()?.etcdctl.clone()
     }
@@ -139,7 +141,7 @@ impl Cluster {
         self.discover(None, /* with_hashes */ true).await
     }
 
-    /// Discovers the members but skips the comparison, for which each reads its whole database.
+    /// Discovers the members without comparing their data. A comparison reads each database in full.
     pub async fn observe_without_hashes(&self) -> Result<Observation, ShownError> {
         self.discover(None, /* with_hashes */ false).await
     }
@@ -178,7 +180,7 @@ impl Cluster {
         }
         let dialer = access.dialer()?;
         let mut discovery = Discovery {
-            cluster: None,
+            cluster_id: None,
             report: access.report.clone(),
             tls: access.tls.clone(),
             streams: access.streams.clone(),
@@ -203,7 +205,7 @@ impl Cluster {
         }
         let foreign_urls = endpoints::of_other_clusters(&observation);
         discovery.seeds.retain(|seed| !foreign_urls.contains(seed));
-        discovery.cluster = ClusterView::new(&observation).answering_cluster();
+        discovery.cluster_id = ClusterView::new(&observation).answering_cluster();
         discovery.kubernetes.clone_from(&observation.kubernetes);
         *self.discovery.borrow_mut() = Some(discovery);
         Ok(observation)
@@ -223,7 +225,7 @@ impl Cluster {
                     .await?;
             let answering = ClusterView::new(&observation).answering_cluster();
             // There are no ids to compare if no member responded, either at discovery or now.
-            let Some((expected_id, answering_id)) = discovery.cluster.zip(answering) else {
+            let Some((expected_id, answering_id)) = discovery.cluster_id.zip(answering) else {
                 return Ok(observation);
             };
             if answering_id == expected_id {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Defines [`Environment`], which finds or creates a run, and [`Context`], which holds the run's state.
+//! A *run* is one execution of an operation, recorded in a journal. It spans several processes if it is
+//! resumed. [`Environment`] finds or creates a run, and [`Context`] holds the run's state.
 
 mod election;
 mod lease;
@@ -78,8 +79,7 @@ impl Environment {
     }
 }
 
-/// The journal, locks and progress display of a run. A run is one execution of an operation, and
-/// spans several processes if it is resumed.
+/// The journal, locks and progress display of a run.
 pub struct Context {
     pub cluster: Rc<Cluster>,
     pub options: Options,
@@ -97,7 +97,7 @@ pub struct Context {
     pub(crate) is_locked: bool,
     /// The lock file on this machine, for a run that may be unable to write the lock in etcd.
     pub(crate) local_lock: Option<cli::system::Lock>,
-    /// Whether the current step may have changed something.
+    /// Whether the current step may have changed something. The user is told so if the step is refused.
     pub(crate) has_changed: Cell<bool>,
     /// When the quorum was first seen to be missing. It limits the total wait for an election.
     pub(crate) no_quorum_since: Cell<Option<Instant>>,
@@ -109,7 +109,7 @@ pub struct Context {
 }
 
 impl Run {
-    /// Creates a run that has no journal yet. `subject_name` is the user's name for its subject.
+    /// Creates a run that has no journal yet. `subject_name` is what the user called the thing to change.
     pub fn new(operation: Kind, subject_name: &str) -> Self {
         let is_safe_in_path = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
         let safe_name = subject_name.replace(|c: char| !is_safe_in_path(c), "_");
@@ -176,7 +176,7 @@ impl Context {
 
     /// The context of an operation that runs as one step of this run, with a journal of its own.
     pub fn nested(&self, cluster: Cluster, options: Options, mut run: Run) -> Self {
-        // Tokens identify the outer run's processes, whose leftover locks this run may take over.
+        // A token identifies a process. The nested run may take over locks left by the outer run's processes.
         run.tokens.extend(self.run().tokens);
         Self {
             lock_holder: self.lock_holder.clone(),
@@ -202,7 +202,7 @@ impl Context {
         self.run.borrow().begun_at.is_some()
     }
 
-    /// Opens and locks the journal. Refuses if another process has it open, or has since added entries.
+    /// Opens and locks the journal. Refuses if another process has it open, or wrote to it after it was read.
     pub fn open_journal(&mut self) -> Result<(), ShownError> {
         if self.journal.is_some() {
             return Ok(());

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Takes an operation's steps and records them in the journal. A *run* is one such execution. It
-//! holds two locks: a file on the member's node, and a leased key in etcd.
+//! Executes an operation's steps and records them in the journal. A *run* is one such execution. It holds two
+//! locks: a file on the member's node, and a leased key in etcd.
 
 use std::rc::Rc;
 
@@ -27,7 +27,7 @@ impl<E: Into<Failure>> From<E> for Halt {
     }
 }
 
-/// Takes every step that is not done. After a refusal, the previous state is restored if possible.
+/// Executes every step that is not done. After a refusal, the previous state is restored if possible.
 pub async fn execute<O: Operation>(operation: &mut O) -> Result<Report, Halt> {
     with_journal(operation, async |operation| {
         let mut position = 0;
@@ -110,17 +110,18 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
         member: member.clone(),
     })?;
     operation.context().progress.begin(id, member.clone());
-    // If this step is refused, `has_changed` decides whether the message counts it as a change. Normally
-    // `check_before_change` sets the flag. That needs a running cluster, so a recovery assumes a change.
+    // If this step is refused, `has_changed` decides whether the user is told that it changed something. Most
+    // steps set the flag through `check_before_change`, which needs a running cluster. An operation that
+    // stops the cluster therefore starts each step with the flag set.
     let context = operation.context();
     let stops_cluster = context.run().operation.stops_cluster();
     context.has_changed.set(stops_cluster);
     let result = step.run(operation).await;
     let context = operation.context();
-    let line = context.progress.end();
+    let done_line = context.progress.end();
     result?;
     context.write_event(Event::Done { step: id, member })?;
-    line.inspect(|line| context.note(line));
+    done_line.inspect(|line| context.note(line));
     Ok(())
 }
 

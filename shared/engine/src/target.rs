@@ -14,11 +14,10 @@ use etcd_api::Endpoint;
 use crate::journal::Run;
 use crate::{Cluster, endpoints};
 
-/// A member and the process that runs it.
 #[derive(Clone, Debug, Default)]
 pub struct ResolvedTarget {
     pub target: Target,
-    /// `None` if no engine or node shows a process.
+    /// The process that runs the member. `None` if no Docker engine or node shows it.
     pub process: Option<ProcessObservation>,
 }
 
@@ -26,17 +25,18 @@ impl ResolvedTarget {
     /// Whether `run` concerns this member, which the user called `name`. Other clusters may have a
     /// member of the same name.
     pub fn is_subject_of(&self, run: &Run, name: &str, cluster: Option<ClusterId>) -> bool {
-        let is_same = match self.target.name.as_str() {
+        let has_same_name = match self.target.name.as_str() {
             "" => run.is_unfinished_with_name(name),
             member => run.member == member,
         };
-        is_same && cluster.is_some_and(|id| id.to_string() == run.cluster)
+        has_same_name && cluster.is_some_and(|id| id.to_string() == run.cluster)
     }
 }
 
-/// Observes the cluster that has the member `name`, and also returns the name that matched. An `unfinished`
-/// run tries the member's own name first, because that name still matches after the entry is removed, and
-/// then the name that the user typed. `hint` can add advice to the error about an unknown name.
+/// Observes the cluster that has the member `name`. Returns the observation, the name that matched, and the
+/// member. With an `unfinished` run, `name` is ignored. The run's member name is tried first, because it
+/// still matches after the entry is removed. The name that the user originally typed is tried second. `hint`
+/// can add advice to the error about an unknown name.
 pub async fn locate(
     cluster: &Cluster,
     name: &str,
@@ -45,8 +45,8 @@ pub async fn locate(
 ) -> Result<(Observation, String, ResolvedTarget), ShownError> {
     let find_by_names = |observation: &Observation| {
         let find_by = |name: &str| {
-            let located = find(observation, name, is_known_node(cluster, name));
-            located.map(|located| (name.to_owned(), located))
+            let resolved = find(observation, name, is_known_node(cluster, name));
+            resolved.map(|resolved| (name.to_owned(), resolved))
         };
         let result = match unfinished {
             Some(run) => find_by(&run.member).or_else(|first| find_by(&run.named).or(Err(first))),
@@ -71,8 +71,8 @@ pub async fn locate(
     if !seeds.is_empty() {
         observation = cluster.observe_at(seeds).await?;
     }
-    let (matched_name, located) = find_by_names(&observation)?;
-    Ok((observation, matched_name, located))
+    let (matched_name, resolved) = find_by_names(&observation)?;
+    Ok((observation, matched_name, resolved))
 }
 
 fn is_known_node(cluster: &Cluster, name: &str) -> bool {
@@ -95,7 +95,7 @@ pub fn find(
         .filter(|member| matches_name(member, observation, name))
         .collect();
     // RKE2 and k3s name a member after its node, plus a suffix that changes at each join. Without an exact
-    // match, ignore the suffix, which can be on `member_name` or on `name`.
+    // match, ignore the suffix. `is_same_node` needs a suffix on its first argument, so try both orders.
     if matching.is_empty()
         && let Some(distribution) = observation.distribution()
     {

@@ -37,7 +37,7 @@ fn is_after(time: Option<Timestamp>, other: Option<Timestamp>, margin: SignedDur
         .is_some_and(|(time, other)| time.duration_since(other) > margin)
 }
 
-/// Returns the peers that a running member cannot reach.
+/// Returns each peer that the log's writer cannot reach, with the evidence. Empty if the writer has exited.
 fn lost_peers(log: &MemberLog) -> impl Iterator<Item = (MemberId, &Finding)> {
     let is_running = log.diagnosis.exit.is_none();
     let findings = log.diagnosis.current_findings();
@@ -57,7 +57,7 @@ fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
 fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
     let lists_as_voter =
         |log: &MemberLog, id: Option<u64>| id.is_some_and(|id| log.voters.contains(&id));
-    // The logs must overlap in time, or one may just predate an ordinary membership change.
+    // The logs must overlap in time. Otherwise the peer's log may just predate an ordinary membership change.
     let log_ends_after = |time| is_after(end_time(log), time, MAX_LOG_SKEW);
     let are_concurrent = |loss: &Finding| {
         is_after(end_time(peer), log.leader_seen_at, SignedDuration::ZERO)
@@ -69,14 +69,14 @@ fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
         && lost_peers(peer).any(|(id, loss)| log.id == Some(id.0) && are_concurrent(loss))
 }
 
-/// Whether `log` neither reports the connection that `witness` lost nor continues after that `failure`.
-/// A running peer would have logged the broken connection too.
+/// Whether the writer of `log` seems dead when `witness` logs its `failure` to reach a peer. A running member
+/// would have reported `witness` as lost in turn, or gone on logging after the failure.
 fn is_silent_about(log: &MemberLog, witness: &MemberLog, failure: &Finding) -> bool {
     !cannot_reach(log, witness) && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
 }
 
-/// Recognises RKE2's journal by the lines that another program wrote about etcd. The lines that etcd itself
-/// wrote there come from a temporary etcd, so `add_logs` prefers a pod's log.
+/// Whether this is the systemd journal of RKE2, recognised by lines that another program wrote about etcd.
+/// etcd's own lines in that journal come from a temporary etcd, so `add_logs` prefers a pod's log.
 fn is_rke2_journal(log: &MemberLog) -> bool {
     let stats = &log.diagnosis.window.stats;
     stats.wrapper == Some(Wrapper::Journald) && stats.second_hand_lines > 0
@@ -101,12 +101,12 @@ impl Roster {
     /// Sets each member's state from its latest log, then corrects it with the other logs.
     pub(super) fn add_logs(&mut self, logs: &[&MemberLog]) {
         let logs_with_voters = logs.iter().filter(|log| !log.voters.is_empty());
-        // A member that has not finished starting may have replayed only some membership changes.
-        let newest =
+        // Prefer a log that shows a leader: a starting member may have replayed only some membership changes.
+        let best_log =
             logs_with_voters.max_by_key(|log| (log.leader_seen_at.is_some(), end_time(log)));
         // Take the voters from a log only if etcdctl's output had no member list.
         if !self.is_complete
-            && let Some(log) = newest
+            && let Some(log) = best_log
         {
             for id in log.voters.iter().copied().map(MemberId) {
                 self.index_or_insert(Some(id), &id.to_string());
@@ -181,25 +181,25 @@ impl Roster {
     /// leader or a majority exited.
     fn discard_outdated_leaders(&mut self, latest: &LatestLogs<'_>) {
         let is_majority_down = self.lacks_quorum_without(|state| state == SavedState::Down);
-        for (failed_position, failed) in latest {
+        for (failed_position, failed_log) in latest {
             let member = &self.members[*failed_position];
             let may_be_voter = member.is_voter || member.id.is_none();
-            let failed_at = match (member.state, failed.diagnosis.no_leader_finding()) {
+            let failed_at = match (member.state, failed_log.diagnosis.no_leader_finding()) {
                 (SavedState::NoLeader, Some(finding)) if may_be_voter => finding.first.time,
-                (SavedState::Down, _) if may_be_voter && is_majority_down => end_time(failed),
+                (SavedState::Down, _) if may_be_voter && is_majority_down => end_time(failed_log),
                 _ => continue,
             };
             for (position, log) in latest {
                 // The leader in `log` is still credible if the log is from the same incident, and either goes
-                // on past the failure or shows the failed member being cut off.
-                let continues = is_after(end_time(log), failed_at, MAX_LOG_SKEW)
+                // on past the failure or shows that the failed member was merely isolated.
+                let outlasts_failure = is_after(end_time(log), failed_at, MAX_LOG_SKEW)
                     || is_after(log.leader_seen_at, failed_at, SignedDuration::ZERO);
-                let saw_cut_off = !is_majority_down
-                    && failed.id.is_some()
-                    && cannot_reach(log, failed)
+                let saw_isolation = !is_majority_down
+                    && failed_log.id.is_some()
+                    && cannot_reach(log, failed_log)
                     && !is_after(failed_at, end_time(log), MAX_LOG_SKEW);
-                let is_much_older = is_after(end_time(failed), end_time(log), COLLECTION_TIME);
-                let is_credible = (continues || saw_cut_off) && !is_much_older;
+                let is_much_older = is_after(end_time(failed_log), end_time(log), COLLECTION_TIME);
+                let is_credible = (outlasts_failure || saw_isolation) && !is_much_older;
                 let member = &mut self.members[*position];
                 if member.state.shows_leader() && !is_credible {
                     let detail = "has a log that ends too early to show its current state";
@@ -245,7 +245,8 @@ impl Roster {
         }
     }
 
-    /// Handles a lost peer whose ID is in no log. Any of `silent_logs` without an ID may be that peer's.
+    /// No log has the ID `lost_peer`, so any of `silent_logs` without an ID may be the log of that peer.
+    /// Changes the writers of such logs from `Working` to `Unknown`.
     fn doubt_members_without_id(&mut self, silent_logs: &LatestLogs<'_>, lost_peer: MemberId) {
         for position in silent_logs.keys() {
             let member = &mut self.members[*position];

@@ -16,8 +16,8 @@ use crate::model::{
 use crate::rules::catalogue;
 use crate::view::ClusterView;
 
-/// The id prefixes of the rules that need only statuses and alarms. Rules outside these two lists
-/// would report on probes that were never sent.
+/// The id prefixes of the rules that need only statuses and alarms. A rule that is neither here nor in
+/// `LIST_RULES` would report on probes that were never sent.
 const STATUS_RULES: &[&str] = &[
     "alarm-",
     "db-",
@@ -108,8 +108,8 @@ impl Roster {
 fn observe(member: &SavedMember, fallback_id: MemberId, alarms: &[Alarm]) -> MemberObservation {
     let id = member.id.unwrap_or(fallback_id);
     let mut status = member.status.clone();
-    // etcdctl's tables have no cluster ID, so all members get the same one. `conclude` has already
-    // compared the real IDs.
+    // etcdctl's tables have no cluster ID, so all members get the default ID. `conclusion::conclude` has
+    // already compared the real IDs that the input does show.
     if let Some(status) = &mut status {
         status.header.cluster_id = ClusterId::default();
     }

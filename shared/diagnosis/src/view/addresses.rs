@@ -24,11 +24,10 @@ const VIRTUAL_INTERFACES: &[&str] = &[
     "weave",
 ];
 
-/// A member whose address has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddressChange {
     pub old: String,
-    /// `None` if the node has several addresses that could be meant.
+    /// `None` unless exactly one address of the node can be identified as the new address.
     pub new: Option<String>,
     /// Whether the member's own settings still have the old address.
     pub has_old_settings: bool,
@@ -42,6 +41,7 @@ impl<'a> ClusterView<'a> {
         let listed = hosts(&member.listed()?.peer_urls);
         let advertised = member.configured_hosts("initial-advertise-peer-urls");
         let is_lost = |host: &&String| self.has_lost_address(member, host);
+        // Case 1: the member still advertises an address that its node has lost.
         if let Some(old) = advertised.iter().find(is_lost) {
             // The operator may already have changed the member list or a listen URL.
             let listening = member.configured_hosts("listen-peer-urls");
@@ -58,8 +58,8 @@ impl<'a> ClusterView<'a> {
         if is_loopback(new) || advertised.iter().any(|host| listed.contains(host)) {
             return None;
         }
-        // The list and the settings disagree. etcd ignores the advertised peer URL once it has data, so
-        // the setting may be the wrong one. A move needs evidence that the listed address is outdated.
+        // Case 2: the listed and advertised addresses differ. That alone is no move: etcd ignores the
+        // advertised URL once it has data, so the flag may be wrong. The listed address must be outdated too.
         let is_outdated = |old: &String| member.is_listed_address_outdated(old, new);
         listed.iter().all(is_outdated).then(|| AddressChange {
             old: old.clone(),
@@ -89,7 +89,7 @@ impl<'a> ClusterView<'a> {
         self.quorum.voters > 0 && self.voters().all(has_moved)
     }
 
-    /// Whether the node has lost `address`. An address that the node lacks may still reach it through NAT.
+    /// Whether the node lacks `address`, and the reason is a move rather than NAT in front of the node.
     fn has_lost_address(&self, member: &MemberView<'_>, address: &str) -> bool {
         if member.has_address(address) != Some(false) {
             return false;
@@ -98,7 +98,7 @@ impl<'a> ClusterView<'a> {
         let uses_host_network = member.host().is_some_and(|host| !host.addresses.is_empty())
             && process.is_some_and(|p| p.kind != ProcessKind::DockerContainer);
         let listening = member.configured_hosts("listen-peer-urls");
-        // etcd can listen only on an address of its own node, so NAT did not provide this one.
+        // etcd can listen only on its node's own addresses, so a listen address cannot be a NAT address.
         if uses_host_network && listening.iter().any(|host| host == address) {
             return true;
         }
@@ -117,8 +117,8 @@ impl<'a> ClusterView<'a> {
             && listening.iter().any(is_on_node)
     }
 
-    /// Whether a member responds although its node does not have its listed address. The first responding
-    /// member with known addresses decides. `None` if there is no such member.
+    /// Whether the cluster is behind NAT, judged by the first responding member whose node's addresses are
+    /// known: true if that node lacks the member's listed address. `None` if there is no such member.
     fn uses_nat(&self) -> Option<bool> {
         self.responding_members().find_map(|member| {
             let listed = hosts(&member.listed()?.peer_urls);
@@ -164,7 +164,7 @@ impl<'a> MemberView<'a> {
         process.map_or_else(Vec::new, |process| hosts(&process.config.urls(flag)))
     }
 
-    /// Returns the addresses of the member's machine or, failing that, of its Node.
+    /// Returns the addresses of the machine's interfaces or, if those are unknown, of its Kubernetes Node.
     pub(crate) fn node_addresses(&self) -> Vec<IpAddr> {
         let interfaces = self.host().into_iter().flat_map(|host| &host.addresses);
         let assigned: Vec<_> = interfaces.map(|entry| entry.address).collect();
@@ -198,7 +198,7 @@ impl<'a> MemberView<'a> {
             .then(|| addresses.contains(&address))
     }
 
-    /// The address that has taken the place of `old`, if only one can be meant.
+    /// Guesses which of the node's addresses has replaced `old`. `None` if no single address stands out.
     fn replacement_address(&self, old: &str) -> Option<String> {
         let old: IpAddr = old.parse().ok()?;
         let interfaces = self.host().into_iter().flat_map(|host| &host.addresses);
@@ -216,11 +216,11 @@ impl<'a> MemberView<'a> {
         }
         // Among several, choose the address through which the node was reached. The others are usually
         // floating addresses.
-        let login = host(&self.observed.process.as_ref()?.seen_on);
-        let login = login.and_then(|login| login.rsplit('@').next()?.parse().ok());
+        let user_at_host = host(&self.observed.process.as_ref()?.seen_on);
+        let reached_at = user_at_host.and_then(|it| it.rsplit('@').next()?.parse().ok());
         match candidates[..] {
             [only] => Some(only),
-            _ => login.filter(|login| candidates.contains(login)),
+            _ => reached_at.filter(|address| candidates.contains(address)),
         }
         .map(|address| address.to_string())
     }

@@ -57,8 +57,8 @@ impl ClusterView<'_> {
             .collect();
         // Split members with equal hashes if their current revisions show that their data differs.
         let mut groups: Vec<Group<'_>> = Vec::new();
-        for (hash, members) in self.group_by_hash(&members) {
-            for member in members {
+        for (hash, with_this_hash) in self.group_by_hash(&members) {
+            for member in with_this_hash {
                 let agrees = |other: &&MemberView<'_>| !self.data_differs(other, member);
                 match groups.iter_mut().find(|(_, it)| it.iter().all(agrees)) {
                     Some((_, group)) => group.push(member),
@@ -73,6 +73,7 @@ impl ClusterView<'_> {
             .filter(|member| compared.iter().all(|m| m.id() != member.id()))
             .map(|member| (member, why_not_compared(&member.observed.hash_kv)))
             .collect();
+        // `compared` starts with the largest group, so the members after that group are the minority.
         let minority = match groups.first().map(|(_, largest)| largest.len()) {
             Some(agreeing) if agreeing >= self.quorum.quorum => compared[agreeing..].to_vec(),
             _ => Vec::new(),
@@ -97,7 +98,7 @@ impl ClusterView<'_> {
                 group.push(member);
             }
         }
-        // Use one compact revision: one that reveals a difference, or else that with most members.
+        // Keep a single compact revision. Prefer differing hashes, and then the largest number of members.
         let chosen = by_compaction.into_values().max_by_key(|groups| {
             let compared: usize = groups.values().map(|(_, group)| group.len()).sum();
             (groups.len() > 1, compared)

@@ -3,7 +3,8 @@
 //! Groups the running members by *history*, the sequence of writes that produced their data.
 //!
 //! A cluster has several histories after members were restored, wiped or started with `--force-new-cluster`
-//! without the others. A member that `answers_as_listed` responds as part of the observed cluster.
+//! without the others. The *observed cluster* is the one whose member list the observation uses. A member is
+//! *listed* if it is in that list, and `answers_as_listed` if it also responds as part of that cluster.
 
 use std::cmp::Reverse;
 
@@ -47,8 +48,7 @@ impl<'v> History<'v> {
             .any(|ours| std::ptr::eq(ours.observed, member.observed))
     }
 
-    /// Whether this history has every write of `other`, judging by both hashes at the current
-    /// revision of `other`.
+    /// Whether this history has every write of `other`: both have the same hash at the revision of `other`.
     pub fn has_all_writes_of(&self, other: &History<'_>) -> bool {
         let revision = other.revision();
         let (Some(ours), Some(theirs)) = (self.hash_at(revision), other.hash_at(revision)) else {
@@ -68,18 +68,18 @@ impl<'v> History<'v> {
     }
 }
 
-/// Whether `list`, which was found on a node, was made for this cluster's nodes: it names another node of
-/// this cluster, or only the node itself. A loopback URL, which a restore writes by default, counts as the
-/// node itself. `ours` are the peer URLs of that node, and `theirs` those of the other nodes.
-pub fn list_matches_nodes(list: &[ListedMember], ours: &[String], theirs: &[String]) -> bool {
-    let is_here = |host: &String| is_loopback(host) || hosts(ours).contains(host);
+/// Whether a member `list` that was found on one node was made for the observed cluster's nodes: it names
+/// another of those nodes, or only its own node. A loopback URL, which a restore writes by default, counts as
+/// its own node. `own` holds that node's peer URLs, and `others` those of the remaining nodes.
+pub fn list_matches_nodes(list: &[ListedMember], own: &[String], others: &[String]) -> bool {
+    let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
     let mut listed_urls = list.iter().flat_map(|entry| &entry.peer_urls);
-    listed_urls.any(|url| theirs.contains(url))
+    listed_urls.any(|url| others.contains(url))
         || matches!(list, [only] if hosts(&only.peer_urls).iter().all(is_here))
 }
 
 impl<'a> ClusterView<'a> {
-    /// Whether the member is listed, or is configured as one cluster with a listed member.
+    /// Whether the member is *related*: it is listed, or a listed member's configured peer.
     pub(crate) fn is_related(&self, member: &MemberView<'_>) -> bool {
         let mut listed = self.listed();
         member.listed().is_some() || listed.any(|(_, m)| self.are_configured_as_peers(member, m))
@@ -118,7 +118,7 @@ impl<'a> ClusterView<'a> {
             .is_some_and(|(of_target, of_cluster)| of_cluster.has_all_writes_of(of_target))
     }
 
-    /// Whether both members are in the observed cluster or in the same other one, with no known difference.
+    /// Whether both members are in the same cluster, observed or not, and their data is not known to differ.
     fn may_agree(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
         let is_either_alone = lists_only_itself(a.observed) || lists_only_itself(b.observed);
         let is_one_cluster = match (a.answers_as_listed, b.answers_as_listed) {
@@ -132,7 +132,8 @@ impl<'a> ClusterView<'a> {
         is_one_cluster && !self.data_differs(a, b)
     }
 
-    /// Whether a node of this cluster answers as part of another cluster on the same nodes.
+    /// Whether a related member (see `is_related`) answers for a second cluster that formed on the same
+    /// nodes.
     pub(crate) fn runs_separate_cluster(&self, member: &MemberView<'_>) -> bool {
         let is_separate = member.reported_cluster_id() != self.observation.cluster_id
             || lists_only_itself(member.observed)
@@ -144,8 +145,8 @@ impl<'a> ClusterView<'a> {
             && !self.serves_unrelated_cluster(member)
     }
 
-    /// Whether the member has a quorum and lists none of this cluster's members. The second condition
-    /// excludes a member that was just added or removed, because it still lists the others.
+    /// Whether the member has a quorum, and its own member list shares no id with the observed cluster's. A
+    /// member that was just added or removed does not count, because its list still has the other members.
     pub(crate) fn has_own_quorum(&self, member: &MemberView<'_>) -> bool {
         let list = member.observed.member_list.value();
         member.observed.linearizable_read.value().is_some()
@@ -180,14 +181,14 @@ impl<'a> ClusterView<'a> {
         }
         let process = member.observed.process.as_ref();
         let ids_from_flags = process.and_then(|p| bootstrap_ids(&p.config));
-        // A start with empty data would have produced the id from the flags.
+        // A start with empty data derives the cluster id from the flags, so only another id shows a restore.
         member.logged_cluster().is_some_and(|logged| {
             Some(logged) != self.observation.cluster_id
                 && Some(logged) != ids_from_flags.map(|ids| ids.cluster)
         })
     }
 
-    /// Whether the running cluster's revision is as high as a recovery makes it.
+    /// Whether the cluster seems to have been recovered, because its revision has reached `REVISION_BUMP`.
     pub(crate) fn is_recovered(&self) -> bool {
         self.revision() >= Some(REVISION_BUMP)
     }
@@ -214,7 +215,8 @@ impl<'a> ClusterView<'a> {
         }
     }
 
-    /// Whether the only running member was restored with the default URL, which no member can join.
+    /// Whether the member runs alone while a related member is silent, and is listed at a loopback peer URL
+    /// that its flags do not give. A restore writes that URL by default, and no peer can join through it.
     fn is_restored_alone(&self, member: &MemberView<'_>) -> bool {
         let is_local = |urls: &[String]| hosts(urls).iter().all(|host| is_loopback(host));
         lists_only_itself(member.observed)
@@ -223,14 +225,14 @@ impl<'a> ClusterView<'a> {
             && self.silent_related_members().next().is_some()
     }
 
-    /// The members of this cluster that did not answer, so that only their files can show their data.
+    /// The related members that did not answer. Only their files can show which data they have.
     pub(crate) fn silent_related_members(&self) -> impl Iterator<Item = &MemberView<'a>> {
         self.members
             .iter()
             .filter(|m| !m.observed.answered() && self.is_related(m))
     }
 
-    /// The endpoints and revisions whose hashes show whether one history contains another.
+    /// The HashKV requests, as (endpoint, revision), that `History::has_all_writes_of` needs for every pair.
     pub fn hashes_to_request(&self) -> Vec<(String, i64)> {
         let mut histories = self.histories();
         // Skip members whose hash has timed out: etcd keeps computing it, and delays writes meanwhile.

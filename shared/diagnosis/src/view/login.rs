@@ -9,7 +9,8 @@ use super::{ClusterView, MemberView};
 use crate::model::{MemberObservation, ProbeError, ProbeErrorKind, Refusal, RefusalId};
 
 impl MemberObservation {
-    /// Whether the member is running and requires a login, but cannot confirm the read that a login needs.
+    /// Whether the member is running and requires a login, but cannot confirm the read that a login needs: it
+    /// rejects a serializable read as unauthenticated, and a linearizable read gets no answer or no leader.
     pub fn cannot_serve_login(&self) -> bool {
         use ProbeErrorKind::{Auth, NoAnswer, NoLeader};
         let reads = [&self.serializable_read, &self.linearizable_read];
@@ -75,7 +76,7 @@ impl<'a> ClusterView<'a> {
         }
     }
 
-    /// The first rejection of the user, unless some member accepts that user.
+    /// The first error that rejects the user or password. `None` if a healthy member shows that they work.
     pub(crate) fn login_error(&self) -> Option<&'a ProbeError> {
         let is_accepted = self
             .responding_members()
@@ -84,10 +85,10 @@ impl<'a> ClusterView<'a> {
         error.filter(|_| !is_accepted)
     }
 
-    /// The error of a learner, if no voter is known. A learner does not list the members.
+    /// A learner's rejection of a read, if no voter is known. A learner cannot supply the member list.
     pub(crate) fn learner_only_error(&self) -> Option<&'a ProbeError> {
         let error = self.members.iter().find_map(|m| m.observed.learner_error());
-        // Only a voter checks a password or waits for a quorum, so either proves that one exists.
+        // Only a voter checks a password or waits for a quorum, so either failure proves that a voter exists.
         let has_voter = self.quorum.voters > 0
             || self.login_error().is_some()
             || self.members.iter().any(|m| m.observed.cannot_serve_login());

@@ -9,7 +9,7 @@ use super::{ClusterView, MemberView, Target, host, is_loopback, parse_initial_cl
 use crate::model::Via;
 use crate::script::bracket_ipv6;
 
-/// A member known only from that flag, which may be so old that another machine has the address.
+/// A member known only from an `--initial-cluster`, which may be so old that `host` is now another machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissingMember {
     pub name: String,
@@ -54,8 +54,8 @@ impl ClusterView<'_> {
         missing
     }
 
-    /// Returns a plugin command with access flags that also name the node of `missing`. `None` if
-    /// they already do, or if the flag cannot be derived.
+    /// Returns `command` with the user's access flags, plus the flag that reaches the node of `missing`.
+    /// `None` if that node was already checked, or if its flag cannot be derived.
     pub fn command_including_node(&self, missing: &MissingMember, command: &str) -> Option<String> {
         let (flag, via) = (missing.flag.as_ref()?, self.observation.access.via);
         // `--via` is dropped, because the added flag may belong to another access method.

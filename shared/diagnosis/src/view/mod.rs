@@ -51,7 +51,6 @@ pub struct ClusterView<'a> {
     pub quorum: QuorumFacts,
 }
 
-/// One member with its health.
 #[derive(Clone, Debug)]
 pub struct MemberView<'a> {
     pub observed: &'a MemberObservation,
@@ -82,8 +81,8 @@ impl<'a> ClusterView<'a> {
             members,
             quorum,
         };
-        // Lower the number of failures that the cluster tolerates. A broken link between two followers costs
-        // at most one voter, because the rest can connect without one of its ends.
+        // Lower the number of failures that the cluster tolerates. Each broken link between two followers
+        // counts as one failure, because leaving out either follower removes the need for that link.
         if view.quorum.tolerance > 0 {
             let broken_links = view.disconnected_followers().len() as i64;
             // A voter whose open database was moved or deleted would not survive a restart.
@@ -176,8 +175,8 @@ impl<'a> ClusterView<'a> {
         self.quorum.healthy_voters > 0
     }
 
-    /// Whether nobody confirms a read, although a majority follows a leader: the cluster answers too
-    /// late, and has not lost its quorum.
+    /// Whether the cluster has a quorum but answers too late: no voter completed a linearizable read,
+    /// although a majority follows one leader.
     pub(crate) fn is_slow(&self) -> bool {
         !self.quorum_holds() && majority_leader(self.observation).is_some()
     }
@@ -232,8 +231,8 @@ impl<'a> MemberView<'a> {
         &self.observed.label
     }
 
-    /// Returns the name for `kubectl etcd-replace node`, or the id if the name is not unique. An
-    /// unstarted entry has no name, so that of its process or node, or its address, is used.
+    /// Returns the name for `kubectl etcd-replace node`, or the id if the name is not unique. For an unlisted
+    /// or unstarted member, falls back to its `--name`, its node's name, its address and its label.
     pub(crate) fn cli_name(&self) -> String {
         let observed = self.observed;
         if let Some(listed) = self.listed().filter(|l| l.is_started()) {
@@ -275,8 +274,8 @@ impl<'a> MemberView<'a> {
             .or_else(|| self.observed.serializable_read.error())
     }
 
-    /// Whether the member responds so slowly that clients time out, judging by its read or by a health
-    /// page that fails without an alarm.
+    /// Whether the member responds so slowly that clients time out: its linearizable read was late, or it is
+    /// a voter whose `/health` or `/readyz` fails with no alarm to explain the failure.
     pub fn responds_slowly(&self) -> bool {
         const LATE_MS: f64 = 1500.0;
         let observed = self.observed;
@@ -337,7 +336,7 @@ pub fn format_member_list(list: &[ListedMember]) -> String {
     texts.join("; ")
 }
 
-/// The members' names, separated by commas.
+/// Joins the members' labels with commas.
 pub fn labels<'v, 'a: 'v>(members: impl IntoIterator<Item = &'v MemberView<'a>>) -> String {
     let labels: Vec<_> = members.into_iter().map(MemberView::label).collect();
     labels.join(", ")

@@ -90,17 +90,18 @@ fn lacks_writes_of(member: &MemberView<'_>, other: &MemberView<'_>) -> bool {
     stays_behind(revision, ours, theirs)
 }
 
-/// Whether `revision`, of the member with the status `ours`, cannot reach the revision in `theirs`.
+/// Whether a member at `our_revision`, with the status `ours`, cannot reach the revision in `theirs`.
 ///
 /// The members answer at different times, so each pending entry is allowed one more revision: a member at
 /// revision 100 with 3 entries to apply can reach 103, but not 104. etcd reads a status's revision before
 /// its raft indexes, so the raft index in `theirs` covers every write in its revision.
-fn stays_behind(revision: i64, ours: &Status, theirs: &Status) -> bool {
+fn stays_behind(our_revision: i64, ours: &Status, theirs: &Status) -> bool {
     let pending = theirs.raft_index.saturating_sub(ours.raft_applied_index);
-    let highest_revision = i64::try_from(pending).map_or(i64::MAX, |n| revision.saturating_add(n));
+    let reachable = i64::try_from(pending).map_or(i64::MAX, |n| our_revision.saturating_add(n));
     let has_leader = ours.leader.0 != 0;
-    let is_same_log = has_leader && ours.leader == theirs.leader;
-    is_same_log && highest_revision < theirs.header.revision
+    // Under one leader, the raft indexes of both members refer to the same log.
+    let has_same_leader = has_leader && ours.leader == theirs.leader;
+    has_same_leader && reachable < theirs.header.revision
 }
 
 #[cfg(test)]

@@ -2,15 +2,15 @@
 
 //! Detects wiped members that bootstrapped the cluster again and now have the quorum.
 //!
-//! Two of three wiped members create their cluster again, with its old ids. The third member then
-//! looks stopped or corrupt, although it is the only one with the data.
+//! If two of three members are wiped, they *start over*: they create an empty cluster with the old ids. The
+//! third member then looks stopped or corrupt, although it is the only one with the data.
 
 use super::revisions::hashes_differ;
 use super::{ClusterView, MemberView};
 use crate::model::ProcessState;
 
-/// A revision can be this far ahead after an ordinary corruption, such as a repeated entry.
-const REVISION_MARGIN: i64 = 10;
+/// An ordinary corruption, such as an entry applied twice, can put a member this many revisions ahead.
+const CORRUPTION_MARGIN: i64 = 10;
 
 impl ClusterView<'_> {
     /// Returns evidence that this member may have data that the quorum has lost.
@@ -29,8 +29,8 @@ impl ClusterView<'_> {
             || self.has_diverged()
     }
 
-    /// Whether the running members have a quorum, so that a stopped one cannot outvote them. A slow
-    /// cluster still has its quorum. `unsafe_start` checks the stopped member's own files.
+    /// Whether the running members have a quorum, even a slow one, so that starting a stopped member cannot
+    /// outvote them. `Self::unsafe_start` separately checks the stopped member's own files.
     pub(crate) fn may_start_members(&self) -> bool {
         self.quorum_holds() || self.is_slow()
     }
@@ -43,8 +43,9 @@ impl ClusterView<'_> {
         revisions.into_iter().take(self.quorum.quorum).next_back()
     }
 
-    /// Reports a member that never joined the running cluster, but may have older data. A bootstrap lists all
-    /// founders by name, and each adds its client URLs only when it joins.
+    /// Reports a member that never joined the running cluster, but may have older data. Its entry has a name
+    /// (so `is_started` is true) but no client URLs: a bootstrap names all founding members at once, and each
+    /// publishes its client URLs only when it joins.
     fn never_joined_evidence(&self, member: &MemberView<'_>) -> Option<String> {
         let listed = member.listed()?;
         let has_not_joined =
@@ -64,11 +65,11 @@ impl ClusterView<'_> {
         };
         let (revision, majority) = (member.revision()?, self.majority_revision()?);
         let behind: Vec<_> = self.voters().filter(is_behind).collect();
-        // Without differing hashes, nothing suggests corruption, so any lead counts. The member may have
-        // been restored from a later backup than the others.
+        // If hashes differ, a small lead may be this member's own corruption, and is ignored. Otherwise any
+        // lead counts: the member may have been restored from a later backup than the others.
         let margin = match behind.iter().any(|other| hashes_differ(member, other)) {
             // In a young cluster, the margin is only a tenth of the revision.
-            true => REVISION_MARGIN.min(revision / 10),
+            true => CORRUPTION_MARGIN.min(revision / 10),
             false => 0,
         };
         let is_ahead = revision.saturating_sub(majority) > margin;
@@ -82,7 +83,7 @@ impl ClusterView<'_> {
 }
 
 impl MemberView<'_> {
-    /// Whether the member's log shows that it fails on its settings or its node before it reads any data.
+    /// Whether the log shows that a fault of the settings or the node stopped etcd before it read any data.
     fn has_never_opened_its_data(&self) -> bool {
         let Some(log) = self.log() else { return false };
         let cause = log.diagnosis.cause.as_ref();

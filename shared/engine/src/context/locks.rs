@@ -3,8 +3,9 @@
 //! Takes, checks and releases the locks of a run: a leased key in etcd, and a file beside the member's
 //! data. A run takes them before its first change, and reads them again before every change.
 //!
-//! A resumed run spans several processes, so a lock names the run and the token of one process. A
-//! "survivor" is a healthy voter other than the member that the run changes.
+//! A run is one execution of an operation. If resumed, it spans several processes, so a lock names both the
+//! run and one process, by a random *token*. A *survivor* is a healthy voter other than the member that the
+//! run changes. A run is *without a lease* if it could not write the key: etcd has an alarm or no survivor.
 
 use std::time::{Duration, Instant};
 
@@ -46,8 +47,8 @@ impl Context {
         self.write_lock_file().await
     }
 
-    /// Writes the key with a new lease, because the old one can expire while a member is paused. This
-    /// is refused if another run has taken the lock.
+    /// If the run has a lease, writes the key again with a new lease, because the old lease can expire while
+    /// a member is paused. This is refused if another run has taken the lock.
     pub async fn renew_lock(&mut self) -> Result<(), Failure> {
         match self.lease.id.take() {
             Some(_) => self.acquire_etcd_lock().await,
@@ -119,8 +120,8 @@ impl Context {
 
     /// Writes the lock file if the run has a node, and marks the run as locked.
     async fn write_lock_file(&mut self) -> Result<(), Failure> {
-        // Without a lease, nothing shows whether the file's writer still runs. Only the processes
-        // in this machine's journal are known to have exited, so fail for any other process of this run.
+        // Taking the key in etcd shuts out the earlier processes of this run. Without a lease, the process
+        // that wrote the file may still be at work, unless this machine's journal lists its token.
         if self.lease.id.get().is_none()
             && let Some(file_holder) = self.read_lock_file().await?
             && file_holder.run == self.lock_holder.run
@@ -145,7 +146,8 @@ impl Context {
         Ok(())
     }
 
-    /// Turns a full data disk in `written` into a warning, if the run holds the lock in etcd.
+    /// Passes on the result of a write on the node. With the lock in etcd held, a full disk is only a
+    /// warning.
     pub fn allow_full_disk(&self, written: Result<(), NodeError>) -> Result<(), Failure> {
         match written {
             Err(error @ NodeError::Full { .. }) if self.lease.id.get().is_some() => {
@@ -241,7 +243,8 @@ impl Context {
         }
     }
 
-    /// Releases the key in etcd and, on the node, the lock file, the run record and the database lock.
+    /// Releases the key in etcd. On the node, releases the lock file, the record that lets another machine
+    /// resume the run, and the lock on etcd's database file.
     pub(crate) async fn unlock(&mut self) -> Result<(), Failure> {
         let has_lease = self.lease.id.get().is_some();
         if !self.is_locked && !has_lease {

@@ -23,13 +23,13 @@ pub(crate) struct Peers {
     /// The member that the operation changes. It is empty if all members keep running.
     target: Target,
     cluster: Option<ClusterId>,
-    /// The endpoints of the healthy voters, the most advanced first.
-    healthy: Vec<String>,
-    has_leader: bool,
-    /// The labels of all other members, and of those that are known to be down.
+    /// Sorted by applied raft index, the highest first.
+    survivor_endpoints: Vec<String>,
+    majority_has_leader: bool,
+    /// For messages: the members that stay in the cluster, and the voters among them that are down.
     other_names: String,
     down_names: String,
-    /// The round-robin counter that selects an endpoint from `healthy`.
+    /// The round-robin counter that selects an endpoint from `survivor_endpoints`.
     rotation: Cell<usize>,
 }
 
@@ -39,7 +39,7 @@ impl Peers {
     }
 
     pub fn has_survivor(&self) -> bool {
-        !self.healthy.is_empty()
+        !self.survivor_endpoints.is_empty()
     }
 }
 
@@ -59,8 +59,8 @@ impl Context {
         self.peers = Peers {
             target: target.clone(),
             cluster: observation.cluster_id,
-            healthy: survivors.into_iter().filter_map(endpoint).collect(),
-            has_leader: majority_leader(observation).is_some(),
+            survivor_endpoints: survivors.into_iter().filter_map(endpoint).collect(),
+            majority_has_leader: majority_leader(observation).is_some(),
             other_names: labels(candidate.remaining_members()),
             down_names: labels(candidate.voters_to_bring_back()),
             rotation: self.peers.rotation.clone(),
@@ -74,14 +74,14 @@ impl Context {
         Ok(observation)
     }
 
-    /// A client of a healthy member. Each [`pause`](Self::pause) selects the next one.
+    /// A client of a survivor. Each [`pause`](Self::pause) selects the next survivor.
     pub async fn survivor_client(&self) -> Result<EtcdClient, ShownError> {
         Ok(self.cluster.client(self.survivor_endpoint()?).await?)
     }
 
     pub fn survivor_endpoint(&self) -> Result<&str, ShownError> {
-        let (healthy, rotation) = (&self.peers.healthy, &self.peers.rotation);
-        let endpoint = healthy.get(rotation.get() % healthy.len().max(1));
+        let (endpoints, rotation) = (&self.peers.survivor_endpoints, &self.peers.rotation);
+        let endpoint = endpoints.get(rotation.get() % endpoints.len().max(1));
         Ok(endpoint.ok_or_else(|| self.no_survivor_error())?)
     }
 
@@ -114,7 +114,7 @@ impl Context {
         let mut retry = Retry::for_seconds(QUORUM_LOSS_SECONDS);
         loop {
             let _ = self.observe(/* with_hashes */ false).await;
-            let is_quorum_lost = !self.peers.has_leader && !self.peers.has_survivor();
+            let is_quorum_lost = !self.peers.majority_has_leader && !self.peers.has_survivor();
             if is_quorum_lost {
                 break;
             }
@@ -137,7 +137,7 @@ impl Context {
         hints.fold(quorum_error, ShownError::with_hint).into()
     }
 
-    /// The member list on which all healthy members agree. A failure is returned only after any
+    /// The member list on which all survivors agree. A failure is returned only after any
     /// election has ended, so that the caller's next attempt can succeed.
     pub async fn agreed_member_list(&self) -> Result<Vec<ListedMember>, ShownError> {
         let list = self.read_lists().await;
@@ -156,7 +156,7 @@ impl Context {
             ids.sort_unstable();
             ids
         };
-        for endpoint in &self.peers.healthy {
+        for endpoint in &self.peers.survivor_endpoints {
             let client = self.cluster.client(endpoint).await?;
             let probe = client.read(/* serializable */ false).await?;
             let cluster = probe.header.cluster_id;

@@ -16,12 +16,9 @@ const MAX_UNITS: usize = 100_000;
 const MAX_UNIT_KEY_BYTES: u64 = 8 * 1024 * 1024;
 /// This many units keep any number of threads busy.
 const ENOUGH_UNITS: usize = 256;
-/// This many units are enough if the next level consists of leaves.
-const ENOUGH_ABOVE_LEAVES: usize = 8;
-/// The deepest level at which a bucket is split into units.
+const ENOUGH_UNITS_ABOVE_LEAVES: usize = 8;
 const MAX_SPLIT_DEPTH: usize = 8;
 
-/// A top-level bucket.
 #[derive(Clone, Debug)]
 pub(crate) struct BucketTree {
     /// The name's bytes, for hashing.
@@ -34,7 +31,7 @@ pub(crate) struct BucketTree {
     pub(crate) path: Vec<TreePathStep>,
     /// The root page, 0 when inline.
     pub(crate) root: u64,
-    /// The page of an inline bucket.
+    /// The only page of an *inline* bucket, which is small enough for bbolt to store in its parent's value.
     pub(crate) inline_page: Vec<u8>,
 }
 
@@ -157,8 +154,8 @@ impl BucketTree {
                     // This level has a leaf or a damaged page.
                     return depth;
                 };
-                key_bytes += children.iter().map(|&(length, _)| length).sum::<u64>();
-                next_level.extend(children.into_iter().map(|(_, child)| child));
+                key_bytes += children.iter().map(|child| child.key_bytes).sum::<u64>();
+                next_level.extend(children.into_iter().map(|child| child.page));
                 if next_level.len() > MAX_UNITS || key_bytes > MAX_UNIT_KEY_BYTES {
                     return depth;
                 }
@@ -166,9 +163,9 @@ impl BucketTree {
             let Some(&first) = next_level.first() else {
                 return depth;
             };
-            // The overhead of a unit exceeds the cost of walking one leaf.
+            // Avoid units of one leaf: the overhead of a unit exceeds the cost of walking a leaf.
             let are_leaves = children(context, &mut window, first).is_none();
-            if are_leaves && level.len() >= ENOUGH_ABOVE_LEAVES {
+            if are_leaves && level.len() >= ENOUGH_UNITS_ABOVE_LEAVES {
                 return depth;
             }
             level = next_level;
@@ -177,12 +174,17 @@ impl BucketTree {
     }
 }
 
-/// Returns the key length and page id of each child, or `None` unless this is a branch without overflow.
+struct Child {
+    key_bytes: u64,
+    page: u64,
+}
+
+/// Returns `None` unless `page` is a readable branch page without overflow pages.
 fn children(
     context: &WalkContext<'_>,
     window: &mut ReadAheadBuffer<'_>,
     page: u64,
-) -> Option<Vec<(u64, u64)>> {
+) -> Option<Vec<Child>> {
     if page >= context.page_limit() {
         return None;
     }
@@ -194,6 +196,9 @@ fn children(
     }
     let page = window.read(offset, bytes).ok()?;
     let elements = (0..header.count).map_while(|index| BranchElement::parse(page, index));
-    let children = elements.map(|element| (u64::from(element.key_bytes), element.child));
+    let children = elements.map(|element| Child {
+        key_bytes: u64::from(element.key_bytes),
+        page: element.child,
+    });
     Some(children.collect())
 }

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Opens the pages of a tree, and marks each as used so that a second reference is detected.
+//! Opens the pages of a bbolt tree. To *claim* a page is to mark it in `WalkContext::visited`, so that a
+//! second reference is detected. Each fault carries the `messages` that etcd is predicted to print for it.
 
 use super::context::WalkContext;
 use crate::fault::{EtcdMessage, FaultKind, panic_messages};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind, is_all_zeros};
 use crate::window::ReadAheadBuffer;
 
-/// Limits the search for a used page when a header claims too many overflow pages (1 GB at 4 KB).
+/// Limits the search for a claimed page when a header gives too many overflow pages (1 GB at 4 KB).
 const MAX_SCANNED_PAGES: u64 = 262_144;
 
 /// A page whose header is valid, and that is in bounds and referenced only once.
@@ -15,7 +16,7 @@ const MAX_SCANNED_PAGES: u64 = 262_144;
 pub(crate) struct OpenPage {
     pub(crate) header: PageHeader,
     pub(crate) offset: u64,
-    /// The size of the page and its overflow pages, up to the first that is already in use.
+    /// The size of the page and its overflow pages, up to the first that was already claimed.
     pub(crate) bytes: u64,
 }
 
@@ -24,11 +25,10 @@ pub(crate) struct OpenPage {
 pub(crate) struct PageFault {
     pub(crate) kind: FaultKind,
     pub(crate) page: u64,
-    /// The messages that etcd is predicted to print for this fault.
     pub(crate) messages: Vec<EtcdMessage>,
 }
 
-/// Validates the header of page `id`, marks the page as visited, and appends to `faults`. Returns
+/// Validates the header of page `id`, claims the page, and appends to `faults`. Returns
 /// `None` if the content cannot be read. `stack` returns the pages from the bucket's root to this
 /// one, and is called only for a fault.
 pub(crate) fn claim_page(
@@ -85,7 +85,7 @@ pub(crate) fn claim_page(
     if context.is_reserved(id) {
         return fail(FaultKind::ReservedPage, messages());
     }
-    // `set` returns false if the page was already marked.
+    // `set` returns false if the page was already claimed.
     if !context.visited.set(id) {
         let stack = stack();
         // The stack ends with this page, so a second occurrence is a cycle.
@@ -109,11 +109,11 @@ pub(crate) fn claim_page(
     // Claim the overflow pages.
     let end = id + u64::from(header.overflow) + 1;
     if end > context.page_limit() {
-        // bbolt marks overflow pages without a bounds check. It fails at the first one that is in
-        // use, either now or when its walk reaches that page.
+        // bbolt marks overflow pages without a bounds check, so it reports a page as referenced twice. The
+        // message can name that page only if the walk has already claimed it. Otherwise bbolt fails later.
         let scan_end = end.min(id + MAX_SCANNED_PAGES);
-        let used_page = context.visited.first_set(id + 1, scan_end);
-        let messages = used_page.map_or_else(
+        let claimed_page = context.visited.first_set(id + 1, scan_end);
+        let messages = claimed_page.map_or_else(
             || EtcdMessage::for_all_versions("multiple references"),
             |page| panic_messages::multiple_references(page, &stack()),
         );
@@ -123,11 +123,11 @@ pub(crate) fn claim_page(
         };
         return fail(kind, messages);
     }
-    // Like bbolt, stop at the first page that is already in use. Continuing would read the same
-    // pages again for every page that claims them.
-    let used_page =
+    // Like bbolt, stop at the first page that is already claimed. Continuing would read the same
+    // pages again for every header that covers them.
+    let claimed_page =
         (id + 1..end).find(|&page| context.is_reserved(page) || !context.visited.set(page));
-    if let Some(page) = used_page {
+    if let Some(page) = claimed_page {
         faults.push(PageFault {
             kind: FaultKind::MultipleReferences { cycle: false },
             page,
@@ -137,7 +137,7 @@ pub(crate) fn claim_page(
     Some(OpenPage {
         header,
         offset,
-        bytes: (used_page.unwrap_or(end) - id) * context.page_bytes,
+        bytes: (claimed_page.unwrap_or(end) - id) * context.page_bytes,
     })
 }
 
@@ -159,11 +159,11 @@ pub(crate) fn reopen_page(
     if !is_valid {
         return None;
     }
-    let used_page = (id + 1..end).find(|&page| !context.revisited.set(page));
+    let claimed_page = (id + 1..end).find(|&page| !context.revisited.set(page));
     Some(OpenPage {
         header,
         offset,
-        bytes: (used_page.unwrap_or(end) - id) * context.page_bytes,
+        bytes: (claimed_page.unwrap_or(end) - id) * context.page_bytes,
     })
 }
 

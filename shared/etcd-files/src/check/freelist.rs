@@ -36,9 +36,9 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
     };
     if header.kind() != PageKind::Freelist {
         let kind = page_type_name(header.flags);
-        let text = format!("invalid freelist page: {}, page type is {kind}", header.id);
+        let etcd_message = format!("invalid freelist page: {}, page type is {kind}", header.id);
         let why = format!("its page is of type {kind}");
-        return report_broken(why, EtcdMessage::for_all_versions(&text));
+        return report_broken(why, EtcdMessage::for_all_versions(&etcd_message));
     }
     let pages = u64::from(header.overflow) + 1;
     let capacity_bytes = pages
@@ -99,14 +99,14 @@ fn check_entries(
         entries_left -= batch;
     }
     // Neither set includes the two meta pages.
-    let used = context.visited.count() + freed.count() + META_PAGES;
-    let leaked = context.page_limit().saturating_sub(used);
+    let accounted_for = context.visited.count() + freed.count() + META_PAGES;
+    let leaked = context.page_limit().saturating_sub(accounted_for);
     if leaked > 0 {
         faults.push(Fault::new(FaultKind::Leaked { pages: leaked }, None, 0));
     }
 }
 
-/// Records a fault of `page`. Once `faults` is full, the fault is only counted: every page may be faulty.
+/// Records a fault of `page`, or only counts it once `faults` is full, because every page may be faulty.
 fn report_page(context: &WalkContext<'_>, faults: &mut FaultLog, page: u64, kind: FaultKind) {
     match faults.is_full() {
         true => faults.count(&kind),

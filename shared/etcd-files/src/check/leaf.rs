@@ -8,14 +8,13 @@ use crate::layout::{LeafElement, PAGE_HEADER_BYTES, PageKind, misplaced_element}
 
 /// The largest leaf, including overflow, that is read at once. Larger leaves are read in pieces.
 pub(crate) const MAX_BUFFERED_BYTES: u64 = 2 * 1024 * 1024;
-/// The size of the first piece of a large value.
+/// A large value is read as a head of this size, followed by pieces of `PIECE_BYTES`.
 pub(crate) const HEAD_BYTES: usize = 64 * 1024;
-/// The size of each later piece.
 pub(crate) const PIECE_BYTES: usize = 1024 * 1024;
 /// bbolt refuses longer keys (`MaxKeySize`).
 pub(crate) const MAX_KEY_BYTES: u32 = 32768;
 
-/// Far above the ten or so buckets that etcd creates.
+/// Limits the buckets that a walk collects. etcd creates only about ten.
 pub(crate) const MAX_BUCKETS: usize = 1000;
 
 /// Receives a bucket's keys and values in order.
@@ -90,10 +89,11 @@ impl LeafFindings {
     }
 }
 
-/// Passes the first `count` records of a leaf page to `sink`. With `verify`, it also checks the layout and
-/// that the keys are sorted and in `from..to`, updates the CRC, and collects nested buckets.
+/// Passes the first `count` records of the leaf `page` to `sink`, and adds them to `tally`. With `verify`, it
+/// checks the layout and that the keys are sorted and in `from..to`, updates the CRC, and collects nested
+/// buckets. A leaf is a header, a table of *elements*, and the *records* (key and value) they point to.
 pub(crate) fn visit_leaf_records(
-    (id, page): (u64, &[u8]),
+    (page_id, page): (u64, &[u8]),
     count: u16,
     (from, to): (Option<&[u8]>, Option<&[u8]>),
     verify: bool,
@@ -130,7 +130,7 @@ pub(crate) fn visit_leaf_records(
         if verify {
             if let Some(kind) = order_fault(index, key, previous, from, to) {
                 findings.add_fault(index, kind, |kind| {
-                    let messages = panic_messages::key_order(kind, PageKind::Leaf, id, key);
+                    let messages = panic_messages::key_order(kind, PageKind::Leaf, page_id, key);
                     messages.into_iter().collect()
                 });
             }

@@ -38,7 +38,6 @@ pub(crate) enum Mode {
     Reread,
 }
 
-/// Walks subtrees on one thread.
 pub(crate) struct Walker<'g, 'a> {
     pub(super) context: &'g WalkContext<'a>,
     window: ReadAheadBuffer<'a>,
@@ -47,9 +46,9 @@ pub(crate) struct Walker<'g, 'a> {
     pub(crate) lost_ranges: Vec<LostRange>,
     /// The name, value and path of each bucket within the walked bucket.
     pub(crate) nested_buckets: Vec<(Vec<u8>, Vec<u8>, Vec<TreePathStep>)>,
-    bucket: String,
+    bucket_name: String,
     bucket_order: u32,
-    /// The number of leading steps of the current path that are in the root bucket.
+    /// How many leading steps of the current path are in bbolt's root bucket, above the walked bucket.
     root_steps: usize,
     tally: UnitTally,
     split: Option<Split>,
@@ -84,7 +83,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             faults: FaultLog::default(),
             lost_ranges: Vec::new(),
             nested_buckets: Vec::new(),
-            bucket: String::new(),
+            bucket_name: String::new(),
             bucket_order: 0,
             root_steps: 0,
             tally: UnitTally::default(),
@@ -117,8 +116,8 @@ impl<'g, 'a> Walker<'g, 'a> {
         unit: &Unit,
         sink: &mut dyn Sink,
     ) -> UnitTally {
-        if self.bucket != name {
-            name.clone_into(&mut self.bucket);
+        if self.bucket_name != name {
+            name.clone_into(&mut self.bucket_name);
         }
         self.bucket_order = order;
         self.root_steps = unit.root_steps;
@@ -184,6 +183,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
         let mut page_faults = Vec::new();
         let root_steps = self.root_steps;
+        // The page ids from the bucket's root to this page, which bbolt prints in its messages.
         let stack = || -> Vec<u64> {
             let pages = path.iter().skip(root_steps).map(|step| step.page);
             pages.chain(std::iter::once(id)).collect()
@@ -237,12 +237,12 @@ impl<'g, 'a> Walker<'g, 'a> {
         };
         let count = self.elements_that_fit(site, open_page, BranchElement::BYTES);
         if count == 0 {
-            // Newer bbolt versions treat this as an empty tree.
+            // Only old bbolt versions panic on a branch without children. Newer ones see an empty tree.
             let message = EtcdMessage::for_old_bbolt("index out of range [0] with length 0");
             self.report_lost(site, FaultKind::EmptyBranch, vec![message]);
         }
         let keys = branch_keys(&page, count);
-        // Look for gaps and trailing data only if all keys are readable. The loop reports the rest.
+        // Look for gaps and trailing data only if all keys are readable. The loop reports unreadable keys.
         if count > 0
             && keys.iter().all(Option::is_some)
             && let Some(index) = misplaced_element(&page, count)
@@ -342,7 +342,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         page: &[u8],
         sink: &mut dyn Sink,
     ) -> UnitTally {
-        name.clone_into(&mut self.bucket);
+        name.clone_into(&mut self.bucket_name);
         self.bucket_order = order;
         self.root_steps = bucket_path.len();
         self.tally = UnitTally::default();
@@ -379,7 +379,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.tally
     }
 
-    /// Walks a leaf in pieces, because it is too large to hold in memory.
+    /// The counterpart of `walk_leaf` for a leaf that is too large to hold in memory, and is read in pieces.
     fn walk_large_leaf(
         &mut self,
         site: &PageSite<'_>,
@@ -390,7 +390,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         let count = self.elements_that_fit(site, open_page, LeafElement::BYTES);
         let table_bytes = PAGE_HEADER_BYTES + usize::from(count) * LeafElement::BYTES;
         let table = self.window.read(open_page.offset, table_bytes)?.to_vec();
-        let mut unclaimed_bytes = open_page.bytes.saturating_sub(table_bytes as u64);
+        let mut bytes_left = open_page.bytes.saturating_sub(table_bytes as u64);
         let mut previous: Option<Vec<u8>> = None;
         for index in 0..count {
             let Some(element) = LeafElement::parse(&table, index) else {
@@ -406,12 +406,12 @@ impl<'g, 'a> Walker<'g, 'a> {
                 continue;
             }
             // Records that need more space than the page has must overlap.
-            let Some(left) = unclaimed_bytes.checked_sub(element.record_bytes()) else {
+            let Some(left) = bytes_left.checked_sub(element.record_bytes()) else {
                 let kind = out_of_bounds(index, element, open_page.bytes);
                 self.report_element_fault(site, kind, Vec::new(), index);
                 continue;
             };
-            unclaimed_bytes = left;
+            bytes_left = left;
             let key_offset = open_page.offset + element.key_offset;
             let key_bytes = element.key_bytes as usize;
             let key = self.window.read(key_offset, key_bytes)?.to_vec();
@@ -522,11 +522,13 @@ impl<'g, 'a> Walker<'g, 'a> {
         // Record a page only once, even if many of its elements are damaged.
         let is_reported = self.lost_ranges.last().is_some_and(|lost| {
             let lost_range = (lost.from.as_deref(), lost.to.as_deref());
-            lost.page == page && lost.bucket == self.bucket && lost_range == (range.from, range.to)
+            lost.page == page
+                && lost.bucket == self.bucket_name
+                && lost_range == (range.from, range.to)
         });
         if self.mode == Mode::Verify && !is_reported && self.lost_ranges.len() < MAX_LOST_RANGES {
             self.lost_ranges.push(LostRange {
-                bucket: self.bucket.clone(),
+                bucket: self.bucket_name.clone(),
                 page,
                 from: range.from.map(Box::from),
                 to: range.to.map(Box::from),
@@ -551,12 +553,12 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
         let PageSite { id, range, path } = *site;
         // This sort key puts the faults in the order in which etcd's own walk would reach them.
-        let mut order = vec![self.bucket_order];
-        order.extend(path.iter().skip(self.root_steps).map(|step| step.element));
-        order.extend(element.map(u32::from));
-        let location = fault_location(&self.bucket, path, range.from, range.to);
+        let mut sort_key = vec![self.bucket_order];
+        sort_key.extend(path.iter().skip(self.root_steps).map(|step| step.element));
+        sort_key.extend(element.map(u32::from));
+        let location = fault_location(&self.bucket_name, path, range.from, range.to);
         let fault = Fault::new(kind, Some(id), self.context.page_offset(id));
-        self.faults
-            .push(fault.with_location(location, order).with_messages(messages));
+        let fault = fault.with_location(location, sort_key);
+        self.faults.push(fault.with_messages(messages));
     }
 }

@@ -101,9 +101,7 @@ pub enum FaultKind {
         /// True if the key is below the range, and false if it is above.
         is_below: bool,
     },
-    /// A branch page without children.
     EmptyBranch,
-    /// The tree is deeper than any real one.
     TooDeep,
     /// A bucket's value is shorter than a bucket header.
     BucketTooShort {
@@ -118,7 +116,6 @@ pub enum FaultKind {
     NestedBucket {
         name: String,
     },
-    /// More buckets than any etcd has.
     TooManyBuckets,
     Unreadable {
         error: String,
@@ -160,7 +157,7 @@ pub enum FaultKind {
         first: i64,
         /// The last revision that lacks a record. Some revisions in between may be complete.
         last: i64,
-        /// The compact revision, or 0.
+        /// 0 if the database was never compacted.
         compact_revision: i64,
     },
     /// The tree ends before the compact revision, and an unlinked page shows that the compaction
