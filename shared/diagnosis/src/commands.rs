@@ -41,7 +41,7 @@ const KUBECTL_FLAGS: &[(&str, &str)] = &[
     ),
 ];
 
-/// The location of a process that was found on the local machine.
+/// The `seen_on` of a process that was found on the local machine.
 const THIS_MACHINE: &str = "this machine";
 
 /// Builds a kubectl command with the access flags that kubectl supports.
@@ -146,7 +146,7 @@ impl Commands<'_> {
         self.on_member_at(member, host.unwrap_or(&member.label), command)
     }
 
-    /// Like `on_member`, with the `host` to use if the check did not log in to that machine.
+    /// Like `on_member`. `host` is the ssh target unless the member's process was found locally or over ssh.
     pub(crate) fn on_member_at(
         &self,
         member: &MemberObservation,
@@ -206,7 +206,7 @@ impl Commands<'_> {
             return self.on_node_of(process, &format!("tail --lines 100 {}", quote(file)));
         }
         match process.kind {
-            ProcessKind::DockerContainer => self.docker(process, "logs --tail 100"),
+            ProcessKind::DockerContainer => self.on_container(process, "logs --tail 100"),
             ProcessKind::Pod => {
                 // For a stopped container, kubectl shows the previous log by default.
                 let restarted = process.restart_count.is_some_and(|count| count > 0);
@@ -236,12 +236,12 @@ impl Commands<'_> {
             return None;
         }
         Some(match process.kind {
-            // No quorum confirmed the member list, and a plain start would block until a quorum exists.
+            // An unconfirmed member list suggests a lost quorum, and a plain start blocks until it returns.
             ProcessKind::LocalProcess if !self.0.has_current_list() => {
                 self.systemd(process, "systemctl start --no-block")
             }
             ProcessKind::LocalProcess => self.systemd(process, "systemctl start"),
-            _ => self.docker(process, "start"),
+            _ => self.on_container(process, "start"),
         })
     }
 
@@ -253,13 +253,13 @@ impl Commands<'_> {
     pub(crate) fn stop_command(&self, process: &ProcessObservation) -> Option<String> {
         (!process.is_kubelet_managed()).then(|| match process.kind {
             ProcessKind::LocalProcess => self.systemd(process, "systemctl stop"),
-            _ => self.docker(process, "stop"),
+            _ => self.on_container(process, "stop"),
         })
     }
 
     pub(crate) fn unpause_command(&self, process: &ProcessObservation) -> Option<String> {
         match process.kind {
-            ProcessKind::DockerContainer => Some(self.docker(process, "unpause")),
+            ProcessKind::DockerContainer => Some(self.on_container(process, "unpause")),
             ProcessKind::Pod => None,
             ProcessKind::LocalProcess => {
                 Some(self.systemd(process, "systemctl kill --signal=CONT"))
@@ -268,12 +268,12 @@ impl Commands<'_> {
     }
 
     pub(crate) fn restart_always_command(&self, process: &ProcessObservation) -> String {
-        self.docker(process, "update --restart=always")
+        self.on_container(process, "update --restart=always")
     }
 
     pub(crate) fn inspect_command(&self, process: &ProcessObservation) -> String {
         match process.kind {
-            ProcessKind::DockerContainer => self.docker(process, "inspect"),
+            ProcessKind::DockerContainer => self.on_container(process, "inspect"),
             ProcessKind::Pod if self.is_from_node(process) => {
                 self.on_node_of(process, "crictl ps --all --name etcd")
             }
@@ -304,7 +304,7 @@ impl Commands<'_> {
         self.etcdctl_with_exec_options(member, "", arguments)
     }
 
-    /// Builds etcdctl for `docker exec` (with `options`), ssh, `kubectl exec` or this machine.
+    /// Like `etcdctl_command`. `options` apply only to `docker exec`, and must be empty or end in a space.
     fn etcdctl_with_exec_options(
         &self,
         member: &MemberObservation,
@@ -329,7 +329,7 @@ impl Commands<'_> {
                 settings += &optional_setting("--env ETCDCTL_USER", user);
                 let name = quote(&process.name);
                 let exec = format!("exec {tty_flags}{options}{settings}{name} etcdctl {arguments}");
-                self.run_docker(process, &exec)
+                self.docker_command(process, &exec)
             }
             Some(process) if self.ssh_host(process).is_some() => {
                 let enter = if process.kind == ProcessKind::Pod {
@@ -426,8 +426,8 @@ impl Commands<'_> {
     ) -> Vec<String> {
         if process.kind == ProcessKind::DockerContainer && self.ssh_host(process).is_some() {
             let file = format!("{}:{remote_path}", process.name);
-            let read = self.run_docker(process, &format!("cp {file} -"));
-            let empty = self.run_docker(process, &format!("cp $(mktemp) {file}"));
+            let read = self.docker_command(process, &format!("cp {file} -"));
+            let empty = self.docker_command(process, &format!("cp $(mktemp) {file}"));
             return vec![
                 format!("(umask 077; {read} | tar -xOf - > {output})"),
                 empty,
@@ -479,18 +479,18 @@ impl Commands<'_> {
         !self.flags_for(&[(flag, flag)]).is_empty()
     }
 
-    fn docker(&self, process: &ProcessObservation, verb: &str) -> String {
-        self.run_docker(process, &format!("{verb} {}", quote(&process.name)))
+    fn on_container(&self, process: &ProcessObservation, verb: &str) -> String {
+        self.docker_command(process, &format!("{verb} {}", quote(&process.name)))
     }
 
-    fn run_docker(&self, process: &ProcessObservation, arguments: &str) -> String {
+    fn docker_command(&self, process: &ProcessObservation, arguments: &str) -> String {
         match self.ssh_host(process) {
             Some(_) => self.on_node_of(process, &format!("docker {arguments}")),
             None => format!("{} {arguments}", self.docker_client(process)),
         }
     }
 
-    /// Returns `docker` with its engine flag. It prefers a context, which also has certificates.
+    /// Returns `docker` and its engine flag. Prefers `--context`, which brings certificates.
     fn docker_client(&self, process: &ProcessObservation) -> String {
         let context = self.flags_for(&[("--docker-context", "--context")]);
         match context.first() {

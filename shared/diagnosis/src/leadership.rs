@@ -73,7 +73,7 @@ impl<'a> ClusterView<'a> {
         self.could_spread_wrong_data(member) || self.lacks_peer_link(member)
     }
 
-    /// Why the member must not lead. etcd drops all writes while it waits for a successor to catch up.
+    /// Why the member must not lead. Lag counts, because etcd drops writes until the successor has caught up.
     fn reason_not_to_lead(&self, member: &MemberView<'_>) -> Option<String> {
         let mut alarms = self.alarms().into_iter();
         let reason = if !member.is_voter() {
@@ -99,7 +99,7 @@ impl<'a> ClusterView<'a> {
         self.voters().filter(move |it| Some(it.id()) != leader)
     }
 
-    /// The suitable follower that may lead and has the lowest fsync time. Read latency breaks ties.
+    /// Of the followers that may lead and pass `is_suitable`, the fastest by fsync time, then by read time.
     pub fn fastest_successor(
         &self,
         is_suitable: impl Fn(&MemberView<'_>) -> bool,

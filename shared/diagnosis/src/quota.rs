@@ -65,7 +65,7 @@ pub struct NodeCapacity {
 }
 
 impl MemberView<'_> {
-    /// The quota of the running process, which can differ from that in its settings.
+    /// The quota that the running process reports. Unlike `quota_bytes`, it is never taken from the settings.
     pub fn reported_quota(&self) -> Option<u64> {
         let bytes = match self.observed.status.value()?.db_size_quota_bytes {
             0 => self.gauge("etcd_server_quota_backend_bytes")?,
@@ -79,8 +79,8 @@ impl MemberView<'_> {
     }
 
     fn was_just_compacted(&self) -> bool {
-        let hashed = self.observed.hash_kv.value().map(|it| it.compact_revision);
-        let compacted = hashed.or_else(|| self.gauge("etcd_debugging_mvcc_compact_revision"));
+        let from_hash_kv = self.observed.hash_kv.value().map(|it| it.compact_revision);
+        let compacted = from_hash_kv.or_else(|| self.gauge("etcd_debugging_mvcc_compact_revision"));
         let both = compacted.zip(self.observed.status.value());
         both.is_some_and(|(compacted, status)| {
             compacted > 0 && status.header.revision - compacted <= FEW_REVISIONS
@@ -148,8 +148,8 @@ impl ClusterView<'_> {
     /// Returns the advice for a NOSPACE alarm, or `None` if a defragmentation may clear it.
     pub(crate) fn live_data_remedy(&self) -> Option<Remedy> {
         let contents = self.observation.contents.as_ref();
-        // Pages are rarely less than a third full. If the current values take less than a third of the
-        // space in use, keys have been deleted and a defragmentation may help.
+        // `seems_live` is the fallback if the live share is unknown. bbolt's pages are rarely under a third
+        // full, so fewer live bytes than that mean that keys were deleted, and a defragmentation may help.
         let live_bytes = contents.and_then(|it| it.current_bytes).unwrap_or(u64::MAX);
         let seems_live =
             |it: &MemberView<'_>| it.was_just_compacted() && live_bytes > it.bytes_in_use() / 3;
@@ -165,8 +165,8 @@ impl ClusterView<'_> {
         Some(self.full_quota_remedy(reason, contents))
     }
 
-    /// After a defragmentation, refuses to disarm NOSPACE while a voter fills 90% of its quota.
-    /// Advises a larger quota, unless just `only_member` was defragmented and it now has room.
+    /// After a defragmentation, refuses to disarm NOSPACE while a voter fills 90% of its quota. `only_member`
+    /// is set if just one member was defragmented. Advises a larger quota if a defragmented voter is full.
     pub fn over_quota_refusal(
         &self,
         only_member: Option<MemberId>,

@@ -120,9 +120,10 @@ fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
 /// Refuses if the voters hold different data, unless the target alone differs from the majority.
 pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let hashes = candidate.view.compare_hashes(|_| true);
-    let only_target = matches!(hashes.minority[..], [one] if one.listed() == candidate.entry());
-    if !hashes.differs() || (only_target && !candidate.survivor_hashes().differs()) {
-        // At most the target differs. Still compare the survivors in pairs, as `hashes` may omit some.
+    let only_target_differs =
+        matches!(hashes.minority[..], [one] if one.listed() == candidate.entry());
+    if !hashes.differs() || (only_target_differs && !candidate.survivor_hashes().differs()) {
+        // `hashes` omits members whose hashes are not comparable, so still check each pair of survivors.
         return candidate.data_mismatch_refusal();
     }
     let sentence = format!("the members hold different data: {}", hashes.describe());
@@ -172,7 +173,7 @@ fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(refusal.with_commands(candidate.health_command()))
 }
 
-/// Refuses if a remaining member has this alarm. A replacement disarms the alarms of removed members.
+/// Refuses if a remaining member has an alarm of `kind`. The replacement disarms those of removed members.
 fn alarm_refusal(
     candidate: &Candidate<'_>,
     kind: AlarmKind,
@@ -201,11 +202,12 @@ fn corrupt_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 /// Refuses if a survivor's release can panic at its next restart after this removal.
 pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
-    // The cluster id is a hash of the first members' ids. If it still matches, no learner ever joined.
-    let derived_id = cluster_id(candidate.view.listed().map(|(entry, _)| entry.id));
+    // The cluster id is a hash of the founders' ids. If the current members' ids give the same hash, all of
+    // them are founders, so none joined as a learner.
+    let id_of_current_members = cluster_id(candidate.view.listed().map(|(entry, _)| entry.id));
     let removes_any = candidate.removes.is_some() || candidate.also_removed().next().is_some();
     let may_remove_learner =
-        removes_any && Some(derived_id) != candidate.view.observation.cluster_id;
+        removes_any && Some(id_of_current_members) != candidate.view.observation.cluster_id;
     let defect_in = |version| match PANICS_AFTER_REMOVAL.fixed_in(version) {
         Some(fixed) => Some((RefusalId::Etcd350, version, fixed)),
         None if may_remove_learner => Some((

@@ -35,7 +35,7 @@ pub struct Candidate<'a> {
     pub target: Target,
     /// The state of the target's etcd process.
     pub process: ProcessState,
-    /// The target's entry to remove. `None` if it is gone, never started, or is the new member's.
+    /// The target's id to remove. `None` if the entry is gone, never started, or was added by this run.
     pub removes: Option<MemberId>,
     /// Whether the target's entry was added by this replacement.
     pub is_new_member: bool,
@@ -162,11 +162,11 @@ impl<'a> Candidate<'a> {
     /// the voters that are known to be down are returned.
     pub fn voters_to_bring_back(&self) -> impl Iterator<Item = &MemberView<'a>> {
         let is_silent = |member: &MemberView<'_>| member.observed.status.value().is_none();
-        let is_reachable = !self.view.members.iter().all(is_silent);
+        let any_responds = !self.view.members.iter().all(is_silent);
         self.other_voters().filter(move |member| {
             member.listed().is_some_and(ListedMember::is_started)
                 && is_silent(member)
-                && (is_reachable || !member.health.is_unknown())
+                && (any_responds || !member.health.is_unknown())
         })
     }
 
@@ -187,8 +187,8 @@ impl<'a> Candidate<'a> {
         self.survivors().filter_map(|m| m.observed.version())
     }
 
-    /// Whether the new member joins as a learner. On RKE2 and k3s it always does. A release with
-    /// unsafe learners needs `--even-if-unsafe-learner`, which counts only if one voter remains.
+    /// Whether the new member joins as a learner. On RKE2 and k3s it always does. On a release with promotion
+    /// bugs, it does only with `--even-if-unsafe-learner`, and only if a single voter remains.
     pub fn adds_learner(&self) -> bool {
         let versions = Vec::from_iter(self.survivor_versions());
         let is_safe =

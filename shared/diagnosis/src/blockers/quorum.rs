@@ -46,7 +46,7 @@ impl ClusterView<'_> {
     pub(crate) fn recover_dry_run_command(&self) -> String {
         let is_all_damaged =
             self.voters().count() > 0 && self.voters().all(|m| m.has_lost_its_data());
-        // `--salvage` takes effect only if no sound database and log are found after all.
+        // `--salvage` is harmless: `recover` ignores it if it finds an undamaged database and log after all.
         self.recover_command_with(match is_all_damaged {
             true => " --dry-run --salvage",
             false => " --dry-run",
@@ -100,9 +100,9 @@ impl ClusterView<'_> {
             );
             return Remedy::new(text, [self.recover_dry_run_command()]);
         }
-        let (damaged, intact): (Vec<_>, Vec<_>) =
+        let (damaged, may_have_data): (Vec<_>, Vec<_>) =
             self.voters().partition(|m| m.has_lost_its_data());
-        if intact.len() < self.quorum.quorum {
+        if may_have_data.len() < self.quorum.quorum {
             let mut text = format!(
                 "The cluster must be recovered, because the data of {} is damaged or gone. Do not \
                  restart a running member, and keep every data directory. The dry run reads all \
@@ -110,18 +110,18 @@ impl ClusterView<'_> {
                 labels(damaged)
             );
             let mut commands = Vec::new();
-            if intact.iter().any(|m| m.answers_as_listed) {
+            if may_have_data.iter().any(|m| m.answers_as_listed) {
                 commands.push(self.commands().snapshot_command());
                 text += " You can save a snapshot first, as a backup.";
             }
             commands.push(self.recover_dry_run_command());
             return Remedy::new(text, commands);
         }
-        self.restart_remedy(&intact)
+        self.restart_remedy(&may_have_data)
     }
 
-    /// Says how to bring back the voters that are down. `intact` are those not known to have lost their data.
-    fn restart_remedy(&self, intact: &[&MemberView<'_>]) -> Remedy {
+    /// Says how to bring back the voters that are down, among those not known to have lost their data.
+    fn restart_remedy(&self, may_have_data: &[&MemberView<'_>]) -> Remedy {
         let builder = self.commands();
         // A member that rejects this client is running, and must not be restarted.
         let rejection = [ProbeErrorKind::ClientCertificate];
@@ -130,7 +130,7 @@ impl ClusterView<'_> {
                 || self.waits_for_quorum(m)
                 || m.no_response_error(&rejection).is_some()
         };
-        let down = intact.iter().copied().filter(|m| !is_up(m));
+        let down = may_have_data.iter().copied().filter(|m| !is_up(m));
         // A paused member still has its data in memory. Any other may have been wiped.
         let is_paused = |m: &MemberView<'_>| m.process_state() == ProcessState::Paused;
         let needs_file_check = !down.clone().all(is_paused);
@@ -167,7 +167,8 @@ impl ClusterView<'_> {
             commands.push(builder.next_health_command());
         }
         let is_seen = |m: &MemberView<'_>| m.answers_as_listed || m.observed.process.is_some();
-        let are_too_few_seen = intact.iter().filter(|m| is_seen(m)).count() < self.quorum.quorum;
+        let are_too_few_seen =
+            may_have_data.iter().filter(|m| is_seen(m)).count() < self.quorum.quorum;
         if needs_file_check {
             commands.push(self.recover_dry_run_command());
         } else if are_too_few_seen {
@@ -225,9 +226,8 @@ fn single_member(candidate: &Candidate<'_>) -> Option<Refusal> {
     })
 }
 
-/// Refuses if too few healthy voters would remain. The target is stopped while it is still listed,
-/// so the survivors must be a quorum of all voters. That is stricter than etcd's own check of a
-/// removal, so that check is not repeated here.
+/// Refuses if too few healthy voters would remain. The target is stopped while it is still listed, so the
+/// survivors must be a quorum of all voters. This also covers etcd's own, weaker check of a removal.
 fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let others = candidate.other_voters().count();
     let needed = if candidate.will_add_member() {
@@ -278,8 +278,8 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
     Some(refusal.with_commands(candidate.health_command()))
 }
 
-/// Refuses to remove a healthy voter while a survivor's data is displaced (deleted or moved). The exception
-/// is a target whose own data is displaced or wrong, because removing it loses no good copy.
+/// Refuses to remove a healthy voter while a survivor is about to exit, or its data is *displaced* (deleted
+/// or moved). In the second case, a target with displaced or wrong data may go, since no good copy is lost.
 pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> {
     let target = candidate.member()?;
     if !target.is_voter() || !target.health.is_healthy() {
@@ -313,7 +313,7 @@ fn survivors_about_to_exit(candidate: &Candidate<'_>) -> Option<Refusal> {
     (!names.is_empty()).then(|| refusal.with_commands(candidate.health_command()))
 }
 
-/// Refuses to add a second voter without a safe learner phase: the quorum would need it at once.
+/// Refuses to add a second voter that cannot safely join as a learner: there is no quorum until it starts.
 fn second_voter_would_stall(candidate: &Candidate<'_>) -> Option<Refusal> {
     if !candidate.will_add_member() || candidate.other_voters().count() != 1 {
         return None;

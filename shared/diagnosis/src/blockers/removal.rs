@@ -26,7 +26,7 @@ impl<'a> ClusterView<'a> {
         if member.answers_as_listed {
             return Some("it responds to requests".to_owned());
         }
-        // A peer's metrics can count a connection that has ended. Ignore it if no peer received a message.
+        // Metrics can count a connection that has ended, so ignore them if no peer heard from the member.
         let is_connected = |peer: &&MemberView<'_>| {
             peer.observed.reports_connection_to(member.id())
                 && member.observed.is_heard_by_peers != Some(false)
@@ -74,7 +74,7 @@ impl<'a> ClusterView<'a> {
 }
 
 impl MemberView<'_> {
-    /// Whether the member's process was seen on its node. The API still shows the pod of a lost machine.
+    /// Whether the process was seen on its node. A pod in the API does not count: it outlives a lost machine.
     pub(crate) fn is_seen_on_node(&self) -> bool {
         let process = self.observed.process.as_ref();
         process.is_some_and(|process| process.pod.is_none())

@@ -24,7 +24,7 @@ fn target_may_be_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     let is_established = member.listed()?.is_started() && !candidate.is_new_member;
     // A member whose open database was deleted or moved works only until its next start.
     let is_database_gone = member.displaced_database().is_some();
-    // Nothing needs protecting if it never started, this replacement added it, or its data is bad.
+    // Allow a member that never started, that this replacement added, or whose data is bad.
     if !is_established || view.has_wrong_data(member.id()) || is_database_gone {
         return None;
     }
@@ -42,7 +42,7 @@ fn target_may_be_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
         Responder::Nobody if candidate.leader() == Some(member.id()) => {
             "is unreachable from here, but it is the cluster's leader"
         }
-        // A firewall between here and the member looks like this.
+        // A connection timeout may only mean that a firewall is between here and the member.
         Responder::Nobody if read_error?.kind == ProbeErrorKind::DialTimeout => {
             "is unreachable from here, but it is running and may be healthy"
         }
@@ -149,7 +149,8 @@ fn majority_started_over(candidate: &Candidate<'_>) -> Option<String> {
 /// Describes a target that has data, and is missing from the member list although it was not removed.
 fn cluster_founded_again(candidate: &Candidate<'_>, cluster_revision: i64) -> Option<String> {
     let (view, name) = (&candidate.view, &candidate.target.name);
-    // A wiped member may have founded this cluster: it is alone, or a larger one was seen here.
+    // Two signs that a wiped member founded the running cluster: its only voter is also its only founder, or
+    // an earlier run saw a larger cluster at these addresses.
     let may_have_started_over = view.sole_bootstrap_member().is_some()
         || view.observation.access.replaced_cluster_note().is_some();
     let was_removed = || candidate.member().is_some_and(MemberView::was_removed);

@@ -115,9 +115,9 @@ impl<'a> RemovalContext<'a> {
         host(self.target.peer_urls.first()?)
     }
 
-    /// Returns `old_node`, unless it is only a guess from the member's name, such as kubespray's
-    /// `etcd1`, which another host may have. It is certain if the distribution names members after
-    /// nodes, if it differs from the member's name, or if that Node has the member's address.
+    /// Returns `old_node` if it is certainly the removed member's Node. It may be just the member's name,
+    /// such as kubespray's `etcd1`, which an unrelated Node can have. It is certain if the distribution names
+    /// members after nodes, if it is not the member's name, or if that Node has the member's address.
     pub(super) fn known_old_node(&self) -> Option<&'a str> {
         let observation = self.view.observation;
         let mut nodes = observation.kubernetes.iter().flat_map(|it| &it.nodes);

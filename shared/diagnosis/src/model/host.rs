@@ -29,8 +29,8 @@ pub struct HostFacts {
     /// The kernel's path for the database that etcd has open, if it was deleted or renamed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub displaced_database: Option<String>,
-    /// Whether the open database was deleted or renamed, and nothing has taken the data's place. etcd then
-    /// exits within 30 seconds, when it next looks for old files to purge.
+    /// Whether the open database was deleted or renamed, and no new data is at the old path. etcd then exits
+    /// within 30 seconds, when it next looks for old files to purge.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub data_directory_missing: bool,
     /// The id of the recovery whose lock is in the data directory.
@@ -65,9 +65,9 @@ pub struct CertificateFile {
     pub role: CertificateRole,
     pub path: String,
     pub facts: CertificateFacts,
-    /// `None` if the key or the CA's key is not on this machine, or is known to be unusable.
+    /// For signing here. `None` if its key or the CA's key is not on this machine, or is known to be bad.
     pub signing: Option<SigningFiles>,
-    /// `None` if the file cannot be issued again, because it also holds a chain or a key.
+    /// For signing elsewhere. `None` if the CA is unknown, or reissuing loses a chain or key in the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<RequestFiles>,
 }

@@ -60,7 +60,6 @@ pub struct NodeObservation {
     pub machine: Option<ClusterApiMachine>,
 }
 
-/// One condition of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeCondition {
     /// The condition's type, such as "DiskPressure".

@@ -32,7 +32,7 @@ pub struct StoredRaftState {
     /// The term of the last entry.
     pub entry_term: u64,
     pub removed_members: Vec<MemberId>,
-    /// If false, `removed_members` has only the removals at the end of the log.
+    /// Whether `removed_members` includes the database's list, and not only the removals at the log's end.
     pub is_database_read: bool,
     /// The last committed entry. Left out of reports, because its checksum is derived from a stored value.
     #[serde(skip)]

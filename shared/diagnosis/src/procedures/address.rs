@@ -11,8 +11,8 @@ use crate::script::chain_if_any;
 use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback};
 
 impl<'a> ClusterView<'a> {
-    /// Returns one remedy for all moved members, because its steps depend on each other. A
-    /// distribution's own procedure is preferred, then a required manual step, then commands.
+    /// Returns one remedy for all moved members, because the steps depend on each other. It is the first that
+    /// applies of: the distribution's own procedure, a step that must be done by hand, and our commands.
     pub(crate) fn address_change_remedy(
         &self,
         moves: &[(&MemberView<'a>, AddressChange)],
@@ -101,10 +101,10 @@ impl<'a> ClusterView<'a> {
         };
         let lacking =
             member.certificates_missing_hosts(|role| self.hosts_after_move(member, change, role));
-        let unsigned = lacking
+        let unsignable = lacking
             .iter()
             .filter(|(file, _)| !self.can_reissue(member, file));
-        let paths: Vec<_> = unsigned.map(|(file, _)| file.path.as_str()).collect();
+        let paths: Vec<_> = unsignable.map(|(file, _)| file.path.as_str()).collect();
         let process = member.observed.process.as_ref()?;
         let has_files = member
             .host()
@@ -173,7 +173,7 @@ impl<'a> ClusterView<'a> {
         Some(self.commands().etcdctl_command(recipient.observed, &update))
     }
 
-    /// Changes the addresses in the member's files, and restarts whatever reads them.
+    /// Returns a command that changes the addresses in the member's files, and restarts whatever reads them.
     fn rewrite_settings(
         &self,
         member: &MemberView<'_>,
@@ -205,7 +205,7 @@ impl<'a> ClusterView<'a> {
         let unit = quote(member.host()?.unit.as_ref()?);
         let mut commands = vec!["systemctl daemon-reload".to_owned()];
         if self.unsafe_start(member).is_some() {
-            // The member's own finding says how to replace it.
+            // Its data makes a start unsafe, so only stop it. Another finding says how to replace it.
             commands.push(format!("systemctl stop {unit}"));
         } else if self.quorum_holds() || self.quorum.voters == 1 {
             commands.push(format!("systemctl restart {unit}"));

@@ -2,9 +2,9 @@
 
 //! Finds the reasons in the members' files to refuse a recovery.
 //!
-//! The *source* is the data that would be restored. A *salvage* rebuilds it from damaged files. A
-//! member's files are *sound* if etcd can start from them and they hold all that it confirmed. The
-//! member is *intact* if starting it from them is also safe.
+//! The *source* is the data that would be restored. A *salvage* rebuilds it from damaged files. A *history*
+//! is what one uninterrupted cluster wrote. A member's files are *sound* if etcd can start from them and they
+//! hold every entry that it acknowledged. It is *intact* if, in addition, nothing suggests a split cluster.
 
 use std::collections::BTreeSet;
 
@@ -24,8 +24,8 @@ impl Evidence {
             .or_else(|| self.unfit_source(accepts_data_loss))
     }
 
-    /// Refuses if the files have several cluster IDs, unless each member became a cluster of its
-    /// own or all of those clusters were created for these nodes.
+    /// Refuses if the files have several cluster IDs. Exempt are members that were restored separately, and
+    /// clusters that were all created for these nodes, because `--source` can choose between those.
     fn different_clusters(&self) -> Option<Refusal> {
         let ids = BTreeSet::from_iter(self.candidates.iter().filter_map(|m| m.cluster_id));
         let groups = ids.iter().map(|id| {

@@ -58,8 +58,8 @@ pub struct Candidate {
     /// Whether the database differs from the reference's, although `history` is not `Different`.
     #[serde(skip)]
     pub(super) has_other_database: bool,
-    /// Whether the member may hold writes that the reference lacks. Writes are compared only between
-    /// different histories, so this can also be true for a member that is known to agree with it.
+    /// Whether the member may hold writes that the reference lacks. Unless `history` is `Different`, the two
+    /// WALs are not compared for this field, so even a write that both hold can make it true.
     #[serde(skip)]
     pub(super) has_own_writes: bool,
     /// Whether every write in the WAL is also in the WAL of the `--source` member.
@@ -116,7 +116,7 @@ pub enum Presence {
 }
 
 impl Presence {
-    /// Whether its files can be read and its process can be stopped.
+    /// Whether the member's files can be read and its process can be stopped.
     pub fn is_reached(self) -> bool {
         matches!(self, Self::Running | Self::Down)
     }

@@ -16,31 +16,31 @@ struct Outcome<'e> {
     member: &'e Candidate,
     evidence: &'e Evidence,
     /// The names of the members whose writes would be lost.
-    lost: Vec<String>,
+    ahead: Vec<String>,
 }
 
-/// One choice for each history. `outcomes` is the evidence with each member as the source, and
-/// `command` builds the recovery from the member with a given name.
-pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<Choice> {
-    let usable = outcomes.iter().filter_map(|evidence| {
+/// Returns one choice for each history. `evidence_by_source` has the conclusions about all members, drawn
+/// once with each member as `--source`. `command` builds the `recover` command for a source's name.
+pub fn choices(evidence_by_source: &[Evidence], command: impl Fn(&str) -> String) -> Vec<Choice> {
+    let usable = evidence_by_source.iter().filter_map(|evidence| {
         let (position, source) = evidence.requested_source.zip(evidence.source())?;
         let member = &evidence.candidates[position];
         // If the choice is between databases, a member without a sound one offers nothing.
-        let is_ambiguous = evidence.databases_disagree && member.database.is_none();
-        if is_ambiguous {
+        let offers_nothing = evidence.databases_disagree && member.database.is_none();
+        if offers_nothing {
             return None;
         }
         Some(Outcome {
             position,
             member,
             evidence,
-            lost: evidence.members_ahead_of(source),
+            ahead: evidence.members_ahead_of(source),
         })
     });
-    // Each history is represented by the member that loses the fewest other members' writes, and then by
-    // the most advanced log, which is a better guide than the size of the database.
+    // The first member of each history will represent it. Prefer the member with the fewest others ahead of
+    // it, and then the most advanced log, which is a better guide than the size of the database.
     let mut usable: Vec<_> = usable.collect();
-    usable.sort_by_key(|it| (it.lost.len(), Reverse(it.member.log.map(|log| log.end))));
+    usable.sort_by_key(|it| (it.ahead.len(), Reverse(it.member.log.map(|log| log.end))));
     let mut chosen: Vec<Outcome<'_>> = Vec::new();
     for outcome in usable {
         // Skip a member that an earlier choice represents. `Same` is relative to that choice's source.
@@ -55,16 +55,16 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
         }
     }
     // The choices that lose nothing come first, and then those with the most data.
-    chosen.sort_by_key(|it| (!it.lost.is_empty(), Reverse(it.member.estimated_revision)));
+    chosen.sort_by_key(|it| (!it.ahead.is_empty(), Reverse(it.member.estimated_revision)));
     let choice = |outcome: Outcome<'_>| {
         let (member, evidence) = (outcome.member, outcome.evidence);
         let members = evidence.candidates.iter();
-        let others = members.filter(|it| outcome.lost.contains(&it.name));
+        let others = members.filter(|it| outcome.ahead.contains(&it.name));
         let others: Vec<_> = others.map(Candidate::label).collect();
         let label = format!("Put the data of {} on every member.", member.label());
         Choice::new(label, [command(&member.name)]).with_loss(match others.is_empty() {
-            // A forced start drops the entries above the stored commit index, which lags behind the
-            // acknowledged writes. If every member that had one was forced, no history has it.
+            // `--force-new-cluster` drops the entries above the stored commit index, which can include
+            // acknowledged writes. Such a write is gone if every member that held it was started that way.
             true if evidence.was_forced => "no write that another choice would keep, but --force-new-cluster may already have discarded the last writes before it".to_owned(),
             true => "no write that another choice would keep".to_owned(),
             false => format!("any writes that are only on {}", others.join(", ")),

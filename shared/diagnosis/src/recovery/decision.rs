@@ -4,8 +4,9 @@
 //!
 //! The *source* is a database, called the *base*, and optionally a member's write-ahead log (WAL) that is
 //! replayed on top of it. A *salvage* rebuilds a database from damaged files. A member's `history` says
-//! whether its files and the source's come from one uninterrupted cluster. The members are *split* if their
-//! histories or databases differ.
+//! whether one uninterrupted cluster wrote its files and those of the `--source` (or else the most advanced)
+//! member. The members are *split* if their histories or databases differ. A *sound* file is undamaged, and a
+//! *complete* WAL has every entry that its member confirmed to a leader.
 
 use super::candidate::{AppliedState, Candidate, Lineage, Log, LogPosition, Role};
 use super::loss::{Loss, Uncertainty};
@@ -59,8 +60,8 @@ pub enum BaseData {
 }
 
 impl Evidence {
-    /// The data to restore: the WAL with the highest term and then index that can be replayed,
-    /// unless a database is further ahead. A salvage or `--snapshot` wins. `None` if nothing fits.
+    /// Chooses the data to restore. A salvage comes first, then `--snapshot`. Otherwise it is the replayable
+    /// WAL with the highest (term, index), or a database that is ahead of that WAL. `None` if nothing fits.
     pub fn source(&self) -> Option<Source> {
         let without_log = |base| Source { base, log: None };
         if self.salvage.is_some() {
@@ -100,7 +101,7 @@ impl Evidence {
     /// histories, and is never better than the replay of the best WAL on a sound database.
     pub fn may_gain_from_salvage(&self) -> bool {
         let needs_no_salvage = |source: Source| match self.is_split() {
-            // The user chose this member's database. Its WAL may come from a later start, so it is optional.
+            // The `--source` member's database is enough without its WAL, which may be from a later start.
             true => source.log.is_some() || matches!(source.base, BaseData::Member(_)),
             false => source.log.is_some() && self.members_ahead_of(source).is_empty(),
         };
@@ -184,8 +185,7 @@ impl Evidence {
             .fold(self.earlier_revision, i64::max)
     }
 
-    /// What is lost by restoring `source`. `replayed` is the revision that its replay reached,
-    /// once that is known.
+    /// What restoring `source` loses. `replayed` is the revision that the replay reached, if it has run.
     pub fn loss(&self, source: Source, replayed: Option<i64>) -> Loss {
         if let Some(salvage) = &self.salvage {
             let behind = replayed.map_or(0, |revision| self.highest_revision() - revision);
@@ -252,8 +252,9 @@ impl Evidence {
         may_run(owner, INCONSISTENT_AFTER_CRASH).then_some(Uncertainty::UnsafeRelease(names))
     }
 
-    /// Whether `log` has every acknowledged write. A quorum stored each acknowledged write, so one of the
-    /// WALs that were read has it. By raft's election rule, so does every WAL that is at least as advanced.
+    /// Whether `log` has every acknowledged write. A quorum stored each such write, so if every quorum
+    /// includes a complete WAL, one of those WALs has the write. By raft's election rule, so does `log` if no
+    /// voter's WAL is more advanced.
     pub(super) fn holds_every_write(&self, log: Log) -> bool {
         let voters = self.candidates.iter().filter(|it| self.may_vote(it));
         let mut logs = voters.filter_map(|member| member.log);
@@ -262,9 +263,9 @@ impl Evidence {
             && logs.all(|other| other.end <= log.end)
     }
 
-    /// Whether every possible quorum includes a member that satisfies `is_covered`.
-    pub(super) fn covers_every_quorum(&self, is_covered: impl Fn(&Candidate) -> bool) -> bool {
-        let uncovered = self.names_where(|member| self.may_vote(member) && !is_covered(member));
+    /// Whether every possible quorum includes a member for which `predicate` is true.
+    pub(super) fn covers_every_quorum(&self, predicate: impl Fn(&Candidate) -> bool) -> bool {
+        let uncovered = self.names_where(|member| self.may_vote(member) && !predicate(member));
         match self.is_membership_settled {
             true => uncovered.len() < self.quorum(),
             false => uncovered.is_empty(),
@@ -295,6 +296,7 @@ impl Evidence {
             (Some(at), _) | (None, BaseData::Member(at)) => self.candidates[at].history,
             (None, _) => Lineage::Unverified,
         };
+        // Indexes cannot be compared across histories, so only writes that are unique to the member count.
         let is_of_other_history =
             (member.history == Lineage::Different) != (source_history == Lineage::Different);
         if is_of_other_history {
@@ -314,15 +316,15 @@ impl Evidence {
     /// Whether the indexes of `member` cannot be compared with those of the `--source` member. Once
     /// there are several histories, only a shared WAL entry makes them comparable.
     fn is_incomparable(&self, member: &Candidate, source: Source) -> bool {
-        let chosen = match self.requested_source {
+        let requested = match self.requested_source {
             Some(at) if self.salvage.is_none() => &self.candidates[at],
             _ => return false,
         };
         // The remains of a damaged WAL can be too short to reveal that the histories differ.
         let has_unverified_log = member.log.is_some() && member.history == Lineage::Unverified;
         let may_hide_split = self.replay_end(source).is_none() && has_unverified_log;
-        let share_an_entry = chosen.history == Lineage::Same && member.history == Lineage::Same;
-        (self.is_split() || may_hide_split) && chosen.name != member.name && !share_an_entry
+        let share_an_entry = requested.history == Lineage::Same && member.history == Lineage::Same;
+        (self.is_split() || may_hide_split) && requested.name != member.name && !share_an_entry
     }
 
     /// Whether `member` holds entries after `end` that may have been acknowledged.

@@ -4,7 +4,8 @@
 //!
 //! etcd derives its ids from the peer URLs and the cluster token alone. A member therefore keeps its ids
 //! after a wipe, a restore or `--force-new-cluster`, although the same raft term and index then name a
-//! different entry.
+//! different entry. The write-ahead logs (WALs) are therefore compared entry by entry. A *history* is what
+//! one uninterrupted cluster wrote, but `history()` and `WalHistory` are the content of a single WAL.
 
 use etcd_files::{EntryKind, LogEntry, WalHistory};
 
@@ -37,7 +38,7 @@ impl Survey<'_> {
         if requested.is_some() || !lineages.by_member.contains(&Lineage::Different) {
             return lineages;
         }
-        // Terms of different histories cannot be compared, so the one with the most data is followed.
+        // Terms of different histories cannot be compared, so choose the reference by revision.
         let largest = with_log.max_by_key(|(member, _)| self.members[*member].estimated_revision());
         self.relative_to(largest.map(|(member, _)| member))
     }
@@ -50,9 +51,9 @@ impl Survey<'_> {
         for member in &accepted {
             by_member[*member] = Lineage::Same;
         }
-        let mut compared = 0;
-        while let Some(baseline) = accepted.get(compared).map(|member| &self.members[*member]) {
-            compared += 1;
+        let mut next = 0;
+        while let Some(baseline) = accepted.get(next).map(|member| &self.members[*member]) {
+            next += 1;
             for (member, facts) in self.members.iter().enumerate() {
                 if by_member[member] != Lineage::Unverified {
                     continue;
@@ -138,7 +139,7 @@ pub fn count_unreplicated_writes(
     }) {
         return count_writes_outside(ours, cluster);
     }
-    // Otherwise, count only indexes that both WALs committed. They differ there only if they ran separately.
+    // Otherwise, count only conflicts at indexes that both WALs committed, which prove separate clusters.
     let committed = ours.commit().index.min(cluster.commit().index);
     ours.entries()
         .filter(|(index, entry)| *index <= committed && entry.kind == EntryKind::Write)
@@ -146,7 +147,7 @@ pub fn count_unreplicated_writes(
         .count()
 }
 
-/// Counts the writes in `ours` that `cluster` lacks, apart from those before its first entry.
+/// Counts the writes in `ours` that `cluster` lacks. Ignores indexes before the first entry of `cluster`.
 fn count_writes_outside(ours: &WalHistory, cluster: &WalHistory) -> usize {
     let comparable = ours
         .entries()

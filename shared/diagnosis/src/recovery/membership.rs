@@ -22,19 +22,19 @@ pub(super) struct Membership<'s> {
     entries: Vec<ListedMember>,
     /// The members that a quorum removed.
     removed: Vec<MemberId>,
-    /// Whether the list is final: its database matches a WAL, and no change is still in progress.
+    /// Whether the list is final: the database's own WAL confirms the database, and no change is in progress.
     pub is_settled: bool,
     /// The WALs of that history.
     logs: Vec<&'s WalHistory>,
     /// The members listed by a snapshot file, a salvaged database or this cluster's other histories.
-    other_entries: Vec<&'s ListedMember>,
+    listed_elsewhere: Vec<&'s ListedMember>,
 }
 
 impl Survey<'_> {
     /// The members that the files name, but whose nodes have not been looked for yet.
     pub fn unknown_members(&self) -> Vec<ListedMember> {
         let membership = Membership::new(self, &self.lineages());
-        let others = membership.other_entries.iter().copied();
+        let others = membership.listed_elsewhere.iter().copied();
         let mut unknown: Vec<ListedMember> = Vec::new();
         for entry in membership.entries.iter().chain(others) {
             let is_known = self.members.iter().any(|member| {
@@ -78,10 +78,10 @@ impl<'s> Membership<'s> {
             removed: database.map_or_else(Vec::new, |db| db.removed.clone()),
             is_settled: best_database.is_some_and(|(is_verified, _)| is_verified),
             logs,
-            other_entries: Vec::new(),
+            listed_elsewhere: Vec::new(),
         };
         membership.apply_changes();
-        membership.other_entries = membership.entries_listed_elsewhere(lineages);
+        membership.listed_elsewhere = membership.entries_listed_elsewhere(lineages);
         membership
     }
 
@@ -174,20 +174,20 @@ impl<'s> Membership<'s> {
         }
     }
 
-    /// Whether half of the current voters could all lack a committed write. After a change of voters, the
-    /// previous voters keep committing until the leader applies the change, and only a later change shows
-    /// when it did. If the number of voters is now even, a quorum of the previous voters may include nobody
-    /// from one half of them.
+    /// Whether half of the current voters could all lack a committed write. The previous voters keep
+    /// committing until the leader applies a change of voters, and only a later change shows when it did. For
+    /// example, after D joins A, B and C, the old quorum A and B can commit a write that C and D both lack,
+    /// although every new quorum includes C or D. This needs an even number of voters.
     pub(super) fn may_miss_previous_quorum(&self) -> bool {
         let voters = self.entries.iter().filter(|entry| !entry.is_learner);
-        let has_new_voters = self.changes().last().is_some_and(|change| {
+        let voters_changed = self.changes().last().is_some_and(|change| {
             change.position.term != BOOTSTRAP_TERM
                 && match change.kind {
                     ChangeKind::AddVoter => !self.joined_sole_member(MemberId(change.member_id)),
                     kind => kind == ChangeKind::Remove,
                 }
         });
-        has_new_voters && voters.count().is_multiple_of(2)
+        voters_changed && voters.count().is_multiple_of(2)
     }
 
     /// Whether `added` has joined a single member whose WAL is whole. That member is part of every
@@ -273,19 +273,20 @@ impl<'s> Membership<'s> {
                 left_behind.push(position);
                 continue;
             }
-            // A node without files at a listed address is one from which a member has moved.
+            // If the node has a listed address but no files, its member has moved to another node.
             let has_its_address = |entry: &ListedMember| member.has_any_peer_url(&entry.peer_urls);
             let has_moved = !member.has_files && self.entries.iter().any(has_its_address);
             // A member's absence from the list proves nothing unless a sound database provided the list.
             if self.entry_of(member).is_some() || has_moved || self.database.is_none() {
                 continue;
             }
-            // An unlisted member with a WAL was left behind unless a quorum removed its id. Without a WAL, it
-            // was left behind if `other_entries` has its peer URL, but not if only a logged change does.
+            // An unlisted member with a WAL was left behind unless a quorum removed its id. Without a WAL,
+            // its peer URL decides: `listed_elsewhere` means left behind, and a logged change a former
+            // member.
             match member.wal_member_id() {
                 Some(id) if self.removed.contains(&id) => {}
                 Some(_) => left_behind.push(position),
-                None if self.other_entries.iter().copied().any(has_its_address) => {
+                None if self.listed_elsewhere.iter().copied().any(has_its_address) => {
                     left_behind.push(position);
                 }
                 None if changes.iter().any(has_its_url) => {}
@@ -299,9 +300,9 @@ impl<'s> Membership<'s> {
         left_behind
     }
 
-    /// Whether `count` machines that appear in no list or WAL may all be former members, which settings
-    /// often still name. Each removed id without a known address accounts for one. An earlier recovery,
-    /// which adds `REVISION_BUMP` to the revision, accounts for all.
+    /// Whether `count` machines that appear in no list or WAL may all be former members, which settings often
+    /// still name. Each removed id without a known address can explain one machine. An earlier recovery,
+    /// recognised by a revision of at least `REVISION_BUMP`, can explain any number of them.
     fn may_be_former_members(&self, count: usize, changes: &[&MemberChange]) -> bool {
         let is_recovered = self.database.map(|db| db.state.revision) >= Some(REVISION_BUMP);
         let removed_without_address = self.removed.iter().filter(|id| {

@@ -30,7 +30,7 @@ impl Survey<'_> {
         }
     }
 
-    /// Whether each cluster id in the WALs has a member whose files place that cluster on the surveyed nodes.
+    /// Whether all clusters in the WALs were made for these nodes. One member's files suffice for a cluster.
     pub(super) fn are_clusters_related(&self) -> bool {
         let cluster_id = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
         let related_ids: Vec<_> = (0..self.members.len())
@@ -60,7 +60,7 @@ impl Survey<'_> {
             || logged_urls.any(|url| other_nodes_urls.contains(url))
     }
 
-    /// Whether both databases are sound, but their revisions conflict or their live data differed.
+    /// Whether both databases are sound, but their revisions conflict or the members served different data.
     pub(super) fn databases_differ(&self, a: usize, b: usize) -> bool {
         let (one, other) = (&self.members[a], &self.members[b]);
         let (Some(one_db), Some(other_db)) = (one.sound_database(), other.sound_database()) else {
@@ -86,7 +86,7 @@ impl Survey<'_> {
         let (Some(member), Some(source)) = (member.since_restore(), source.since_restore()) else {
             return false;
         };
-        // This is a lower bound, because each write since the restore raised the revision by at most one.
+        // The lowest revision to which `source` can have been restored: each write has added at most 1.
         let restored_revision = source.revision - source.writes;
         member.writes == 0 && member.revision == restored_revision
     }
@@ -99,7 +99,7 @@ struct SinceRestore {
 }
 
 impl MemberFacts<'_> {
-    /// Whether hashes show that the `--source` member has every write that this one has applied.
+    /// Whether HashKV showed that the `--source` member has every write that this member has applied.
     pub(super) fn has_only_shared_writes(&self) -> bool {
         self.shared_revision.is_some_and(|shared| {
             self.sound_database().is_some() && self.estimated_revision() <= shared.unsigned_abs()

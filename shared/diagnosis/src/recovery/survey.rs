@@ -44,7 +44,7 @@ pub struct MemberFacts<'a> {
     pub live: Option<AppliedState>,
     /// The positions in `Survey::members` of the peers whose data differed while both ran.
     pub differs_from: Vec<usize>,
-    /// Hashes showed that the `--source` member has all of this member's writes up to this revision.
+    /// HashKV showed that the `--source` member has all of this member's writes up to this revision.
     pub shared_revision: Option<i64>,
     /// Whether its data directory was read and is not empty.
     pub has_files: bool,
@@ -62,6 +62,7 @@ pub struct LogFacts<'a> {
     pub cluster_id: ClusterId,
     /// The WAL's entries, commit index and membership changes.
     pub history: &'a WalHistory,
+    /// Whether the WAL ends cleanly, in a half-written record, or in damage.
     pub ending: Ending,
     /// See [`Log::replayable_from`](super::Log::replayable_from).
     pub replayable_from: Option<u64>,
@@ -139,8 +140,8 @@ impl MemberFacts<'_> {
             .fold(commit, u64::max)
     }
 
-    /// Whether its own WAL reaches the state of its database. Nothing else shows that the database
-    /// was built from that WAL. A WAL whose end is unreadable is assumed to reach the state.
+    /// Whether the member's WAL reaches the last entry that its sound database applied, which is the only
+    /// sign that the database was built from this WAL. A WAL with an unreadable end is assumed to reach it.
     pub(super) fn has_log_of_database(&self) -> bool {
         let pair = self.log.zip(self.sound_database());
         pair.is_some_and(|(log, database)| {

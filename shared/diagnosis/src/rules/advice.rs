@@ -24,8 +24,8 @@ impl<'a> ClusterView<'a> {
         mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        // `is_former_member` can miss a first member, whose settings name no peer. Its peers' settings do
-        // name it, which `is_related` detects.
+        // `is_former_member` looks for peers in the member's settings, and the cluster's founder may name
+        // none. `is_related` also detects that the peers' settings name this member.
         let is_removed_peer = member.was_removed() && self.is_related(member);
         let is_unrelated = member.listed().is_none()
             && !is_removed_peer
@@ -36,8 +36,8 @@ impl<'a> ClusterView<'a> {
             return finding
                 .with_remedy("Do not replace it: nothing shows that it belonged to this cluster.");
         }
-        // An unreachable member may still be working. That doubt does not apply if a failed member would make
-        // its node unreachable too, or if its log shows that it has left this cluster.
+        // An unreachable member may still be working. Advise the replacement anyway if its failure would
+        // explain why the node is unreachable (`node_fails_with`), or its log shows another cluster.
         let may_be_running = member.listed().is_some()
             && member.health.is_unknown()
             && !self.node_fails_with(member)
@@ -52,7 +52,7 @@ impl<'a> ClusterView<'a> {
         let commands = match first_blocker(&candidate) {
             None => vec![self.replace_command(member, &[])],
             Some(blocker) => match self.replace_together(&candidate) {
-                // `managed_by` names a distribution that would undo these replacements.
+                // Replace several members together only if no distribution would undo that.
                 Some((text, commands)) if candidate.managed_by().is_none() => {
                     finding.remedy.text = text;
                     commands
@@ -174,7 +174,7 @@ impl<'a> ClusterView<'a> {
     /// Whether the member's machine may have been deleted or rebuilt.
     fn may_be_gone(&self, member: &MemberView<'_>) -> bool {
         use ProbeErrorKind::{DialTimeout, Dns, NoRoute, Refused};
-        let has_no_kubelet = match &member.observed.node {
+        let kubelet_may_be_gone = match &member.observed.node {
             // `ready` is `None` once the kubelet has stopped reporting.
             Some(node) => node.ready.is_none(),
             // If other members have a Node object, this member's may have been deleted.
@@ -184,7 +184,7 @@ impl<'a> ClusterView<'a> {
         let may_be_rebuilt = matches!(self.observation.access.via, Via::Ssh | Via::Docker)
             && member.no_response_error(&[Refused]).is_some();
         let connect_error = member.no_response_error(&[DialTimeout, NoRoute, Dns]);
-        (connect_error.is_some() || has_no_kubelet || may_be_rebuilt)
+        (connect_error.is_some() || kubelet_may_be_gone || may_be_rebuilt)
             && !member.is_seen_on_node()
             && self.running_evidence(member).is_none()
     }
@@ -262,7 +262,7 @@ impl<'a> ClusterView<'a> {
             flag.contains('{') || flag.trim_end_matches('\'').ends_with(destination)
         };
         let mut flags = access.flags.iter();
-        // Only add to existing `--ssh` flags. A lone flag would override the context's saved destinations.
+        // Never add the first `--ssh` flag, which would override the destinations saved for the context.
         let has_ssh_flag = flags.clone().any(|flag| flag.starts_with("--ssh "));
         (member.listed().is_none() && has_ssh_flag && !flags.any(names_node)).then_some(destination)
     }
@@ -288,7 +288,7 @@ impl<'a> ClusterView<'a> {
     }
 }
 
-/// The first blocker, apart from those for which the replacement asks for consent.
+/// The first blocker that rules out advising a replacement. Skips those that only ask the user for consent.
 fn first_blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
     // `--watch` requests no hashes. A replacement will, so their absence must not block the advice.
     let has_hashes = candidate.view.observation.hash_revision.is_some();

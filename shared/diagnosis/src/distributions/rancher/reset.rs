@@ -36,7 +36,7 @@ pub struct Server {
     pub drop_in_directory: String,
     /// `etcd-snapshot-dir`, if it is set.
     pub snapshot_directory: Option<String>,
-    /// The `server` setting's value and where it is set, if it takes precedence over [`JOIN_CONFIG`].
+    /// The (value, origin) of a `server` setting that [`JOIN_CONFIG`] cannot override, if there is one.
     pub fixed_server: Option<(String, String)>,
     pub reset_command: Vec<String>,
     /// The settings that `reset_command` omits, because they can hold credentials.
@@ -88,7 +88,7 @@ impl Server {
         self.step(&action, &commands)
     }
 
-    /// Builds the step that sets the data aside and joins at `url`. Earlier steps started `recovered`.
+    /// Builds the step that sets the data aside and joins at `url`. `recovered` are the servers back by then.
     fn join_step(&self, url: &str, recovered: &[&Self]) -> String {
         let file = format!("{}/{JOIN_CONFIG}", self.drop_in_directory);
         let leads_to_recovered = |value: &str| recovered.iter().any(|other| other.url == value);
@@ -123,7 +123,7 @@ impl Server {
             let backup = self.backup_path("agent/etcd.yaml");
             commands.push(sudo(&["mv", "-T", &self.path(ETCD_MANIFEST_PATH), &backup]));
         }
-        // The start succeeds once the server has joined. Until then, each restart needs the file.
+        // `start` succeeds once the server has joined. Only then may the drop-in go, as each retry reads it.
         commands.extend([self.systemctl("start"), sudo(&["rm", &file])]);
         self.step(&action, &commands)
     }
@@ -133,7 +133,8 @@ fn sudo(words: &[&str]) -> String {
     format!("sudo {}", join(words.iter().copied()))
 }
 
-/// The steps that reset the member `best` and join the rest. `None` if `servers` lacks `best`.
+/// The steps that reset the cluster on the member named `best`, and join the other `members`. `servers` are
+/// the members whose settings could be read. `None` if `best` is not among them.
 pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<Vec<String>> {
     let reset_server = *servers.iter().find(|server| server.name == best)?;
     let url = reset_server.url.clone();
