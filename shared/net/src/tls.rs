@@ -60,7 +60,7 @@ pub struct TlsMaterial {
 }
 
 impl TlsMaterial {
-    /// Whether a server that trusts `ca` would accept `cert` now.
+    /// Whether a server that trusts `ca` would accept `cert` now, and the key, if any, belongs to it.
     pub fn has_valid_certificate(&self) -> bool {
         let verify = || {
             let roots = Arc::new(root_store(self.ca.as_ref()?).ok()?);
@@ -74,7 +74,7 @@ impl TlsMaterial {
                 .verify_client_cert(leaf, issuers, UnixTime::now())
                 .ok()
         };
-        verify().is_some()
+        verify().is_some() && (self.key.is_none() || client_config(self).is_ok())
     }
 
     /// Identifies the trusted CAs. Returns `None` if none was given or verification is disabled.

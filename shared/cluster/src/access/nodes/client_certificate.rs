@@ -109,7 +109,18 @@ pub(crate) mod tests {
     #[test]
     fn the_broken_node_is_never_chosen_in_any_order() {
         let [valid, broken @ ..] = examples();
-        for broken in broken {
+        let wrong_keys = [
+            "damaged".to_owned(),
+            KeyPair::generate().unwrap().serialize_pem(),
+        ];
+        let with_wrong_key = wrong_keys.map(|text| TlsMaterial {
+            key: Some(Pem {
+                origin: String::new(),
+                text: text.into_bytes(),
+            }),
+            ..valid.clone()
+        });
+        for broken in broken.into_iter().chain(with_wrong_key) {
             let mut candidates = [broken, valid.clone(), valid.clone()];
             for _ in 0..candidates.len() {
                 assert_eq!(candidates[best_index(&candidates).unwrap()], valid);
