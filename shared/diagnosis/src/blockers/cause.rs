@@ -117,12 +117,11 @@ fn refusal_for_first_cause(
     } else {
         "Then make sure that the member is started, and check it again."
     };
-    let mut remedy = format!(
+    let remedy = format!(
         "{}{} {next_step}",
         cause.remedy,
         unchecked.unwrap_or_default()
     );
-    remedy.extend(view.unread_data_warning(member));
     let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
         .with_commands([view.commands().health_command()]);
     Some(view.with_repair_precaution(member, refusal))

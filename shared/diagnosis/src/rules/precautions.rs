@@ -49,17 +49,22 @@ impl ClusterView<'_> {
             && !refusal.remedy.contains(warning)
         {
             refusal.remedy += warning;
+        } else {
+            refusal.remedy.extend(self.doubtful_data_warning(member));
         }
         refusal
     }
 
-    /// The warning that takes the place of `repair_precaution` if the data directory was not read.
-    pub(crate) fn unread_data_warning(&self, member: &MemberView<'_>) -> Option<String> {
-        (!self.may_start_members() && member.storage().is_none()).then(|| {
-            format!(
-                " If {} has lost its data, stop it before the repair and leave it stopped.",
-                member.label()
-            )
+    /// Warns that a repair can start a member, if no quorum is confirmed and its data is in doubt.
+    fn doubtful_data_warning(&self, member: &MemberView<'_>) -> Option<String> {
+        if self.may_start_members() || member.observed.answered() {
+            return None;
+        }
+        let (name, storage) = (member.label(), member.storage());
+        // The member list may be a cached one, so even a hazard in the files is not certain.
+        let has_hazard = storage.is_some_and(|it| self.hazard_in_files(member, it).is_some());
+        (has_hazard || storage.is_none() || self.quorum.unknown_voters > 0).then(|| {
+            format!(" If any member was wiped, restored or forced, stop {name} before the repair and leave it stopped.")
         })
     }
 }
@@ -70,7 +75,7 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
     for member in &view.members {
         let subject = member.subject();
         let Some(precaution) = view.repair_precaution(member) else {
-            warn_if_data_is_unread(view, member, findings);
+            warn_if_data_is_doubtful(view, member, findings);
             continue;
         };
         let fault_ids: Vec<_> = findings
@@ -103,17 +108,24 @@ fn is_storage_fault(finding: &Finding) -> bool {
     finding.id == "perm" || finding.id == "disk-full"
 }
 
-/// Adds a warning for a member with a storage fault whose data directory was not read, and may be empty.
-fn warn_if_data_is_unread(
+/// Adds `doubtful_data_warning` to the advice on a fault of the member's node.
+fn warn_if_data_is_doubtful(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     findings: &mut [Finding],
 ) {
-    let is_member_fault = |it: &Finding| it.subject == member.subject() && is_storage_fault(it);
+    let has_node_fault = would_fail(view, member).is_some();
+    let is_member_fault = |it: &Finding| {
+        let is_node_fault = has_node_fault && it.rank >= super::rank::CAUSE && !is_outage_cause(it);
+        it.subject == member.subject() && (is_storage_fault(it) || is_node_fault)
+    };
     if findings.iter().any(is_member_fault) {
         let needs_warning = |it: &Finding| it.id == LOST.id || is_member_fault(it);
         for finding in findings.iter_mut().filter(|it| needs_warning(it)) {
-            finding.remedy.text.extend(view.unread_data_warning(member));
+            finding
+                .remedy
+                .text
+                .extend(view.doubtful_data_warning(member));
         }
     }
 }

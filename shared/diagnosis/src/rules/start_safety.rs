@@ -118,7 +118,7 @@ impl ClusterView<'_> {
         Some(UnsafeStart::new(Hazard::Forced, &log.source, text))
     }
 
-    fn hazard_in_files(
+    pub(super) fn hazard_in_files(
         &self,
         member: &MemberView<'_>,
         storage: &StorageFacts,

@@ -33,6 +33,11 @@ impl Removal {
             facts.push(("process", format!("{}: {}", node.place, node.runtime_text)));
         } else if run.old_id.is_none() {
             notes.push(format!("There is nothing to do: {name} is not a member, and no etcd process of it was reached."));
+            let names: Vec<_> = candidate
+                .other_voters()
+                .map(|voter| voter.label())
+                .collect();
+            notes.push(format!("The voting members are {}.", names.join(", ")));
         } else if !candidate.is_joining() {
             notes.push(format!(
                 "The node of {name} was not reached, so nothing is stopped or renamed there. By \

@@ -86,6 +86,21 @@ fn a_crash_loop_that_is_observed_while_it_runs_is_stopped_before_its_repair() {
 }
 
 #[test]
+fn the_repair_of_a_forced_member_has_a_warning_after_its_peers_have_exited() {
+    let line = "2026-11-22 07:32:27.101112 C | etcdmain: listen tcp 0.0.0.0:2379: bind: address already in use";
+    let mut observation = with_files(FORCED);
+    for index in 1..=2 {
+        crash_loop(member_mut(&mut observation, index), &[]);
+    }
+    crash_loop(member_mut(&mut observation, 3), &[line]);
+    let findings = findings(observation);
+    let warned = findings
+        .iter()
+        .filter(|it| it.remedy.text.contains("stop etcd-n3 before the repair"));
+    assert_eq!(warned.count(), 2, "{findings:#?}");
+}
+
+#[test]
 fn a_member_whose_files_do_not_fit_the_cluster_is_not_started() {
     let cases: [(Change, &str); 7] = [
         (
