@@ -112,7 +112,7 @@ pub fn print_report(
         }
         facts.push(("journal", report.journal.display().to_string()));
         let verb = match report.outcome {
-            Outcome::Overtaken => "closed".to_owned(),
+            Outcome::Obsolete => "closed".to_owned(),
             outcome => outcome.to_string(),
         };
         let mut lines = vec![format!(

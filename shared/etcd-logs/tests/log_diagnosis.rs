@@ -242,7 +242,7 @@ fn a_healthy_members_log_yields_no_finding() {
     for release in ["3.4.23-capnslog", "3.4.23-zap", "3.5.1-zap", "3.5.30-zap"] {
         for (case, ..) in CASES.iter().filter(|(_, cause, ..)| cause.is_empty()) {
             let found = diagnose(&read_captured(release, case));
-            let current = [found.cause.as_slice(), &found.echoes, &found.others].concat();
+            let current = [found.cause.as_slice(), &found.symptoms, &found.others].concat();
             assert!(current.is_empty(), "{release}/{case}: {current:?}");
         }
     }
@@ -394,7 +394,7 @@ fn a_noisy_crash_loop_has_one_cause_and_its_symptoms() {
     let found = diagnose(&one_run.repeat(5));
     assert_eq!(cause(&found), "db-multiref");
     assert_eq!(found.window.stats.crashes, 5);
-    let echoes: Vec<&str> = found.echoes.iter().map(|echo| echo.id.as_str()).collect();
+    let symptoms: Vec<&str> = found.symptoms.iter().map(|echo| echo.id.as_str()).collect();
     for echo in [
         "peer-unhealthy",
         "peer-lost",
@@ -404,7 +404,7 @@ fn a_noisy_crash_loop_has_one_cause_and_its_symptoms() {
         "no-leader",
         "timeout",
     ] {
-        assert!(echoes.contains(&echo), "{echo} is not in {echoes:?}");
+        assert!(symptoms.contains(&echo), "{echo} is not in {symptoms:?}");
     }
     // A stray member in the list is not caused by the database, so it may be an independent finding.
     assert!(
@@ -428,7 +428,7 @@ fn the_error_field_takes_precedence_over_the_zap_message() {
     assert_eq!(cause(&known), "count-unequal");
     assert!(
         known
-            .echoes
+            .symptoms
             .iter()
             .chain(&known.others)
             .all(|f| f.id != "discovery")

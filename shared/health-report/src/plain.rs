@@ -97,8 +97,8 @@ fn write_finding(
             let _ = writeln!(out, "Command: {}", with_invoked_names(command));
         }
     }
-    if options.is_wide() && !finding.echoes.is_empty() {
-        let _ = writeln!(out, "Related findings: {}.", finding.echoes.join(", "));
+    if options.is_wide() && !finding.symptoms.is_empty() {
+        let _ = writeln!(out, "Related findings: {}.", finding.symptoms.join(", "));
     }
     if options.is_wide() && !finding.reference.is_empty() {
         let _ = writeln!(out, "Reference: {}", finding.reference);

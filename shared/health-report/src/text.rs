@@ -234,7 +234,12 @@ fn finding_body(finding: &Finding, options: ReportOptions) -> String {
         write_commands(&mut out, /* indentation */ 5, &choice.commands);
     }
     if options.is_wide() {
-        write_labelled(&mut out, "related", &finding.echoes.join(", "), text_width);
+        write_labelled(
+            &mut out,
+            "related",
+            &finding.symptoms.join(", "),
+            text_width,
+        );
         write_labelled(&mut out, "see also", &finding.reference, text_width);
     }
     out

@@ -53,9 +53,9 @@ fn reports_damaged_files(finding: &Finding) -> bool {
     let Ok(catalogue) = catalogue() else {
         return false;
     };
-    // `echoes` are the ids of the log signatures and findings that this finding caused.
+    // `symptoms` are the ids of the log signatures and findings that this finding caused.
     std::iter::once(&finding.id)
-        .chain(&finding.echoes)
+        .chain(&finding.symptoms)
         .filter_map(|id| catalogue.get(id.as_str()))
         .any(|signature| {
             matches!(signature.group, 'A'..='C') && signature.severity >= Severity::Error

@@ -132,7 +132,7 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
     };
     let file_size = status.db_size_bytes.unsigned_abs();
     let used_size = status.db_size_in_use_bytes.unsigned_abs();
-    let quota_bytes = member.reported_quota_bytes();
+    let quota_bytes = member.known_quota_bytes();
     let is_leader = status.leader == status.header.member_id;
     let mut notes = Vec::new();
     if is_leader && view.voters().count() > 1 {

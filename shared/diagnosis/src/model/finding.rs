@@ -166,7 +166,8 @@ pub struct Finding {
     pub reference: String,
     /// The ids of the findings and log signatures that are only consequences of this finding.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
-    pub echoes: Vec<FindingId>,
+    #[serde(rename = "echoes")]
+    pub symptoms: Vec<FindingId>,
     /// Among findings of one severity the one with the higher rank is the better explanation.
     pub rank: u8,
 }

@@ -61,7 +61,7 @@ impl Group<'_> {
             for (choice, other) in choices.zip(&finding.remedy.choices) {
                 merge_commands(&mut choice.commands, &other.commands);
             }
-            add_new(&mut merged.echoes, finding.echoes.iter());
+            add_new(&mut merged.symptoms, finding.symptoms.iter());
         }
         merged
     }

@@ -7,7 +7,7 @@ use base::human::pluralize;
 use base::shell::quote;
 
 use super::family::{addresses, consistency, identity};
-use super::outage::{AFTER_SEPARATE_RESTORES, hide_consequences};
+use super::outage::{SEPARATE_RESTORE_SYMPTOMS, hide_symptoms};
 use crate::model::{Choice, Finding, Remedy, Severity, Subject};
 use crate::view::{ClusterView, History, MemberView};
 
@@ -75,11 +75,11 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
     findings.push(finding.clone());
     let symptom_ids = [
         DIVERGENCE_RULES,
-        AFTER_SEPARATE_RESTORES,
+        SEPARATE_RESTORE_SYMPTOMS,
         &[addresses::MOVED.id],
     ]
     .concat();
-    hide_consequences(
+    hide_symptoms(
         findings,
         |f| *f == finding,
         |f| *f != finding && symptom_ids.contains(&f.id.as_str()),

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Merges the findings of all rules for `assess`, so that each cause is listed once, with the ids of its
-//! consequences in `echoes`. A finding's `rank` says how much it explains. Below `rank::SYMPTOM`, it is
+//! symptoms in `symptoms`. A finding's `rank` says how much it explains. Below `rank::SYMPTOM`, it is
 //! *independent* of the member's other findings.
 
 use std::cmp::Reverse;
@@ -19,7 +19,7 @@ use super::{ClusterView, outage, rank};
 /// Limits the evidence of one finding, to keep the report readable.
 const MAX_EVIDENCE: usize = 8;
 
-/// Pairs of a cause and its consequence, which apply regardless of the subject.
+/// Pairs of a cause and its symptom, which apply regardless of the subject.
 const CONSEQUENCES: &[(&str, &str)] = &[
     (quorum_loss::LOST.id, consistency::NO_LEADER.id),
     (quorum_loss::LOST.id, consistency::LEADERS_DIFFER.id),
@@ -77,7 +77,7 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     super::histories::merge_divergence_findings(view, &mut findings);
     outage::merge_outage_findings(view, &mut findings);
     expiry::advise_renewal(view, &mut findings);
-    merge_consequences(&mut findings);
+    merge_symptoms(&mut findings);
     merge_node_findings(view, &mut findings);
     sort(&mut findings);
     super::start_safety::warn_against_unsafe_starts(view, &mut findings);
@@ -103,7 +103,7 @@ fn merge_duplicates(findings: Vec<Finding>) -> Vec<Finding> {
                 first.severity = first.severity.max(finding.severity);
                 first.rank = first.rank.max(finding.rank);
                 first.evidence.extend(finding.evidence);
-                first.echoes.extend(finding.echoes);
+                first.symptoms.extend(finding.symptoms);
             }
             None => merged.push(finding),
         }
@@ -128,16 +128,16 @@ fn merge_per_member(findings: Vec<Finding>) -> Vec<Finding> {
     kept
 }
 
-/// Merges the consequences in [`CONSEQUENCES`] into their causes. A finding that is more severe than its
+/// Merges the symptoms in [`CONSEQUENCES`] into their causes. A finding that is more severe than its
 /// supposed cause stays separate: a slightly slow disk does not explain lost leaders.
-fn merge_consequences(findings: &mut Vec<Finding>) {
-    for (cause, consequence) in CONSEQUENCES {
+fn merge_symptoms(findings: &mut Vec<Finding>) {
+    for (cause, symptom) in CONSEQUENCES {
         let Some(cause_index) = findings.iter().position(|f| f.id == *cause) else {
             continue;
         };
         let mut cause_finding = findings.remove(cause_index);
         let severity = cause_finding.severity;
-        for finding in findings.extract_if(.., |f| f.id == *consequence && f.severity <= severity) {
+        for finding in findings.extract_if(.., |f| f.id == *symptom && f.severity <= severity) {
             absorb(&mut cause_finding, finding);
         }
         findings.push(cause_finding);
@@ -167,15 +167,15 @@ fn unhealthy_member_on(view: &ClusterView<'_>, node: &Subject) -> Option<Subject
     })
 }
 
-/// Moves the evidence of `consequence` to `cause`, and adds its id to the cause's `echoes`.
-fn absorb(cause: &mut Finding, consequence: Finding) {
-    cause.severity = cause.severity.max(consequence.severity);
-    cause.evidence.extend(consequence.evidence);
-    cause.echoes.push(consequence.id);
-    cause.echoes.extend(consequence.echoes);
+/// Moves the evidence of `symptom` to `cause`, and adds its id to the cause's `symptoms`.
+fn absorb(cause: &mut Finding, symptom: Finding) {
+    cause.severity = cause.severity.max(symptom.severity);
+    cause.evidence.extend(symptom.evidence);
+    cause.symptoms.push(symptom.id);
+    cause.symptoms.extend(symptom.symptoms);
 }
 
-/// Removes duplicate evidence, and the finding's own id from its consequences.
+/// Removes duplicate evidence, and the finding's own id from its symptoms.
 fn trim_evidence_and_echoes(finding: &mut Finding) {
     for evidence in std::mem::take(&mut finding.evidence) {
         if !finding.evidence.contains(&evidence) {
@@ -183,9 +183,9 @@ fn trim_evidence_and_echoes(finding: &mut Finding) {
         }
     }
     finding.evidence.truncate(MAX_EVIDENCE);
-    finding.echoes.sort();
-    finding.echoes.dedup();
-    finding.echoes.retain(|e| *e != finding.id);
+    finding.symptoms.sort();
+    finding.symptoms.dedup();
+    finding.symptoms.retain(|e| *e != finding.id);
 }
 
 /// Sorts by severity and rank, highest first, and then by subject and id.

@@ -22,7 +22,7 @@ const OUTAGE_CAUSES: &[&str] = &[
 ];
 
 /// The findings that result from restoring each node as a cluster of its own.
-pub(super) const AFTER_SEPARATE_RESTORES: &[&str] = &[
+pub(super) const SEPARATE_RESTORE_SYMPTOMS: &[&str] = &[
     identity::CLUSTER_REPLACED.id,
     identity::FOREIGN_CLUSTER.id,
     identity::SPLIT.id,
@@ -42,7 +42,7 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
     let is_move = |it: &Finding| it.id == addresses::MOVED.id;
     let moves = findings.iter().filter(|it| is_move(it));
     let moved_members = Vec::from_iter(moves.map(|it| it.subject.clone()));
-    hide_consequences(findings, is_move, |it| {
+    hide_symptoms(findings, is_move, |it| {
         it.id == certificates::MISSING_ADDRESS.id && moved_members.contains(&it.subject)
     });
     if cause(view, findings).is_none() {
@@ -52,7 +52,7 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
         finding.severity = Severity::Critical;
     }
     // Hide access problems, external symptoms such as refused connections, and the outage itself.
-    hide_consequences(findings, is_outage_cause, |finding| match finding.subject {
+    hide_symptoms(findings, is_outage_cause, |finding| match finding.subject {
         Subject::Access => finding.severity > Severity::Info,
         Subject::Member { .. } => (rank::SYMPTOM..rank::STATE).contains(&finding.rank),
         _ => finding.id == quorum_loss::LOST.id || finding.id == kubernetes::API_DOWN.id,
@@ -88,20 +88,20 @@ pub(super) fn is_outage_cause(finding: &Finding) -> bool {
     OUTAGE_CAUSES.contains(&finding.id.as_str()) && finding.rank >= rank::CAUSE
 }
 
-/// Removes the consequences if there is a cause, and lists their ids in the `echoes` of each cause.
-pub(super) fn hide_consequences(
+/// Removes the symptoms if there is a cause, and lists their ids in the `symptoms` of each cause.
+pub(super) fn hide_symptoms(
     findings: &mut Vec<Finding>,
     is_cause: impl Fn(&Finding) -> bool,
-    is_consequence: impl Fn(&Finding) -> bool,
+    is_symptom: impl Fn(&Finding) -> bool,
 ) {
     if !findings.iter().any(&is_cause) {
         return;
     }
     let hidden: Vec<_> = findings
-        .extract_if(.., |finding| is_consequence(finding))
+        .extract_if(.., |finding| is_symptom(finding))
         .collect();
     for cause in findings.iter_mut().filter(|finding| is_cause(finding)) {
         let hidden_ids = hidden.iter().map(|finding| finding.id.clone());
-        cause.echoes.extend(hidden_ids);
+        cause.symptoms.extend(hidden_ids);
     }
 }

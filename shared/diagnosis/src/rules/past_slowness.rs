@@ -86,7 +86,7 @@ pub(super) fn from_log(
         member.log()?.evidence_source(log_finding),
         &log_finding.last.text,
     );
-    finding.echoes.push(log_finding.into());
+    finding.symptoms.push(log_finding.into());
     (!is_current).then_some(finding)
 }
 
@@ -150,7 +150,7 @@ fn as_past_finding(finding: &Finding, period: &Metrics) -> Option<Finding> {
     });
     Some(Finding {
         evidence: evidence.collect(),
-        echoes: vec![finding.id.clone()],
+        symptoms: vec![finding.id.clone()],
         ..SLOW_EARLIER.finding(finding.subject.clone(), cause)
     })
 }

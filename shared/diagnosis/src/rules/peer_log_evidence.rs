@@ -27,7 +27,7 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
         let mut complaints = peer_complaints(view, member);
         complaints.retain(|(_, complaint)| is_about(complaint, member, is_only_unhealthy));
         for (position, (witness, complaint)) in complaints.into_iter().enumerate() {
-            finding.echoes.push(complaint.into());
+            finding.symptoms.push(complaint.into());
             if position < MAX_LINES {
                 finding.evidence.push(Evidence {
                     source: format!("log of {}", witness.label()),

@@ -56,7 +56,7 @@ impl Rule {
             cause: cause.into(),
             remedy: Remedy::new(self.remedy, []),
             reference: self.reference.to_owned(),
-            echoes: Vec::new(),
+            symptoms: Vec::new(),
             rank: self.rank,
         }
     }

@@ -46,9 +46,9 @@ impl LogReading {
         self.diagnosis.cause.iter().chain(&self.diagnosis.others)
     }
 
-    /// Returns all current findings, including the symptoms, which `etcd_logs` calls echoes.
+    /// Returns all current findings, including the symptoms.
     pub(crate) fn all_findings(&self) -> impl Iterator<Item = &LogFinding> {
-        self.problems().chain(&self.diagnosis.echoes)
+        self.problems().chain(&self.diagnosis.symptoms)
     }
 
     /// Whether this finding made the process exit.

@@ -141,9 +141,11 @@ pub enum Outcome {
     /// The user asked for a rollback, and the previous state was restored.
     RolledBack,
     /// The run was closed without reaching its goal, and the previous state could not be restored.
-    Withdrawn,
+    #[serde(rename = "withdrawn")]
+    ClosedIncomplete,
     /// The run was closed as obsolete: the new member already votes, or the leadership has since moved.
-    Overtaken,
+    #[serde(rename = "overtaken")]
+    Obsolete,
     /// The user closed the run without undoing anything.
     Abandoned,
 }
@@ -160,8 +162,8 @@ impl std::fmt::Display for Outcome {
             Self::Moved => "moved",
             Self::Refused => "refused",
             Self::RolledBack => "rolled back",
-            Self::Withdrawn => "withdrawn",
-            Self::Overtaken => "overtaken",
+            Self::ClosedIncomplete => "withdrawn",
+            Self::Obsolete => "overtaken",
             Self::Abandoned => "abandoned",
         })
     }

@@ -17,11 +17,11 @@ const TLS_EXPIRED: &str = "tls-expired";
 impl LogDiagnosis {
     /// Returns the problems that last until the end of the log, starting with the cause.
     pub fn current_findings(&self) -> impl Iterator<Item = &Finding> {
-        self.cause.iter().chain(&self.others).chain(&self.echoes)
+        self.cause.iter().chain(&self.others).chain(&self.symptoms)
     }
 
     pub(crate) fn current_findings_mut(&mut self) -> impl Iterator<Item = &mut Finding> {
-        let after_cause = self.others.iter_mut().chain(&mut self.echoes);
+        let after_cause = self.others.iter_mut().chain(&mut self.symptoms);
         self.cause.iter_mut().chain(after_cause)
     }
 

@@ -118,7 +118,7 @@ impl Catalogue {
                     || (is_in_exit_lines(cause, scan) && is_in_exit_lines(signature, scan))
             }
         };
-        let (echoes, others): (Vec<_>, Vec<_>) = current
+        let (symptoms, others): (Vec<_>, Vec<_>) = current
             .iter()
             .copied()
             .filter(|(signature, _)| Some(&signature.id) != cause_id.as_ref())
@@ -135,7 +135,7 @@ impl Catalogue {
             verdict,
             state: state::state(&scan.run),
             cause,
-            echoes: to_findings(&echoes),
+            symptoms: to_findings(&symptoms),
             others: to_findings(&others),
             noted: to_findings(&hits.minor),
             earlier,

@@ -46,7 +46,7 @@ impl LogDiagnosis {
         let is_recovery =
             |text: &str| text.contains("replace recover") || text.contains("Without a quorum");
         self.notes.retain(|note| !is_recovery(&note.command));
-        let current = self.others.iter_mut().chain(&mut self.echoes);
+        let current = self.others.iter_mut().chain(&mut self.symptoms);
         let minor_or_resolved = self.noted.iter_mut().chain(&mut self.earlier);
         for finding in current.chain(&mut self.cause).chain(minor_or_resolved) {
             finding.command.take_if(|command| is_recovery(command));

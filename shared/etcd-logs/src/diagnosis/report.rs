@@ -22,7 +22,7 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
         }
         None => {}
     }
-    write_finding_list(&mut out, "Related symptoms:", &diagnosis.echoes);
+    write_finding_list(&mut out, "Related symptoms:", &diagnosis.symptoms);
     for other in &diagnosis.others {
         write_finding(&mut out, other, /* crashed_function */ None);
     }

@@ -131,7 +131,8 @@ pub struct LogDiagnosis {
     /// The root cause.
     pub cause: Option<Finding>,
     /// Symptoms of the cause, or of another member's problem.
-    pub echoes: Vec<Finding>,
+    #[serde(rename = "echoes")]
+    pub symptoms: Vec<Finding>,
     /// Independent problems that also need attention.
     pub others: Vec<Finding>,
     /// Minor findings, which are too rare or too old to act on.

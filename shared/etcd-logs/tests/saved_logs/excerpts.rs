@@ -186,5 +186,5 @@ fn a_changing_sandbox_explains_a_back_off() {
          Normal   SandboxChanged  1m (x12 over 1h)  kubelet  Pod sandbox changed, it will be killed and re-created.\n",
     );
     assert_eq!(cause(&found), "sandbox-changed");
-    assert_eq!(found.echoes[0].id, "pod-backoff");
+    assert_eq!(found.symptoms[0].id, "pod-backoff");
 }

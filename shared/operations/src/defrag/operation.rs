@@ -347,7 +347,7 @@ impl Operation for Defrag {
             return self.roll_back_quota().await;
         }
         let sentence = "nothing to roll back: a defragmentation changes no key; the run is closed";
-        Ok((Outcome::Withdrawn, sentence.to_owned()))
+        Ok((Outcome::ClosedIncomplete, sentence.to_owned()))
     }
 
     /// Returns the outcome that closes a refused run. There is nothing to undo, as no member is half changed
@@ -356,9 +356,9 @@ impl Operation for Defrag {
         if self.quota.has_changed_a_member() && self.context.run().furthest < Some(StepId::Disarm) {
             return Ok(None);
         }
-        // The steps after the analysis change the databases. `Withdrawn` records that those changes stay.
+        // The steps after the analysis change the databases. `ClosedIncomplete` records that those changes stay.
         match self.context.run().furthest > Some(StepId::Analyze) {
-            true => Ok(Some(Outcome::Withdrawn)),
+            true => Ok(Some(Outcome::ClosedIncomplete)),
             false => Ok(Some(Outcome::Refused)),
         }
     }

@@ -280,7 +280,7 @@ impl Operation for LeadershipTransfer {
         let (runs_dir, run) = (&self.context.options.runs_dir, self.context.run());
         for other in unfinished_transfers(&self.context)? {
             if other.run != run.run && !is_in_use(runs_dir, &other.run)? {
-                let outcome = Outcome::Overtaken;
+                let outcome = Outcome::Obsolete;
                 Journal::open(runs_dir, &other.run)?.write(Event::Finished { outcome })?;
             }
         }
@@ -309,7 +309,7 @@ impl Operation for LeadershipTransfer {
         });
         let health = self.context.options.health_command();
         let sentence = format!("the run is closed: {result}. Check the cluster:\n  {health}");
-        Ok((Outcome::Withdrawn, sentence))
+        Ok((Outcome::ClosedIncomplete, sentence))
     }
 
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
@@ -333,7 +333,7 @@ impl Operation for LeadershipTransfer {
                 "every healthy voter follows it".to_owned(),
             ),
             false => (
-                Outcome::Overtaken,
+                Outcome::Obsolete,
                 "the run".to_owned(),
                 format!("\"{name}\" already leads, so this command moved nothing"),
             ),

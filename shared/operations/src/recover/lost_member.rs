@@ -130,7 +130,7 @@ impl Recovery {
         }
         let error = self.no_quorum_error(has_voter_with_new_data, &waiting)?;
         self.context.write_event(Event::Finished {
-            outcome: Outcome::Withdrawn,
+            outcome: Outcome::ClosedIncomplete,
         })?;
         Ok(error)
     }

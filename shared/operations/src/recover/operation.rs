@@ -111,7 +111,7 @@ impl Operation for Recovery {
                 unlocked.join(", "),
                 self.context.options.health_command()
             );
-            return Ok((Outcome::Withdrawn, sentence));
+            return Ok((Outcome::ClosedIncomplete, sentence));
         }
         let sentence = match changed_members.is_empty() {
             true => "rolled back: the members have their old data and settings again".to_owned(),

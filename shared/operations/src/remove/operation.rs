@@ -127,7 +127,7 @@ impl Operation for Removal {
         self.observe_uncached(/* with_hashes */ false).await?;
         self.rollback_refusal().map_or(Ok(()), engine::refuse)?;
         if let Some(hazard) = self.restart_hazard() {
-            return Ok((Outcome::Withdrawn, format!("withdrawn: {hazard}")));
+            return Ok((Outcome::ClosedIncomplete, format!("withdrawn: {hazard}")));
         }
         if let Some((node, definition)) = self.context.node.as_ref().zip(self.definition.as_ref()) {
             self.context.check_lock_not_lost().await?;

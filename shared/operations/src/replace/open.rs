@@ -145,7 +145,7 @@ impl Replacement {
         if !is_finished_elsewhere(&run, &self.state) {
             return Ok(self);
         }
-        let outcome = Outcome::Overtaken;
+        let outcome = Outcome::Obsolete;
         Journal::open(&environment.options.runs_dir, &run.run)?
             .write(Event::Finished { outcome })?;
         Self::find(environment, name, /* is_reopen */ false).await

@@ -152,7 +152,7 @@ impl Operation for Promotion {
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
         let (outcome, reason) = match self.is_voter() {
             true => (
-                Outcome::Overtaken,
+                Outcome::Obsolete,
                 "etcd cannot make a voter a learner again",
             ),
             false if self.observation.has_current_list() => {

@@ -84,9 +84,9 @@ impl Replacement {
         self.observe_uncached(/* with_hashes */ true).await?;
         let name = self.state.target.name.clone();
         if self.can_restore_old_member() {
-            // The old member must stay stopped. `Withdrawn` covers every run that cannot be fully undone.
+            // The old member must stay stopped. `ClosedIncomplete` covers every run that cannot be fully undone.
             if let Some(hazard) = self.restart_hazard() {
-                return Ok((Outcome::Withdrawn, format!("withdrawn: {hazard}")));
+                return Ok((Outcome::ClosedIncomplete, format!("withdrawn: {hazard}")));
             }
             self.restore_old_process().await?;
             let sentence = format!("rolled back: \"{name}\" is as it was before");
@@ -94,7 +94,7 @@ impl Replacement {
         }
         let outcome = self.withdraw_new_member().await?;
         let sentence = match outcome {
-            Outcome::Overtaken => format!(
+            Outcome::Obsolete => format!(
                 "nothing to roll back: a voter has already replaced the old \"{name}\"; the \
                  replacement is closed"
             ),
@@ -106,7 +106,7 @@ impl Replacement {
         Ok((outcome, sentence))
     }
 
-    /// Stops and removes the new member. If it already votes, it stays: the outcome is `Overtaken`.
+    /// Stops and removes the new member. If it already votes, it stays: the outcome is `Obsolete`.
     async fn withdraw_new_member(&mut self) -> Result<Outcome, Failure> {
         if !self.state.observation.has_current_list() {
             let message = "cannot roll back, because no quorum confirmed the member list";
@@ -132,7 +132,7 @@ impl Replacement {
                     self.context.options.command(&format!("node {name}"))
                 ));
             }
-            return Ok(Outcome::Overtaken);
+            return Ok(Outcome::Obsolete);
         }
         self.context.check_before_change().await?;
         self.node.stop().await?;
@@ -140,6 +140,6 @@ impl Replacement {
         if let Some(new_entry) = new_entry {
             remove_member(self, new_entry.id).await?;
         }
-        Ok(Outcome::Withdrawn)
+        Ok(Outcome::ClosedIncomplete)
     }
 }

@@ -152,7 +152,10 @@ impl Trial {
             let is_kept = |old| node.files.values().any(|file| file == old);
             assert!(before.files.values().all(is_kept), "data was deleted");
             assert_eq!((&node.lock, &node.record), (&None, &None));
-            let is_undone = matches!(outcome, Some(Outcome::RolledBack | Outcome::Withdrawn));
+            let is_undone = matches!(
+                outcome,
+                Some(Outcome::RolledBack | Outcome::ClosedIncomplete)
+            );
             let quota = if is_undone || before.quota == 0 {
                 before.quota
             } else {
@@ -182,8 +185,10 @@ impl Trial {
                     world.cluster != self.before.cluster || world.entries == self.before.entries
                 );
             }
-            Outcome::Withdrawn => assert_eq!(world.entries.len(), world.serving_voters().len()),
-            Outcome::Overtaken => assert_eq!(world.serving_voters().len(), self.voters),
+            Outcome::ClosedIncomplete => {
+                assert_eq!(world.entries.len(), world.serving_voters().len())
+            }
+            Outcome::Obsolete => assert_eq!(world.serving_voters().len(), self.voters),
             _ => {
                 assert_eq!(
                     (world.serving_voters().len(), world.entries.len()),

@@ -210,7 +210,11 @@ fn definition_before_stop<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<Mem
     // A run that was refused early has saved nothing and changed nothing.
     let mut saved = runs.filter_map(|run| Some((run, load_definition(&run.folder).ok()??)));
     let (last, definition) = saved.next()?;
-    let leaves_it_stopped = [Outcome::Withdrawn, Outcome::Removed, Outcome::Abandoned];
+    let leaves_it_stopped = [
+        Outcome::ClosedIncomplete,
+        Outcome::Removed,
+        Outcome::Abandoned,
+    ];
     leaves_it_stopped
         .contains(&last.outcome?)
         .then_some(definition)
@@ -242,7 +246,7 @@ mod tests {
         };
         let now = run("now", None, None);
         let refused = run("refused", None, Some(Outcome::Refused));
-        let withdrawn = run("withdrawn", Some("always"), Some(Outcome::Withdrawn));
+        let withdrawn = run("withdrawn", Some("always"), Some(Outcome::ClosedIncomplete));
         let replaced = run("replaced", Some("on-failure"), Some(Outcome::Replaced));
         let policy =
             |runs: &[&Run]| Some(definition_before_stop(runs.iter().copied())?.restart_policy);

@@ -63,7 +63,7 @@ const NOT_COMPACTED: Rule = Rule {
 
 impl MemberView<'_> {
     /// The quota, unless it is disabled or could only be guessed.
-    pub fn reported_quota_bytes(&self) -> Option<u64> {
+    pub fn known_quota_bytes(&self) -> Option<u64> {
         let (bytes, _) = quota_bytes(self, self.observed.status.value()?)?;
         (!is_quota_guessed(self)).then_some(bytes.unsigned_abs())
     }
@@ -114,7 +114,7 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast>
     let metrics = member.observed.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
-    let quota = member.reported_quota_bytes()? as f64;
+    let quota = member.known_quota_bytes()? as f64;
     let used = value(now, USED_BYTES)?;
     let puts = increase(before, now, PUTS)?;
     let growth_bytes = growth_bytes(before, now, seconds)?;
@@ -212,7 +212,7 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
     let is_overdue = if serves_kubernetes {
         age > HOUR / 2.0
     } else {
-        age > 2.0 * HOUR && value(now, USED_BYTES)? * 10.0 >= member.reported_quota_bytes()? as f64
+        age > 2.0 * HOUR && value(now, USED_BYTES)? * 10.0 >= member.known_quota_bytes()? as f64
     };
     let has_long_history = stored_revisions >= 10_000.0;
     if has_retention || !is_overdue || !has_long_history {
@@ -241,7 +241,7 @@ fn suggests_growth(member: &MemberView<'_>) -> Option<bool> {
     if written_bytes.is_some_and(|bytes| bytes < MIN_GROWTH_BYTES) {
         return Some(false);
     }
-    let quota = member.reported_quota_bytes()? as f64;
+    let quota = member.known_quota_bytes()? as f64;
     let used = value(now, USED_BYTES)?;
     // A file grows only when it has no free pages, and regular compactions leave some, so few free pages
     // suggest growth. "Few" is the larger of 4 MiB and 2 % of `used`, but at most 25 % of `used`.

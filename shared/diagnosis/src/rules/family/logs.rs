@@ -239,7 +239,7 @@ fn to_finding(
             .finding(member.subject(), log_finding.cause.clone())
             .with_evidence(source, &log_finding.last.text);
         if rule.id != log_finding.id {
-            finding.echoes.push(log_finding.into());
+            finding.symptoms.push(log_finding.into());
         }
         return finding;
     }
@@ -255,7 +255,7 @@ fn to_finding(
         cause: log_finding.cause.clone(),
         remedy: crate::model::Remedy::new(applicable_remedy(view, log_finding), []),
         reference: log_finding.references.join(", "),
-        echoes: Vec::new(),
+        symptoms: Vec::new(),
         rank: rank::INDEPENDENT,
     }
     .with_evidence(source, &log_finding.last.text)

@@ -101,7 +101,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
         let symptoms = findings.extract_if(.., |it| is_symptom(it, &cause.subject, has_link_fault));
         let ids = symptoms.map(|finding| finding.id);
-        cause.echoes.extend(ids.filter(|id| *id != SLOW_EARLIER.id));
+        cause
+            .symptoms
+            .extend(ids.filter(|id| *id != SLOW_EARLIER.id));
         // Another leader would cure neither a client's expensive requests nor a faulty link.
         if is_leader(view, member) && cause.id != bottlenecks::EXPENSIVE.id && !has_link_fault {
             advise_moving_leader(view, cause, &slow_subjects);

@@ -512,7 +512,7 @@ fn a_disk_that_keeps_a_member_from_answering_is_the_cause() {
         Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
     let found = findings(observation);
     assert_eq!(found[0].id, "disk-slow");
-    assert_eq!(found[0].echoes, ["no-quorum-read"]);
+    assert_eq!(found[0].symptoms, ["no-quorum-read"]);
 }
 
 #[test]

@@ -162,7 +162,7 @@ fn quota_and_health_page_findings_merge_into_the_alarm() {
     let assessment = assess(observation);
     assert_eq!(finding_ids(&assessment), ["alarm-nospace"]);
     assert_eq!(
-        assessment.findings[0].echoes,
+        assessment.findings[0].symptoms,
         ["db-near-quota", "health-page"]
     );
 }

@@ -119,7 +119,7 @@ fn a_learner_explains_the_missing_voter_and_is_promoted_once_it_has_caught_up() 
         }
         let found = findings(observation);
         let learner = found.iter().find(|it| it.id == "learner-present").unwrap();
-        assert_eq!(learner.echoes, ["even-voters"]);
+        assert_eq!(learner.symptoms, ["even-voters"]);
         assert_eq!(learner.remedy.commands, expected);
     }
 }

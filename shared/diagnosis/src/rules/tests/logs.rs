@@ -58,9 +58,9 @@ fn a_corrupt_database_is_one_finding_with_all_its_evidence() {
     );
     for echo in ["member-refused", "process-restarting", "peer-unhealthy"] {
         assert!(
-            finding.echoes.iter().any(|id| *id == echo),
+            finding.symptoms.iter().any(|id| *id == echo),
             "{echo}: {:?}",
-            finding.echoes
+            finding.symptoms
         );
     }
     let shows = |text: &str| finding.evidence.iter().any(|e| e.text.contains(text));
@@ -163,7 +163,7 @@ fn a_locked_database_is_detected_from_the_log() {
     );
     let found = findings(observation);
     assert_eq!(found[0].id, "db-locked");
-    assert!(found[0].echoes.iter().any(|id| *id == "member-no-answer"));
+    assert!(found[0].symptoms.iter().any(|id| *id == "member-no-answer"));
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn a_silent_member_is_not_blamed_for_its_complaints() {
     );
     let found = findings(observation);
     assert_eq!(found[0].id, "member-unreachable");
-    assert!(found[0].echoes.iter().any(|id| *id == "peer-unhealthy"));
+    assert!(found[0].symptoms.iter().any(|id| *id == "peer-unhealthy"));
 }
 
 #[test]
@@ -319,7 +319,7 @@ fn removed() -> Observation {
 fn a_removed_member_that_still_starts_is_on_top() {
     let assessment = assess(removed());
     assert_eq!(finding_ids(&assessment), ["member-removed"]);
-    assert_eq!(assessment.findings[0].echoes, ["even-voters"]);
+    assert_eq!(assessment.findings[0].symptoms, ["even-voters"]);
     assert_eq!(
         Vec::from_iter(
             assessment.findings[0]
@@ -345,7 +345,7 @@ fn a_survivor_with_force_new_cluster_forbids_the_replacement() {
         .insert("force-new-cluster".to_owned(), "true".to_owned());
     let found = findings(observation);
     assert_eq!(found[0].id, "force-new-cluster-left");
-    assert_eq!(found[0].echoes, ["even-voters", "member-removed"]);
+    assert_eq!(found[0].symptoms, ["even-voters", "member-removed"]);
     assert!(found.iter().all(|f| f.remedy.commands.is_empty()));
 }
 
@@ -376,7 +376,7 @@ fn a_peer_url_mismatch_explains_an_unstarted_member() {
     member.label = "https://10.0.0.3:2380".to_owned();
     let found = findings(observation);
     assert_eq!(found[0].id, "peerurl-nomatch");
-    assert!(found[0].echoes.iter().any(|id| *id == "member-unstarted"));
+    assert!(found[0].symptoms.iter().any(|id| *id == "member-unstarted"));
 }
 
 #[test]
@@ -412,7 +412,7 @@ fn a_member_that_waits_for_its_disk_is_not_explained_by_foreign_files() {
     let found = findings(observation);
     assert_eq!(found[0].id, "disk-slow", "{found:?}");
     assert!(
-        found[0].echoes.iter().any(|id| *id == "data-junk"),
+        found[0].symptoms.iter().any(|id| *id == "data-junk"),
         "{found:?}"
     );
 }
@@ -444,7 +444,7 @@ fn requests_that_time_out_without_a_quorum_do_not_blame_the_survivor() {
     assert!(!finding_ids(&assessment).contains(&"slow-applies"));
     assert!(
         assessment.findings[0]
-            .echoes
+            .symptoms
             .iter()
             .any(|id| *id == "slow-applies")
     );
@@ -469,7 +469,7 @@ fn a_restart_loop_is_reported_only_for_the_member_that_fails() {
         fail_all_probes(member_mut(&mut observation, 2), ProbeErrorKind::Refused);
         set_log(member_mut(&mut observation, looping), &starts);
         let found = findings(observation);
-        let mut ids = found.iter().flat_map(|f| f.echoes.iter().chain([&f.id]));
+        let mut ids = found.iter().flat_map(|f| f.symptoms.iter().chain([&f.id]));
         ids.any(|id| *id == "restart-loop")
     };
     assert!(is_reported(2));

@@ -30,7 +30,7 @@ fn an_added_member_that_never_started_counts_against_the_quorum() {
     add_unstarted(&mut observation, false);
     let assessment = assess(observation);
     assert_eq!(finding_ids(&assessment), ["member-unstarted"]);
-    assert_eq!(assessment.findings[0].echoes, ["even-voters"]);
+    assert_eq!(assessment.findings[0].symptoms, ["even-voters"]);
     assert_eq!(assessment.quorum.voters, 4);
     assert_eq!(assessment.quorum.tolerance, 0);
 }
@@ -207,7 +207,7 @@ fn a_learner_without_a_leader_is_stalled_at_once() {
     }
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "learner-stalled");
-    assert_eq!(finding.echoes, ["even-voters", "no-leader"]);
+    assert_eq!(finding.symptoms, ["even-voters", "no-leader"]);
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn an_unreachable_learner_is_reported_as_stalled() {
     fail_all_probes(member_mut(&mut observation, 3), ProbeErrorKind::DialTimeout);
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "learner-stalled");
-    assert_eq!(finding.echoes, ["even-voters", "member-unreachable"]);
+    assert_eq!(finding.symptoms, ["even-voters", "member-unreachable"]);
 }
 
 fn node(index: usize) -> NodeObservation {
@@ -277,7 +277,7 @@ fn a_node_finding_is_merged_only_if_its_member_is_unhealthy() {
     member.process = None;
     let broken = findings(observation);
     assert_eq!(broken[0].id, "member-unreachable");
-    assert_eq!(broken[0].echoes, ["node-not-ready"]);
+    assert_eq!(broken[0].symptoms, ["node-not-ready"]);
     assert_eq!(
         broken[1].subject,
         Subject::Node {
@@ -299,7 +299,7 @@ fn an_api_server_outage_merges_into_the_lost_quorum() {
     isolate(member_mut(&mut observation, 1));
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "quorum-lost");
-    assert!(finding.echoes.iter().any(|id| *id == "api-server-down"));
+    assert!(finding.symptoms.iter().any(|id| *id == "api-server-down"));
 }
 
 /// A cluster of `size` members, and something at the address of member 9 that it does not list.

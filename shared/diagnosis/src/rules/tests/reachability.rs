@@ -94,7 +94,7 @@ fn the_process_explains_the_silence() {
         let findings = findings(observation);
         assert_eq!(findings.len(), 1, "{state:?}: {findings:?}");
         assert_eq!(findings[0].id, expected);
-        assert_eq!(findings[0].echoes.len(), 1);
+        assert_eq!(findings[0].symptoms.len(), 1);
     }
 }
 
