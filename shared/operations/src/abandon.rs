@@ -100,7 +100,7 @@ async fn check_not_running(context: &Context, observation: &Observation) -> Resu
     }
 }
 
-/// Removes the run's lock from every node that can be reached, and returns how many had one.
+/// Removes the run's lock from every reachable node, and returns the number of locks removed.
 async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<usize, ShownError> {
     let (run, view) = (context.run(), ClusterView::new(observation));
     if !matches!(run.operation, Kind::Node | Kind::Remove | Kind::Recover) {
@@ -115,7 +115,7 @@ async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<us
             target_name: &run.named,
             ..nodes::open_request(context, observation, &resolved)
         };
-        if unlock(context, &request, /* may_use_pod */ true).await? == NodeLock::Removed {
+        if unlock(context, &request, /* may_use_pod */ true).await? == UnlockResult::Removed {
             return Ok(1);
         }
     }
@@ -124,9 +124,9 @@ async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<us
         let resolved = nodes::resolve_member(member);
         let request = nodes::open_request(context, observation, &resolved);
         match unlock(context, &request, /* may_use_pod */ false).await? {
-            NodeLock::Removed => count += 1,
-            NodeLock::NotHeld => {}
-            NodeLock::Unknown => context.warn(&format!(
+            UnlockResult::Removed => count += 1,
+            UnlockResult::NotHeld => {}
+            UnlockResult::Unknown => context.warn(&format!(
                 "the node of {} could not be checked. If it has a lock, repeat this command when its data directory can be read.",
                 member.label()
             )),
@@ -135,9 +135,8 @@ async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<us
     Ok(count)
 }
 
-/// What happened to the abandoned run's lock on one node.
 #[derive(PartialEq)]
-enum NodeLock {
+enum UnlockResult {
     Removed,
     NotHeld,
     Unknown,
@@ -147,12 +146,12 @@ async fn unlock(
     context: &Context,
     request: &NodeRequest<'_>,
     may_use_pod: bool,
-) -> Result<NodeLock, ShownError> {
+) -> Result<UnlockResult, ShownError> {
     let Ok(Some(node)) = nodes::try_open(context, request, may_use_pod).await else {
-        return Ok(NodeLock::Unknown);
+        return Ok(UnlockResult::Unknown);
     };
     let Ok(view) = node.manager.observe().await else {
-        return Ok(NodeLock::Unknown);
+        return Ok(UnlockResult::Unknown);
     };
     // A run also leaves a record on the node. Use that record if the user has deleted the lock file.
     let recorded_run = view.record.map(|record| record.run);
@@ -160,13 +159,13 @@ async fn unlock(
     if holder.as_ref() == Some(&context.lock_holder.run) {
         node.manager.release().await?;
         context.note(&format!("Removed the run's lock from {}.", view.place));
-        return Ok(NodeLock::Removed);
+        return Ok(UnlockResult::Removed);
     }
     let mut obstacles = view.obstacles.iter();
     if obstacles.any(|obstacle| obstacle.refusal == RefusalId::HelperFailed) {
-        return Ok(NodeLock::Unknown);
+        return Ok(UnlockResult::Unknown);
     }
-    Ok(NodeLock::NotHeld)
+    Ok(UnlockResult::NotHeld)
 }
 
 /// The refusal for a node that has another run's lock file. It says how to finish or abandon that run.

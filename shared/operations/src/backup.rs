@@ -87,7 +87,9 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         let client = context.cluster.client(source.endpoint()).await?;
         save_snapshot(&context, &client, source.label(), &partial.0, &path).await
     };
-    let saved = saved.await.map_err(|failure| reword(failure, &context))?;
+    let saved = saved
+        .await
+        .map_err(|failure| to_backup_error(failure, &context))?;
     // The new name must survive a power failure too.
     sync_dir(path.parent().unwrap_or(&path)).map_err(|error| {
         let message = format!("cannot sync the directory of \"{}\"", path.display());
@@ -122,7 +124,7 @@ fn best_source<'v, 'a>(view: &'v ClusterView<'a>) -> Option<&'v MemberView<'a>> 
 
 /// Converts a failure to an error with this command's own advice. The usual advice assumes that a
 /// damaged snapshot is kept, but this command deletes it.
-fn reword(failure: Failure, context: &Context) -> ShownError {
+fn to_backup_error(failure: Failure, context: &Context) -> ShownError {
     let Failure::Refused(refusals) = &failure else {
         return failure.into_error();
     };

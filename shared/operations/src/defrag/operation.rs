@@ -21,21 +21,21 @@ use super::quota::RaiseQuota;
 use super::quota_checks::CheckedChange;
 use super::quota_record::{QuotaRecord, Voter};
 use super::space::MemberDiskSpace;
-use super::steps::{Compact, Defragment, Disarm, TransferLeadership, Verify};
+use super::steps::{Compact, Defragment, Disarm, MoveLeaderAway, Verify};
 use crate::steps::{ClusterOperation, Lock, MoveLeader, Observe, Snapshot};
 
 pub struct Defrag {
     pub(super) context: Context,
     pub(super) observation: Observation,
     /// The members to defragment, the leader last.
-    pub(super) members: Vec<Member>,
+    pub(super) selected: Vec<SelectedMember>,
     /// Whether the NOSPACE alarm was active when this process began.
     pub(super) had_alarm: bool,
-    /// Why the members' data was not compared at the end, if it was not.
+    /// Set by the step `Verify` if it could not compare the members' data.
     pub(super) not_compared_reason: Option<String>,
     /// The ids and names of the voters when this process began, if a quorum confirmed them.
-    voters: Vec<(MemberId, String)>,
-    /// The analysis of the database's contents before the compaction.
+    initial_voters: Vec<(MemberId, String)>,
+    /// What the database held before the compaction. Set by the step `Analyze`.
     pub(super) contents: Option<Contents>,
     pub(super) quota: QuotaRecord,
     /// The quota changes that `check_nodes` planned. `quota_refusals` holds the problems that it found.
@@ -52,7 +52,7 @@ pub struct Defrag {
 
 /// A member to defragment, as measured when this process began.
 #[derive(Clone)]
-pub(super) struct Member {
+pub(super) struct SelectedMember {
     pub id: MemberId,
     pub name: String,
     pub database_bytes: u64,
@@ -84,7 +84,7 @@ impl Defrag {
             let voter = entry.filter(|entry| !entry.is_learner);
             let voter = voter
                 .ok_or_else(|| ShownError::usage(format!("\"{name}\" is not a voting member")))?;
-            // In a defragmentation, `old_id` is the member that the user named.
+            // `old_id` is the journal's field for the member that a run acts on. No id changes here.
             (run.member, run.old_id) = (voter.name.clone(), Some(voter.id));
         }
         let context = environment.context(cluster, environment.resume_or_begin(run)?);
@@ -115,7 +115,7 @@ impl Defrag {
             context.run_mut().snapshot = None;
         }
         let had_alarm = view.has_nospace_alarm();
-        // A member that the user named needs less reclaimable space to be selected.
+        // A named member is selected once a tenth of its file is free. `needs_defrag` is stricter.
         let named_member = run.old_id;
         let mut selected: Vec<_> = view
             .voters()
@@ -127,7 +127,7 @@ impl Defrag {
             })
             .collect();
         selected.sort_by_key(|member| member.leader() == Some(member.id()));
-        let members = join_all(selected.into_iter().map(async |member| Member {
+        let selected = join_all(selected.into_iter().map(async |member| SelectedMember {
             id: member.id(),
             name: member.label().to_owned(),
             database_bytes: member.database_bytes(),
@@ -139,7 +139,7 @@ impl Defrag {
             None => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
         };
         let mut defrag = Self {
-            voters: view
+            initial_voters: view
                 .voters()
                 .filter(|_| observation.has_current_list())
                 .map(|voter| (voter.id(), voter.label().to_owned()))
@@ -153,7 +153,7 @@ impl Defrag {
             foreign_lock: lock_holder.filter(|holder| holder.run != run.run),
             snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
             not_compared_reason: None,
-            members,
+            selected,
             had_alarm,
             observation,
             context,
@@ -169,13 +169,14 @@ impl Defrag {
     }
 
     pub(super) fn has_work(&self) -> bool {
-        !self.members.is_empty() || !self.quota.members.is_empty() || self.context.has_begun()
+        !self.selected.is_empty() || !self.quota.members.is_empty() || self.context.has_begun()
     }
 
     /// Fails if a voter has left. A member that starts with `force-new-cluster` looks healthy, but has
     /// removed all others.
     pub(super) fn check_voters_remain(&self) -> Result<(), Failure> {
-        let gone = self.voters.iter().filter(|(id, _)| self.was_removed(*id));
+        let voters = self.initial_voters.iter();
+        let gone = voters.filter(|(id, _)| self.was_removed(*id));
         let names = Vec::from_iter(gone.map(|(_, name)| name.as_str())).join(", ");
         if names.is_empty() {
             return Ok(());
@@ -201,7 +202,7 @@ impl Defrag {
     }
 
     /// Measures the space of `members` again, and fails unless it suffices.
-    pub(super) async fn recheck_space(&self, members: &[Member]) -> Result<(), Failure> {
+    pub(super) async fn recheck_space(&self, members: &[SelectedMember]) -> Result<(), Failure> {
         let view = self.view();
         let refusals = join_all(members.iter().map(async |member| {
             let current = view.member(member.id)?;
@@ -233,9 +234,7 @@ async fn connect_for_quota(
     Ok((cluster, observation))
 }
 
-/// Observes the cluster, and compares the members' data if there is work and no NOSPACE alarm. In that case,
-/// if only the pods' etcdctl reaches the members, a helper pod may read a client certificate. No pod is
-/// created otherwise, because that is a write to etcd.
+/// Observes the cluster. Compares the members' data only if there is work and no NOSPACE alarm.
 async fn connect(
     environment: &Environment,
     is_member_named: bool,
@@ -255,6 +254,8 @@ async fn connect(
         let observation = cluster.observe_members(/* with_hashes */ true).await?;
         return Ok((cluster, observation));
     }
+    // Only the pods' etcdctl reaches the members, so let a helper pod read a client certificate. That
+    // was ruled out above, because creating a pod is a write to etcd.
     let cluster = environment.cluster();
     let observation = cluster.observe_fully().await?;
     Ok((cluster, observation))
@@ -297,11 +298,11 @@ impl Operation for Defrag {
         if !self.resumes_quota_change {
             steps.push(Box::new(Compact));
         }
-        for (position, member) in self.members.iter().enumerate() {
-            // Move the leadership before the last member, which is the leader if that was selected. With a
-            // quota change, this is left to `Defragment` and `RaiseQuota`, which also move it.
-            if position + 1 == self.members.len() && self.quota.members.is_empty() {
-                steps.push(Box::new(TransferLeadership(MoveLeader {
+        for (position, member) in self.selected.iter().enumerate() {
+            // Only the last member can be the leader, because `new` sorts the leader last. A quota change
+            // plans no separate step: `Defragment` and `RaiseQuota` move the leadership themselves.
+            if position + 1 == self.selected.len() && self.quota.members.is_empty() {
+                steps.push(Box::new(MoveLeaderAway(MoveLeader {
                     from: Some(member.id),
                 })));
             }
@@ -393,8 +394,9 @@ impl ClusterOperation for Defrag {
         }
         blockers.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
         let snapshot = self.pending_snapshot_bytes();
-        let no_room = |member: &Member| member.space.refusal(view.member(member.id)?, snapshot);
-        blockers.extend(self.members.iter().filter_map(no_room));
+        let no_room =
+            |member: &SelectedMember| member.space.refusal(view.member(member.id)?, snapshot);
+        blockers.extend(self.selected.iter().filter_map(no_room));
         self.context.options.mark_overridden(blockers)
     }
 
@@ -405,7 +407,7 @@ impl ClusterOperation for Defrag {
 
     /// Checks the space again, because the user may have taken a long time to confirm the plan.
     async fn before_snapshot(&self) -> Result<(), Failure> {
-        self.recheck_space(&self.members).await
+        self.recheck_space(&self.selected).await
     }
 
     /// Never asks for hashes, which read the whole database. Steps that need them call `Context::observe`.

@@ -15,7 +15,7 @@ use node::view::{NodeView, RuntimeState};
 use super::Defrag;
 use super::quota_record::{Change, Voter};
 use super::report::format_size;
-use super::steps::TransferLeadership;
+use super::steps::MoveLeaderAway;
 use crate::nodes::ReachedNode;
 use crate::steps::{ClusterOperation as _, MoveLeader};
 
@@ -45,7 +45,7 @@ impl Step<Defrag> for RaiseQuota {
     fn is_done(&self, defrag: &Defrag) -> bool {
         let id = self.0.id;
         let is_restarting = defrag.quota.restarting_member().map(|voter| voter.id) == Some(id);
-        let has_new_quota = defrag.running_quota(id) == Some(defrag.quota.bytes);
+        let has_new_quota = defrag.quota_if_ready(id) == Some(defrag.quota.bytes);
         !is_restarting && (has_new_quota || defrag.was_removed(id))
     }
 
@@ -69,7 +69,8 @@ impl Step<Defrag> for RaiseQuota {
         if defrag.quota.is_restarting {
             return defrag.apply_or_undo_last_change(Direction::Apply).await;
         }
-        let node = defrag.open_voter_node(&self.0).await?;
+        let Self(voter) = self;
+        let node = defrag.open_voter_node(voter).await?;
         defrag.recheck().await?;
         if let Some(blocker) = defrag.view().quota_blocker(defrag.quota.bytes) {
             return refuse(blocker);
@@ -77,13 +78,13 @@ impl Step<Defrag> for RaiseQuota {
         if self.is_done(defrag) {
             return Ok(());
         }
-        let checked = defrag.plan_quota_change(&self.0, &node).await?;
+        let checked = defrag.plan_quota_change(voter, &node).await?;
         Failure::check_refusals(defrag.capacity_refusals(&checked))?;
-        defrag.transfer_leadership_from(self.0.id).await?;
+        defrag.move_leader_from(voter.id).await?;
         defrag.recheck().await?;
         defrag.context.check_before_change().await?;
         let (changes, change) = (&mut defrag.quota.changes, checked.change);
-        changes.retain(|earlier| earlier.member.id != self.0.id);
+        changes.retain(|earlier| earlier.member.id != voter.id);
         changes.push(change.clone());
         defrag.restart(&node, &change, Direction::Apply).await?;
         defrag.end_restart(Direction::Apply).await
@@ -92,7 +93,7 @@ impl Step<Defrag> for RaiseQuota {
 
 impl Defrag {
     /// The member's quota, if it is healthy and has caught up.
-    fn running_quota(&self, id: MemberId) -> Option<u64> {
+    fn quota_if_ready(&self, id: MemberId) -> Option<u64> {
         let view = self.view();
         view.member(id)
             .filter(|member| member.health.is_healthy() && !view.is_behind(member))?
@@ -103,9 +104,8 @@ impl Defrag {
         self.observation.has_current_list() && self.view().member(id).is_none()
     }
 
-    /// Moves the leadership away from the member, if it has it.
-    pub(super) async fn transfer_leadership_from(&mut self, id: MemberId) -> Result<(), Failure> {
-        let transfer = TransferLeadership(MoveLeader { from: Some(id) });
+    pub(super) async fn move_leader_from(&mut self, id: MemberId) -> Result<(), Failure> {
+        let transfer = MoveLeaderAway(MoveLeader { from: Some(id) });
         match transfer.is_done(self) {
             true => Ok(()),
             false => transfer.run(self).await,
@@ -125,7 +125,7 @@ impl Defrag {
             .quota
             .members
             .iter()
-            .filter(|voter| self.running_quota(voter.id) >= Some(self.quota.bytes));
+            .filter(|voter| self.quota_if_ready(voter.id) >= Some(self.quota.bytes));
         let raised = Vec::from_iter(raised.map(|voter| voter.target.name.as_str())).join(", ");
         if !raised.is_empty() {
             self.context.warn(&format!(
@@ -159,7 +159,7 @@ impl Defrag {
             // Observe again, because inspecting the node takes time.
             self.observe(/* with_hashes */ false).await?;
             self.view().restart_blocker(id).map_or(Ok(()), refuse)?;
-            self.transfer_leadership_from(id).await?;
+            self.move_leader_from(id).await?;
             self.context.check_before_change().await?;
             self.restart(&node, &change, direction).await?;
         }
@@ -177,12 +177,12 @@ impl Defrag {
             Direction::Apply => self.quota.bytes,
             Direction::Undo => change.old_bytes,
         };
-        let had_wanted_quota = self.running_quota(change.member.id) == Some(bytes);
+        let had_wanted_quota = self.quota_if_ready(change.member.id) == Some(bytes);
         let is_pod = node.manager.pod_image().await?.is_some();
         self.quota.is_restarting = true;
         self.quota.save(&self.context)?;
         match node.manager.change_quota(&change.change, direction).await {
-            // Someone else changed the settings, but the member has the wanted quota, so that is accepted.
+            // Someone else edited the settings. Ignore the refusal, because the member has the wanted quota.
             Err(node::NodeError::Refused(refusal))
                 if had_wanted_quota && refusal.id == RefusalId::CannotRaiseQuota => {}
             Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
@@ -219,7 +219,7 @@ impl Defrag {
         let cause = loop {
             self.observe(/* with_hashes */ false).await?;
             self.check_voters_remain()?;
-            match self.running_quota(voter.id) {
+            match self.quota_if_ready(voter.id) {
                 Some(quota) if quota == bytes && began.elapsed() >= min_wait => return Ok(()),
                 Some(quota) if began.elapsed() > RESTART_DEADLINE => {
                     break format!("it runs with a quota of {}", format_size(quota));

@@ -17,8 +17,8 @@ use crate::abandon::lock_file_refusal;
 use crate::member::refusals::certificate::validity_problem;
 use crate::nodes::{self, ReachedNode};
 
-/// An obstacle is something on a node that blocks a replacement. A quota change ignores the two
-/// listed here, because they only prevent moving the data, which it does not do.
+/// An obstacle is something on a node that blocks a replacement. The two in this list only prevent
+/// moving the data. A quota change moves no data, so it ignores them.
 const DATA_MOVE_OBSTACLES: [RefusalId; 2] = [RefusalId::DataSymlink, RefusalId::DataMountPoint];
 /// Obstacles that stop this tool, but allow a change and a restart by hand.
 const MANUAL_CHANGE_OBSTACLES: [RefusalId; 5] = [

@@ -10,7 +10,7 @@ use node::quota::QuotaChange;
 use serde_json::json;
 
 use super::Defrag;
-use super::operation::Member;
+use super::operation::SelectedMember;
 use crate::steps::ClusterOperation as _;
 
 pub(super) fn format_size(bytes: u64) -> String {
@@ -54,12 +54,12 @@ impl Defrag {
     }
 
     /// Returns the member's measurements if it is to be defragmented.
-    fn selected(&self, member: &MemberView<'_>) -> Option<&Member> {
-        self.members.iter().find(|other| other.id == member.id())
+    fn find_selected(&self, member: &MemberView<'_>) -> Option<&SelectedMember> {
+        self.selected.iter().find(|other| other.id == member.id())
     }
 
     fn free_bytes(&self, member: &MemberView<'_>) -> Option<u64> {
-        self.selected(member)?.space.free_bytes
+        self.find_selected(member)?.space.free_bytes
     }
 
     /// Returns the cells for the columns MEMBER, SIZE, QUOTA, GAIN and PAUSE.
@@ -73,7 +73,7 @@ impl Defrag {
         let gain_prefix = if self.had_alarm { "at least " } else { "" };
         let pause_prefix = if self.had_alarm { "up to" } else { "about" };
         let seconds = member.expected_defrag_pause().as_secs();
-        let pause = match self.selected(member) {
+        let pause = match self.find_selected(member) {
             Some(_) => format!("{pause_prefix} {seconds} s"),
             None if self.quota.includes(member.id()) => "a restart".to_owned(),
             None => "skipped".to_owned(),
@@ -93,7 +93,7 @@ impl Defrag {
         json!({
             "name": member.label(),
             "id": member.id(),
-            "is_selected": self.selected(member).is_some(),
+            "is_selected": self.find_selected(member).is_some(),
             "size_bytes": if_responding(member.database_bytes()),
             "quota_bytes": member.quota_bytes(),
             "expected_gain_bytes": if_responding(reclaimable_bytes(member)),
@@ -108,7 +108,7 @@ impl Defrag {
         let view = self.view();
         // The names of the selected members that meet a condition, or `None` if there are none.
         let selected_names = |is_wanted: &dyn Fn(&MemberView<'_>) -> bool| {
-            let members = view.voters().filter(|m| self.selected(m).is_some());
+            let members = view.voters().filter(|m| self.find_selected(m).is_some());
             Some(labels(members.filter(|m| is_wanted(m)))).filter(|names| !names.is_empty())
         };
         let has_selection = selected_names(&|_| true).is_some();
@@ -154,14 +154,14 @@ impl Defrag {
         let schema = "kubectl-etcd/defrag-report/v1";
         let mut report = Report::new(&self.context, schema, Outcome::Defragmented);
         let mut members = Vec::new();
-        for member in &self.members {
+        for member in &self.selected {
             let after = view.member(member.id).map_or(0, MemberView::database_bytes);
             let (name, before) = (&member.name, member.database_bytes);
             let sizes = format!("from {} to {}", format_size(before), format_size(after));
             report.facts.push(("size", format!("{name} {sizes}")));
             members.push(json!({ "name": name, "bytes_before": before, "bytes_after": after }));
         }
-        report.subject = pluralize(self.members.len() as u64, "member");
+        report.subject = pluralize(self.selected.len() as u64, "member");
         report.result = "etcd accepts writes".to_owned();
         match &self.not_compared_reason {
             None if view.quorum.voters > 1 => {
@@ -207,9 +207,10 @@ impl Defrag {
             return Vec::from_iter(has_requested_quota.then_some(note));
         }
         let changes = self.checked_changes.iter();
-        let unread = changes.filter(|checked| checked.capacity.memory_available_bytes.is_none());
+        let unmeasured =
+            changes.filter(|checked| checked.capacity.memory_available_bytes.is_none());
         let unknown_memory =
-            labels(unread.filter_map(|checked| view.member(checked.change.member.id)));
+            labels(unmeasured.filter_map(|checked| view.member(checked.change.member.id)));
         let learners = labels(view.members.iter().filter(|m| m.observed.is_learner()));
         let notes = [
             (view.quorum.voters < 3).then(|| "With fewer than three voting members, the cluster serves nothing during each pause or restart.".to_owned()),

@@ -47,7 +47,7 @@ impl MemberDiskSpace {
         };
         let shared_free_bytes = before.zip(local_free_bytes()).and_then(|(before, after)| {
             // Paths and device numbers cannot be compared across ssh and containers. The disks count as
-            // the same if the member's free space is close to the local readings before and after it.
+            // the same if the member's free space is close to the local readings `before` and `after`.
             let same_disk_range = before.min(after).saturating_sub(DRIFT_BYTES)
                 ..before.max(after).saturating_add(DRIFT_BYTES);
             let is_shared = match free_bytes {

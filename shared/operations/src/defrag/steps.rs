@@ -13,7 +13,7 @@ use engine::journal::Event;
 use engine::{Failure, Step, StepId, StepText, refuse};
 
 use super::Defrag;
-use super::operation::Member;
+use super::operation::SelectedMember;
 use crate::calls::{MaintenanceClient, test_write};
 use crate::steps::{ClusterOperation as _, MoveLeader};
 
@@ -58,10 +58,10 @@ impl Step<Defrag> for Compact {
 }
 
 /// Wraps the [`MoveLeader`] step, so that it also works through the etcdctl in the members' pods.
-pub struct TransferLeadership(pub MoveLeader);
+pub struct MoveLeaderAway(pub MoveLeader);
 
 #[async_trait(?Send)]
-impl Step<Defrag> for TransferLeadership {
+impl Step<Defrag> for MoveLeaderAway {
     fn id(&self) -> StepId {
         StepId::MoveLeader
     }
@@ -82,9 +82,9 @@ impl Step<Defrag> for TransferLeadership {
         }
         let view = defrag.view();
         let leader = self.0.from.and_then(|id| view.member(id));
-        if let (Some(leader), Some(successor)) = (leader, self.0.successor(defrag)) {
+        if let (Some(leader), Some(new_leader)) = (leader, self.0.new_leader(defrag)) {
             let client = MaintenanceClient::connect(&defrag.context, leader.endpoint()).await?;
-            if let Err(error) = client.move_leader(successor.id()).await {
+            if let Err(error) = client.move_leader(new_leader.id()).await {
                 defrag.context.warn(&format!(
                     "the leader could not be moved, so requests may wait during its pause: {}",
                     error.message()
@@ -95,7 +95,7 @@ impl Step<Defrag> for TransferLeadership {
     }
 }
 
-pub struct Defragment(pub Member);
+pub struct Defragment(pub SelectedMember);
 
 #[async_trait(?Send)]
 impl Step<Defrag> for Defragment {
@@ -107,8 +107,8 @@ impl Step<Defrag> for Defragment {
         Some(self.0.name.clone())
     }
 
-    /// Requires both a small database and a journal entry, unless the member only needs the new quota. The
-    /// size alone can mislead, because a member reports too little free space after a compaction.
+    /// A small database is not proof, because a member reports too little free space after a compaction.
+    /// The journal must show the step too. A member that only needs the new quota is skipped.
     fn is_done(&self, defrag: &Defrag) -> bool {
         let (view, done) = (defrag.view(), defrag.context.run().done);
         let is_small = view
@@ -123,7 +123,7 @@ impl Step<Defrag> for Defragment {
             true => "",
             false => " if that frees space",
         };
-        let Member { id, name, .. } = &self.0;
+        let SelectedMember { id, name, .. } = &self.0;
         let effect = format!("Defragment {name}{condition}, and wait until it has caught up.");
         let arguments = "--command-timeout=10m defrag";
         let command = defrag.view().commands().etcdctl(Some(*id), arguments);
@@ -131,11 +131,11 @@ impl Step<Defrag> for Defragment {
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
-        let Member { id, name, .. } = &self.0;
+        let SelectedMember { id, name, .. } = &self.0;
         defrag.recheck_space(std::slice::from_ref(&self.0)).await?;
         defrag.recheck().await?;
         // An election may have made this member the leader since the plan.
-        defrag.transfer_leadership_from(*id).await?;
+        defrag.move_leader_from(*id).await?;
         let (context, view) = (&defrag.context, defrag.view());
         let member = view
             .member(*id)
@@ -218,11 +218,11 @@ fn refuse_if_near_quota(defrag: &Defrag) -> Result<(), Failure> {
 /// that growth can reach the quota again.
 async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
     // Far below the quota, that growth is harmless and one write is enough.
-    let is_small = |m: &MemberView<'_>| {
+    let is_far_below_quota = |m: &MemberView<'_>| {
         m.quota_bytes()
             .is_none_or(|quota| m.database_bytes() < quota / 4)
     };
-    if defrag.view().voters().all(is_small) {
+    if defrag.view().voters().all(is_far_below_quota) {
         return test_write(&mut defrag.context).await;
     }
     for _ in 0..TEST_WRITE_COUNT {
@@ -274,7 +274,7 @@ impl Step<Defrag> for Verify {
         defrag.check_voters_remain()?;
         let (candidate, health) = (defrag.candidate(), defrag.context.options.health_command());
         let hashes = candidate.survivor_hashes();
-        // These prevent a new defragmentation, but do not mean that this one failed.
+        // A blocker in `ignored` prevents the next defragmentation, but does not mean that this run failed.
         let ignored = [RefusalId::DefragDefect, RefusalId::AnotherReplace];
         let mut blockers = candidate.view.defrag_blockers().into_iter();
         let hint = format!("Check the cluster:\n  {health}");

@@ -12,10 +12,10 @@ use engine::target::ResolvedTarget;
 use node::MemberManager;
 use node::view::RuntimeState;
 
-use super::state::ReplacementState;
+use super::state::TargetState;
 use crate::member_files::divergence::{DivergedFileSummary, compare_logs, read_file_summary};
 
-impl ReplacementState {
+impl TargetState {
     /// Looks for writes that only this member has, before its data is set aside. The refusals read the
     /// results from `file_summary` and `unreplicated_writes`.
     pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {

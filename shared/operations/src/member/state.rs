@@ -26,7 +26,7 @@ use node::{MemberManager, fatal_line};
 
 /// The cluster, the target's node and the unfinished run at one moment.
 #[derive(Clone, Debug)]
-pub struct ReplacementState {
+pub struct TargetState {
     /// Verifies a certificate against the CA that is used for the members.
     pub ca_verifier: Option<Arc<dyn ServerCertVerifier>>,
     pub observation: Observation,
@@ -34,11 +34,11 @@ pub struct ReplacementState {
     pub node: NodeView,
     /// The other run that holds the lock in etcd.
     pub foreign_lock: Option<LockHolder>,
-    /// How many writes only this member has, according to the WALs.
+    /// How many writes only this member has, according to the WALs. Set by `compare_files`.
     pub unreplicated_writes: usize,
-    /// A note for the plan, if it is unknown whether the member has such writes.
+    /// A note for the plan. `compare_files` sets it if the member may have writes that it could not check.
     pub(crate) comparison_note: Option<&'static str>,
-    /// A summary of the target's files before the run, if they may differ from the cluster's data.
+    /// The target's files before the run. `compare_files` sets it if they may differ from the cluster's data.
     pub(crate) file_summary: Option<crate::member_files::divergence::DivergedFileSummary>,
     /// `None` until the run has begun.
     pub unfinished_run: Option<UnfinishedRun>,
@@ -87,7 +87,7 @@ pub enum EntryState {
     NotListed,
 }
 
-impl ReplacementState {
+impl TargetState {
     pub(crate) async fn read(
         cluster: &Cluster,
         node: &dyn MemberManager,
@@ -242,11 +242,11 @@ impl ReplacementState {
         self.id_to_remove().is_none() && self.data_matches_entry()
     }
 
-    /// The id of the target's entry. `None` if the entry can be kept, because it has never started or is a
-    /// successor that can continue.
+    /// The id of the target's entry, unless the entry can be reused. Two kinds can: an entry that has never
+    /// started, and a successor that passes [`Self::can_keep_id`].
     pub(crate) fn id_to_remove(&self) -> Option<MemberId> {
         let entry = self.entry()?;
-        if !entry.is_started() || (self.entry_is_successor() && self.can_continue(entry)) {
+        if !entry.is_started() || (self.entry_is_successor() && self.can_keep_id(entry)) {
             return None;
         }
         Some(entry.id)
@@ -256,7 +256,7 @@ impl ReplacementState {
     ///
     /// A member that restarts under the same id without its data forgets its vote and the entries that
     /// it acknowledged, which can lose committed writes. etcd then panics with "tocommit is out of range".
-    fn can_continue(&self, entry: &ListedMember) -> bool {
+    fn can_keep_id(&self, entry: &ListedMember) -> bool {
         let view = self.view();
         if view.member(entry.id).is_some_and(|m| m.answers_as_listed) {
             return self.node.data.in_container_layer || !view.has_wrong_data(entry.id);
@@ -265,11 +265,11 @@ impl ReplacementState {
             // A WAL outside any volume is unreadable, but a re-created container has only new data.
             return self.has_join_settings();
         }
-        self.data_matches_entry() && !self.has_died()
+        self.data_matches_entry() && !self.has_crashed()
     }
 
     /// Whether the process crash-loops, or has exhausted a restart policy such as `on-failure:5`.
-    fn has_died(&self) -> bool {
+    fn has_crashed(&self) -> bool {
         let line = self.node.exit_log_line.as_deref();
         match self.node.runtime {
             RuntimeState::CrashLooping => true,
@@ -337,8 +337,8 @@ impl ReplacementState {
                 }))
     }
 
-    /// Whether the old data is gone, and the new entry exists or RKE2 or k3s will add it.
-    pub(crate) fn is_joining(&self) -> bool {
+    /// Whether the old data is gone and the new entry exists. RKE2 and k3s (`joins_itself`) need no entry.
+    pub(crate) fn is_ready_to_join(&self) -> bool {
         (self.entry().is_some() || self.node.joins_itself)
             && self.id_to_remove().is_none()
             && (self.is_old_data_gone() || self.data_matches_entry())
@@ -347,7 +347,7 @@ impl ReplacementState {
     /// Whether the node's etcd is the successor, or will be at its next start.
     pub(crate) fn runs_successor(&self) -> bool {
         let state = self.process_state();
-        self.is_joining()
+        self.is_ready_to_join()
             && state != ProcessState::RunningForeign
             && (self.has_join_settings()
                 || (self.data_matches_entry() && state == ProcessState::RunningAsMember))

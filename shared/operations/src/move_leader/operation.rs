@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use node::view::LockHolder;
 use serde_json::json;
 
-use super::transfer::{TransferRecord, TransferStep, describe_lost_voters};
+use super::transfer::{TransferRecord, TransferStep, describe_removed_voters};
 use crate::steps::{ClusterOperation, Lock, Observe};
 
 /// The time between the two samples from which the disks are compared.
@@ -27,11 +27,11 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// A run that was interrupted within this time is resumed, because its lock could still block a new run.
 const RESUME_WITHIN: Duration = Duration::from_secs(60);
 
-/// A leadership transfer. The journal has one field for a member's id, `old_id`, which holds the successor.
+/// The successor's id is stored in `Run::old_id`, the journal's field for the member that a run acts on.
 pub struct LeadershipTransfer {
     pub(super) context: Context,
     pub(super) record: Option<TransferRecord>,
-    /// Whether this process requested the transfer. The result of an earlier process's request is unknown.
+    /// Set by `TransferStep` when this process requests the transfer. An earlier process's result is unknown.
     pub(super) has_requested: bool,
     observation: Observation,
     /// The leader when this process began.
@@ -111,7 +111,7 @@ impl LeadershipTransfer {
         };
         for unfinished in unfinished_transfers(&context)? {
             let record = TransferRecord::load(&unfinished)?;
-            if let Some(sentence) = describe_lost_voters(&view, record.as_ref()) {
+            if let Some(sentence) = describe_removed_voters(&view, record.as_ref()) {
                 context.warn(&format!(
                     "run {} was interrupted, and {sentence}",
                     unfinished.run

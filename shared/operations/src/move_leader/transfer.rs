@@ -78,7 +78,7 @@ impl Step<LeadershipTransfer> for TransferStep {
         let request_error = match self.successor_leads(operation) {
             true => None,
             false => {
-                record_cluster(operation)?;
+                save_transfer_record(operation)?;
                 operation.has_requested = true;
                 request_transfer(operation, self.to).await?
             }
@@ -162,7 +162,7 @@ impl TransferStep {
 }
 
 /// Says which of the voters in `record` have left the cluster, if any have.
-pub(super) fn describe_lost_voters(
+pub(super) fn describe_removed_voters(
     view: &ClusterView<'_>,
     record: Option<&TransferRecord>,
 ) -> Option<String> {
@@ -184,7 +184,8 @@ pub(super) fn describe_lost_voters(
 /// Refuses if a voter has left. A member that was wiped or started with `--force-new-cluster` can lead a
 /// cluster of its own, which would look like a finished transfer.
 fn check_voters_remain(operation: &LeadershipTransfer) -> Result<(), Failure> {
-    let Some(sentence) = describe_lost_voters(&operation.view(), operation.record.as_ref()) else {
+    let Some(sentence) = describe_removed_voters(&operation.view(), operation.record.as_ref())
+    else {
         return Ok(());
     };
     let remedy = "Unless you removed them, a member was started with other data or with \
@@ -193,7 +194,7 @@ fn check_voters_remain(operation: &LeadershipTransfer) -> Result<(), Failure> {
     engine::refuse(Refusal::new(RefusalId::NoSuccessor, sentence, remedy).with_commands([health]))
 }
 
-fn record_cluster(operation: &mut LeadershipTransfer) -> Result<(), Failure> {
+fn save_transfer_record(operation: &mut LeadershipTransfer) -> Result<(), Failure> {
     let (context, candidate) = (&operation.context, operation.candidate());
     let leader = candidate.view.current_leader();
     let record = TransferRecord {

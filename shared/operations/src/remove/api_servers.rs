@@ -50,7 +50,7 @@ impl Removal {
         };
         node.addresses.extend(self.member_hosts());
         node.addresses.push(server.ip().to_string());
-        let stored = stored_endpoint(&self.context).await;
+        let stored = kubeadm_endpoint(&self.context).await;
         let mut endpoints =
             Vec::from_iter(stored.map(|url| (url, "the kubeadm-config ConfigMap".to_owned())));
         let mut hosts_files = String::new();
@@ -197,7 +197,7 @@ fn is_loopback(host: &str) -> bool {
 }
 
 /// Reads kubeadm's endpoint from etcd, which needs no kubeconfig. That fails if ConfigMaps are encrypted.
-async fn stored_endpoint(context: &Context) -> Option<String> {
+async fn kubeadm_endpoint(context: &Context) -> Option<String> {
     let request = RangeRequest {
         key: KUBEADM_CONFIG_KEY.into(),
         ..RangeRequest::default()

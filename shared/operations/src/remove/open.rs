@@ -16,7 +16,7 @@ use node::view::{NodeView, RuntimeState};
 use serde::{Deserialize, Serialize};
 
 use super::Removal;
-use crate::member::state::ReplacementState;
+use crate::member::state::TargetState;
 use crate::nodes;
 
 /// A member that was just added connects within this time, if its process has been started.
@@ -64,7 +64,7 @@ impl Removal {
             return Self::reopen(environment, run, destroyed).await;
         }
         let (mut observation, _, resolved) = located?;
-        check_destroyed(&observation, &resolved, name, destroyed)?;
+        check_destroyed_flag(&observation, &resolved, name, destroyed)?;
         // A learner or an unstarted member may have been added just now, so give it time to connect.
         if Candidate::new(ClusterView::new(&observation), resolved.target.clone()).is_joining() {
             tokio::time::sleep(JOIN_TIME).await;
@@ -89,7 +89,7 @@ impl Removal {
         let record = Record {
             target: resolved.target.clone(),
             node: candidate.node_name(),
-            stops_member: false,
+            stops_member: false, // Set below, once the node is opened.
             is_shrink: candidate
                 .member()
                 .is_some_and(|m| m.is_voter() && m.health.is_healthy()),
@@ -104,8 +104,8 @@ impl Removal {
         }
         removal.record.stops_member = removal.context.node.is_some();
         let is_loss_confirmed = request.is_prompted || !destroyed.is_empty();
-        if removal.machine == MachineAccess::Unreachable && is_loss_confirmed {
-            removal.machine = MachineAccess::Destroyed;
+        if removal.access == MachineAccess::Unreachable && is_loss_confirmed {
+            removal.access = MachineAccess::Destroyed;
         }
         removal.inspect_api_servers().await;
         Ok(removal)
@@ -142,7 +142,7 @@ impl Removal {
             target: record.target.clone(),
             ..resolved
         };
-        check_destroyed(&observation, &resolved, &run.named, destroyed)?;
+        check_destroyed_flag(&observation, &resolved, &run.named, destroyed)?;
         let mut context = environment.context(cluster, run.clone());
         context.open_journal()?;
         // Forget the snapshot, so that a new one is taken, if the member is still listed or the file is gone.
@@ -163,8 +163,8 @@ impl Removal {
         }
         // If the run never reached the node, the user confirmed its loss when the run began.
         let is_loss_confirmed = !removal.record.stops_member || !destroyed.is_empty();
-        if removal.machine == MachineAccess::Unreachable && is_loss_confirmed {
-            removal.machine = MachineAccess::Destroyed;
+        if removal.access == MachineAccess::Unreachable && is_loss_confirmed {
+            removal.access = MachineAccess::Destroyed;
         }
         removal.inspect_api_servers().await;
         Ok(removal)
@@ -184,9 +184,9 @@ impl Removal {
         let (target, node) = (record.target.clone(), NodeView::default());
         Self {
             has_cluster_api,
-            state: ReplacementState::new(&context.cluster, observation, target, node).await,
+            state: TargetState::new(&context.cluster, observation, target, node).await,
             snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
-            machine: MachineAccess::Unreachable,
+            access: MachineAccess::Unreachable,
             definition: None,
             api_servers: None,
             api_clients: Default::default(),
@@ -196,8 +196,8 @@ impl Removal {
         }
     }
 
-    /// Opens the member's node and marks it `Reached`. It stays `Unreachable` if no etcd is found
-    /// there or, with `is_node_optional`, if an obstacle keeps this tool from managing that etcd.
+    /// Opens the member's node and marks it `Reached`. A node without etcd stays `Unreachable`.
+    /// With `is_node_optional`, so does a node whose etcd this tool cannot manage because of an obstacle.
     /// `may_use_pod` allows a helper pod, provided that the node is Ready.
     async fn open_node(
         &mut self,
@@ -231,13 +231,13 @@ impl Removal {
         self.context.options = options;
         self.context.node = Some(node.manager);
         self.state.node = view;
-        self.machine = MachineAccess::Reached;
+        self.access = MachineAccess::Reached;
         Ok(())
     }
 }
 
 /// Fails if `--destroyed` names another member. Repeating the name guards against a typing mistake.
-fn check_destroyed(
+fn check_destroyed_flag(
     observation: &Observation,
     resolved: &ResolvedTarget,
     name: &str,

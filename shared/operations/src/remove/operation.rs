@@ -14,7 +14,7 @@ use node::{JoinSettings, MemberDefinition};
 use super::api_servers::ApiClients;
 use super::open::Record;
 use crate::member::refusals;
-use crate::member::state::{ReplacementState, UnfinishedRun};
+use crate::member::state::{TargetState, UnfinishedRun};
 use crate::steps::{
     ClusterOperation, Lock, MemberOperation, MoveLeader, Observe, RemoveMembers, Save, SetAside,
     Snapshot, Stop, disarm_stale_alarms,
@@ -26,10 +26,10 @@ const VERIFY_SECONDS: u32 = 30;
 pub struct Removal {
     pub(super) context: Context,
     /// The latest observation. `state.node` is empty unless the node was reached.
-    pub(super) state: ReplacementState,
+    pub(super) state: TargetState,
     pub(super) record: Record,
     /// Whether the member's node was reached, is unreachable, or was declared destroyed by the user.
-    pub(super) machine: MachineAccess,
+    pub(super) access: MachineAccess,
     /// Whether etcd is stopped before the removal. False if its vote is needed, as in a cluster of two.
     pub(super) stops_first: bool,
     /// Whether a node has Cluster API's files. They show that Cluster API manages the machines.
@@ -37,7 +37,7 @@ pub struct Removal {
     /// The container, manifest or unit that ran the member, once it is saved for a rollback.
     pub(super) definition: Option<MemberDefinition>,
     pub(super) snapshot_stamp: String,
-    /// `None` if no API server's flags could be read.
+    /// `inspect_api_servers` sets this field and the next. `None` if no API server's flags could be read.
     pub(super) api_servers: Option<Vec<ApiServer>>,
     pub(super) api_clients: ApiClients,
 }
@@ -70,7 +70,7 @@ impl Operation for Removal {
                 data_dir: node.as_ref().map(|_| self.state.node.data.data_dir.clone()),
             }),
             Box::new(MoveLeader {
-                from: self.removals().pop(),
+                from: self.ids_to_remove().pop(),
             }),
             Box::new(Snapshot {
                 stamp: self.snapshot_stamp.clone(),
@@ -116,7 +116,7 @@ impl Operation for Removal {
         let is_list_reliable =
             self.state.observation.has_current_list() || run.furthest < Some(StepId::Remove);
         let is_nothing_removed =
-            run.old_id.is_none() || (is_list_reliable && !self.removals().is_empty());
+            run.old_id.is_none() || (is_list_reliable && !self.ids_to_remove().is_empty());
         let sentence = "the member may already be removed, and etcd never accepts its id again";
         let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the removal instead.");
         (!is_nothing_removed || run.furthest >= Some(StepId::SetAside)).then_some(refusal)
@@ -132,7 +132,7 @@ impl Operation for Removal {
         if let Some((node, definition)) = self.context.node.as_ref().zip(self.definition.as_ref()) {
             self.context.check_lock_not_lost().await?;
             node.restore(definition).await?;
-        } else if self.record.stops_member && self.machine == MachineAccess::Unreachable {
+        } else if self.record.stops_member && self.access == MachineAccess::Unreachable {
             return engine::refuse(self.unreachable_node_refusal());
         }
         let name = self.context.run().member;
@@ -161,7 +161,7 @@ impl Operation for Removal {
 #[async_trait(?Send)]
 impl ClusterOperation for Removal {
     fn candidate(&self) -> Candidate<'_> {
-        match self.machine {
+        match self.access {
             MachineAccess::Reached => self.state.candidate(&self.context.options),
             _ => self.state.base_candidate(),
         }
@@ -173,16 +173,16 @@ impl ClusterOperation for Removal {
         // If a new member has taken the old one's place, nothing is left to remove or to block.
         let mut blockers = match self.runs_successor() {
             true => Vec::new(),
-            false => candidate.removal_blockers(self.machine),
+            false => candidate.removal_blockers(self.access),
         };
-        if self.record.stops_member && self.machine == MachineAccess::Unreachable {
+        if self.record.stops_member && self.access == MachineAccess::Unreachable {
             blockers = vec![self.unreachable_node_refusal()];
         }
         let has_ownership_refusal = blockers.iter().any(|b| b.id == RefusalId::NotOursToChange);
-        if self.has_cluster_api && !self.removals().is_empty() && !has_ownership_refusal {
+        if self.has_cluster_api && !self.ids_to_remove().is_empty() && !has_ownership_refusal {
             blockers.insert(0, cluster_api_refusal(None));
         }
-        // An RKE2 or k3s server that still runs after its removal joins again.
+        // An RKE2 or k3s server (`joins_itself`) that still runs after its removal joins again.
         if self.state.node.joins_itself && !self.stops_first {
             let sentence = "this server would add itself again, and the cluster needs its vote until it is removed";
             let remedy =
@@ -190,7 +190,7 @@ impl ClusterOperation for Removal {
             blockers.push(Refusal::new(RefusalId::NotOursToChange, sentence, remedy));
         }
         blockers.extend(self.endpoint_refusal());
-        let is_reached = self.machine == MachineAccess::Reached;
+        let is_reached = self.access == MachineAccess::Reached;
         refusals::check_removal(&self.state, options, blockers, is_reached)
     }
 
@@ -210,7 +210,7 @@ impl MemberOperation for Removal {
     }
 
     /// The id that the user confirmed, if still listed. A new member with the same name or address is spared.
-    fn removals(&self) -> Vec<MemberId> {
+    fn ids_to_remove(&self) -> Vec<MemberId> {
         let (view, old_id) = (self.state.view(), self.context.run().old_id);
         Vec::from_iter(old_id.filter(|id| view.member(*id).is_some()))
     }
@@ -230,7 +230,7 @@ impl MemberOperation for Removal {
     /// Whether somebody has added a member in the removed member's place. This run must not touch its etcd.
     fn runs_successor(&self) -> bool {
         let (entry, old_id) = (self.state.entry(), self.context.run().old_id);
-        self.removals().is_empty() && entry.is_some_and(|entry| Some(entry.id) != old_id)
+        self.ids_to_remove().is_empty() && entry.is_some_and(|entry| Some(entry.id) != old_id)
     }
 
     fn has_successor_data(&self) -> bool {

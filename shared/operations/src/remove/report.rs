@@ -29,7 +29,7 @@ impl Removal {
         };
         let mut facts = vec![("state", status.to_owned())];
         let mut notes = Vec::from_iter(self.state.comparison_note.map(str::to_owned));
-        if self.machine == MachineAccess::Reached {
+        if self.access == MachineAccess::Reached {
             facts.push(("process", format!("{}: {}", node.place, node.runtime_text)));
         } else if run.old_id.is_none() {
             notes.push(format!("There is nothing to do: {name} is not a member, and no etcd process of it was reached."));
@@ -46,7 +46,7 @@ impl Removal {
         }
         let mut survivors = candidate.survivors();
         let lacks_metrics = survivors.all(|m| m.observed.metrics.value().is_none());
-        if self.machine != MachineAccess::Reached && lacks_metrics {
+        if self.access != MachineAccess::Reached && lacks_metrics {
             notes.push("The members' metrics could not be read, so it is unknown whether one of them is still connected to it.".to_owned());
         }
         notes.extend(self.dependents_warning());
@@ -170,7 +170,7 @@ impl Removal {
     /// Warns that a removed k3s or RKE2 server which was not stopped joins again at its next start.
     fn rejoin_warning(&self) -> Option<String> {
         let distribution = self.state.observation.distribution()?;
-        (distribution.joins_automatically() && self.machine != MachineAccess::Reached).then(|| format!(
+        (distribution.joins_automatically() && self.access != MachineAccess::Reached).then(|| format!(
             "If that machine can start again, disable its {} service first. A removed server sets its \
              data aside and joins again. Without a `server` setting, it can create an empty cluster.",
             distribution.name()

@@ -16,7 +16,7 @@ use node::NodeStep;
 use node::view::{NodeView, RuntimeState};
 
 use super::Replacement;
-use crate::member::state::{ProcessState, ReplacementState};
+use crate::member::state::{ProcessState, TargetState};
 use crate::replace::promote::request_promotion;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
 
@@ -33,7 +33,7 @@ impl Step<Replacement> for Add {
     }
 
     fn is_done(&self, Replacement { state, .. }: &Replacement) -> bool {
-        // An RKE2 or k3s server adds itself when it starts.
+        // An RKE2 or k3s server (`joins_itself`) adds its own entry when it starts.
         state.node.joins_itself || (state.entry().is_some() && state.id_to_remove().is_none())
     }
 
@@ -217,7 +217,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
                 }
             }
             // An RKE2 or k3s server has yet to add itself, or tries again after the leader dropped it.
-            None if replacement.state.node.joins_itself => stop_if_separate(replacement).await?,
+            None if replacement.state.node.joins_itself => stop_if_foreign(replacement).await?,
             None if is_list_confirmed => {
                 return Err(Failure::failed(
                     "the new member is no longer in the member list",
@@ -265,7 +265,7 @@ fn start_warning(view: &NodeView, wait_text: &str, waited: Duration) -> Option<S
 }
 
 /// Stops an RKE2 or k3s server that created a cluster of its own, before clients write to it.
-async fn stop_if_separate(replacement: &Replacement) -> Result<(), Failure> {
+async fn stop_if_foreign(replacement: &Replacement) -> Result<(), Failure> {
     if replacement.state.process_state() != ProcessState::RunningForeign {
         return Ok(());
     }
@@ -278,7 +278,7 @@ async fn stop_if_separate(replacement: &Replacement) -> Result<(), Failure> {
 }
 
 /// Whether the cluster has a quorum, or will have one when the new voter starts.
-fn may_have_quorum(state: &ReplacementState) -> bool {
+fn may_have_quorum(state: &TargetState) -> bool {
     let awaits_vote = state
         .entry()
         .is_some_and(|e| !e.is_started() && !e.is_learner);
@@ -286,7 +286,7 @@ fn may_have_quorum(state: &ReplacementState) -> bool {
 }
 
 /// Describes the condition that the new member has not yet met.
-pub(crate) fn waiting_message(state: &ReplacementState) -> String {
+pub(crate) fn waiting_message(state: &TargetState) -> String {
     let Some(entry) = state.entry() else {
         return match state.node.joins_itself {
             true => "waiting for the server to add itself".to_owned(),

@@ -22,7 +22,7 @@ use node::{RESCUE_AFTER, RESCUE_BEFORE};
 
 use super::Replacement;
 use crate::Continuation;
-use crate::member::state::ReplacementState;
+use crate::member::state::TargetState;
 use crate::replace::promote::Promotion;
 
 /// A compaction or a lagging member can prevent the comparison of the members' data for a moment.
@@ -62,7 +62,7 @@ impl Repair {
         }
         let replacement = Replacement::from_located(located, name, is_reopen).await?;
         let mut replacement = replacement
-            .restart_if_finished_elsewhere(environment, name)
+            .begin_anew_if_finished_elsewhere(environment, name)
             .await?;
         let (context, node) = (&replacement.context, &replacement.node);
         replacement.state.compare_files(context, node).await;
@@ -131,12 +131,12 @@ impl Replacement {
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
         let replacement = Self::find(environment.clone(), name, /* is_reopen */ false).await?;
         replacement
-            .restart_if_finished_elsewhere(environment, name)
+            .begin_anew_if_finished_elsewhere(environment, name)
             .await
     }
 
     /// If another machine has finished this run, closes it and opens a new run. Otherwise returns `self`.
-    async fn restart_if_finished_elsewhere(
+    async fn begin_anew_if_finished_elsewhere(
         self,
         environment: Environment,
         name: &str,
@@ -195,8 +195,7 @@ impl Replacement {
         });
         run.snapshot = outer.snapshot;
         let node = joiner.node;
-        let mut state =
-            ReplacementState::read(&cluster, &*node, observation, joiner.target).await?;
+        let mut state = TargetState::read(&cluster, &*node, observation, joiner.target).await?;
         state.continue_run(&run);
         let context = parent.nested(cluster, options, run);
         Ok(Self {
@@ -209,7 +208,7 @@ impl Replacement {
     pub(super) fn new(
         mut context: Context,
         node: Rc<dyn MemberManager>,
-        state: ReplacementState,
+        state: TargetState,
         definition: Option<MemberDefinition>,
     ) -> Self {
         context.node = Some(Rc::clone(&node));
@@ -227,7 +226,7 @@ impl Replacement {
         }
         let others = state.others();
         Self {
-            others: Vec::from_iter(others.iter().map(|m| (m.id(), m.label().to_owned()))),
+            initial_others: Vec::from_iter(others.iter().map(|m| (m.id(), m.label().to_owned()))),
             snapshot_stamp: stamp(Timestamp::now()),
             is_rejoin: false,
             api_server_status: None,
@@ -249,8 +248,8 @@ impl Replacement {
         Self::from_located(located, name, is_reopen).await
     }
 
-    /// Opens the member's node, and continues the run in the local journal, if any. Without such a run, and
-    /// with `is_reopen`, takes over the run that another machine has recorded on the node.
+    /// Opens the member's node. An unfinished run in the local journal is continued. If the journal has
+    /// none, `resume` and `rollback` (`is_reopen`) take over the run that is recorded on the node.
     async fn from_located(
         located: LocatedMember,
         name: &str,
@@ -287,8 +286,7 @@ impl Replacement {
             &mut options,
         )
         .await?;
-        let mut state =
-            ReplacementState::read(&cluster, &*node, observation, resolved.target).await?;
+        let mut state = TargetState::read(&cluster, &*node, observation, resolved.target).await?;
         if unfinished.is_some() {
             state.continue_run(&run);
         } else if is_reopen && let Some(record) = &state.node.record {
@@ -360,7 +358,7 @@ async fn open_node(
 /// Observes again if a TLS handshake timed out, or the members' hashes could not be compared.
 async fn retry_incomplete_probes(
     cluster: &Cluster,
-    state: &mut ReplacementState,
+    state: &mut TargetState,
 ) -> Result<(), ShownError> {
     if state.has_handshake_timeout() {
         // A longer timeout tells a busy machine, which responds late, from a frozen machine.
@@ -376,10 +374,7 @@ async fn retry_incomplete_probes(
 }
 
 /// Updates an unfinished run from the observed `state`. Returns its saved definition, if any.
-fn update_run(
-    run: &mut Run,
-    state: &ReplacementState,
-) -> Result<Option<MemberDefinition>, ShownError> {
+fn update_run(run: &mut Run, state: &TargetState) -> Result<Option<MemberDefinition>, ShownError> {
     if was_continued_elsewhere(run, state.node.lock.as_ref()) {
         // The other machine may have reached any step, so assume the last one.
         run.furthest = Some(StepId::Verify);
@@ -395,7 +390,7 @@ fn update_run(
         Some(_) => load_definition(&run.folder)?,
         None => None,
     };
-    Ok(stored.or_else(|| saved_on_node(state.node.record.as_ref(), &run.run, run.old_id)))
+    Ok(stored.or_else(|| node_definition(state.node.record.as_ref(), &run.run, run.old_id)))
 }
 
 /// Whether a run's `cluster` id is that of the cluster that answers. Also true if none answers.
@@ -453,7 +448,7 @@ fn rescue_hint(run: &Run, is_listed: bool) -> Option<String> {
 
 /// Whether another machine has finished the run: the local journal is idle, a new voter has taken
 /// the old member's place, and the run's lock and record are gone from the node.
-fn is_finished_elsewhere(run: &Run, state: &ReplacementState) -> bool {
+fn is_finished_elsewhere(run: &Run, state: &TargetState) -> bool {
     let idle_time = run.last_at.map(|at| Timestamp::now().duration_since(at));
     let is_voter = state
         .entry()
@@ -468,7 +463,7 @@ fn is_finished_elsewhere(run: &Run, state: &ReplacementState) -> bool {
 
 /// Returns the definition in the node's record, if it is for this run and `old_id`. A run that goes
 /// on to replace its own new member changes `old_id`, which makes the record outdated.
-fn saved_on_node(
+fn node_definition(
     record: Option<&RunRecord>,
     run: &str,
     old_id: Option<MemberId>,
@@ -510,7 +505,7 @@ mod tests {
             ..RunRecord::default()
         };
         let saved_for =
-            |run: &str, old_id| saved_on_node(Some(&record), run, Some(MemberId(old_id)));
+            |run: &str, old_id| node_definition(Some(&record), run, Some(MemberId(old_id)));
         assert_eq!(saved_for("r", 0xa1), Some(record.saved.clone()));
         assert_eq!(saved_for("r", 0xa9), None);
         assert_eq!(saved_for("another", 0xa1), None);

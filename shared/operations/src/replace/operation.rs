@@ -18,7 +18,7 @@ use node::{JoinSettings, MemberDefinition, MemberManager, RunRecord};
 use super::join::{Add, Recreate, Wait};
 use super::verify::Verify;
 use crate::member::refusals;
-use crate::member::state::{ReplacementState, UnfinishedRun};
+use crate::member::state::{TargetState, UnfinishedRun};
 use crate::steps::{
     ClusterOperation, Lock, MemberOperation, MoveLeader, Observe, RemoveMembers, Save, SetAside,
     Snapshot, Stop,
@@ -28,7 +28,7 @@ use crate::steps::{
 pub struct Replacement {
     pub context: Context,
     pub node: Rc<dyn MemberManager>,
-    pub state: ReplacementState,
+    pub state: TargetState,
     /// The container, manifest or unit that ran the old member, once it is saved.
     pub(super) definition: Option<MemberDefinition>,
     /// Whether the member joins a recovered cluster, so that it must never run its old settings again.
@@ -36,8 +36,8 @@ pub struct Replacement {
     /// The timestamp in the name of the snapshot that this process takes.
     pub(super) snapshot_stamp: String,
     /// The ids and names of the other members when this process began.
-    pub(super) others: Vec<(MemberId, String)>,
-    /// A sentence about the API server after the last step: `Ok` if it is ready, `Err` if not.
+    pub(super) initial_others: Vec<(MemberId, String)>,
+    /// A sentence about the API server, set by the step `Verify`: `Ok` if it is ready, `Err` if not.
     pub(super) api_server_status: Option<Result<String, String>>,
 }
 
@@ -137,7 +137,7 @@ impl ClusterOperation for Replacement {
         Ok(())
     }
 
-    /// Restarts the replacement with the successor as its target, if that is broken too.
+    /// If the successor is broken too, begins the replacement again with the successor as its target.
     fn after_first_check(&mut self) -> Result<(), Failure> {
         let Some(old_id) = self.broken_successor() else {
             return Ok(());
@@ -160,7 +160,7 @@ impl MemberOperation for Replacement {
         &self.state.node
     }
 
-    fn removals(&self) -> Vec<MemberId> {
+    fn ids_to_remove(&self) -> Vec<MemberId> {
         let candidate = self.candidate();
         let others = candidate.also_removed().map(MemberView::id);
         candidate.removes.into_iter().chain(others).collect()

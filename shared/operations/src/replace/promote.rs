@@ -20,7 +20,7 @@ use super::verify::new_voter_error;
 use crate::steps::{ClusterOperation, Lock, Observe};
 
 /// How long a failing step is retried, because the members may be electing a leader.
-const STEP_TIMEOUT_SECONDS: u32 = 30;
+const RETRY_SECONDS: u32 = 30;
 
 pub struct Promotion {
     context: Context,
@@ -32,7 +32,7 @@ pub struct Promotion {
 }
 
 impl Promotion {
-    /// Returns a healthy member's unfinished promotion, a new run if it awaits promotion, or else `None`.
+    /// Returns the member's unfinished promotion, or a new run if it awaits promotion. It must be healthy.
     pub(crate) fn find_or_create_run(
         candidate: &Candidate<'_>,
         given_name: &str,
@@ -236,7 +236,7 @@ impl Step<Promotion> for Promote {
     }
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
-        engine::poll(promotion, STEP_TIMEOUT_SECONDS, async |promotion| {
+        engine::poll(promotion, RETRY_SECONDS, async |promotion| {
             // etcd also promotes a learner that has just stopped, which can cost the quorum.
             promotion.recheck().await?;
             // The response to an earlier attempt may have been lost.
@@ -289,7 +289,7 @@ impl Step<Promotion> for Verify {
     }
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
-        engine::poll(promotion, STEP_TIMEOUT_SECONDS, async |promotion| {
+        engine::poll(promotion, RETRY_SECONDS, async |promotion| {
             promotion.observe(/* with_hashes */ true).await?;
             let options = &promotion.context.options;
             // A refusal closes the run, so that its lock does not block the repair.

@@ -108,11 +108,10 @@ impl Replacement {
         let (state, options, run) = (&self.state, &self.context.options, self.context.run());
         let schema = "kubectl-etcd/replace-report/v1";
         let mut report = Report::new(&self.context, schema, Outcome::Replaced);
-        // A member is broken if it is unhealthy or lost its files. `self.others` lists the members from when
-        // this process began, so those that `--also-remove` has removed since then also count as broken.
+        // A member is broken if it is unhealthy, lost its files, or was removed by `--also-remove`.
         let mut healthy = state.survivors();
         healthy.retain(|member| member.displaced_database().is_none());
-        let others = self.others.iter();
+        let others = self.initial_others.iter();
         let broken = others.filter(|(id, _)| healthy.iter().all(|member| member.id() != *id));
         let broken: Vec<_> = broken.map(|(_, label)| label.as_str()).collect();
         report.subject = format!("member \"{}\"", state.target.name);

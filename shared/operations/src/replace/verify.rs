@@ -10,7 +10,7 @@ use diagnosis::view::ClusterView;
 use engine::{Failure, Options, Step, StepId, StepText};
 
 use super::{Replacement, api_server};
-use crate::member::state::ReplacementState;
+use crate::member::state::TargetState;
 use crate::steps::{ClusterOperation as _, disarm_stale_alarms};
 
 /// Allows for an election, and for a new member that serves clients late.
@@ -81,10 +81,7 @@ async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
 
 /// Returns the reason that the replacement is not complete, if any. Another member that is down is
 /// no reason, because it can be replaced only after this run has finished.
-pub(crate) fn verification_error(
-    state: &ReplacementState,
-    options: &Options,
-) -> Option<ShownError> {
+pub(crate) fn verification_error(state: &TargetState, options: &Options) -> Option<ShownError> {
     new_voter_error(&state.base_candidate(), options)
         .or_else(|| alarm_error(&state.view(), options))
 }

@@ -53,7 +53,7 @@ pub(crate) trait ClusterOperation: Operation {
         self.observe(with_hashes).await
     }
 
-    /// Observes again and checks every refusal. Those that an election causes are waited out.
+    /// Observes again and checks every refusal. Retries for a while if all of them pass [`is_temporary`].
     async fn recheck(&mut self) -> Result<(), Failure> {
         engine::poll(self, SETTLE_SECONDS, async |operation| {
             operation.observe_uncached(/* with_hashes */ true).await?;
@@ -77,7 +77,7 @@ pub(crate) trait MemberOperation: ClusterOperation {
     fn node_view(&self) -> &NodeView;
 
     /// The members that are still to be removed from etcd's list, the target first.
-    fn removals(&self) -> Vec<MemberId>;
+    fn ids_to_remove(&self) -> Vec<MemberId>;
 
     /// The configuration that the member had before it was stopped, once it is saved.
     fn definition(&self) -> Option<&MemberDefinition>;

@@ -91,7 +91,7 @@ pub struct MoveLeader {
 
 impl MoveLeader {
     /// Returns the most advanced healthy voter that can take over the leadership.
-    pub fn successor<'a>(&self, operation: &'a impl ClusterOperation) -> Option<MemberView<'a>> {
+    pub fn new_leader<'a>(&self, operation: &'a impl ClusterOperation) -> Option<MemberView<'a>> {
         let candidate = operation.candidate();
         let others = candidate
             .survivors()
@@ -117,16 +117,16 @@ impl<O: ClusterOperation> Step<O> for MoveLeader {
     fn is_done(&self, operation: &O) -> bool {
         self.from.is_none()
             || self.from != operation.candidate().leader()
-            || self.successor(operation).is_none()
+            || self.new_leader(operation).is_none()
     }
 
     fn describe(&self, operation: &O) -> StepText {
-        let Some(successor) = self.successor(operation) else {
+        let Some(new_leader) = self.new_leader(operation) else {
             return StepText::default();
         };
         let view = operation.candidate().view;
-        let arguments = format!("move-leader {}", successor.id());
-        let effect = format!("Transfer the leadership to {}.", successor.label());
+        let arguments = format!("move-leader {}", new_leader.id());
+        let effect = format!("Transfer the leadership to {}.", new_leader.label());
         StepText::new(effect, [view.commands().etcdctl(self.from, &arguments)])
     }
 
@@ -135,13 +135,13 @@ impl<O: ClusterOperation> Step<O> for MoveLeader {
         let leader = self
             .from
             .and_then(|id| view.member(id)?.observed.endpoint.as_ref());
-        let Some((leader, successor)) = leader.zip(self.successor(operation)) else {
+        let Some((leader, new_leader)) = leader.zip(self.new_leader(operation)) else {
             return Ok(());
         };
         context.check_before_change().await?;
         let transfer = async {
             let client = context.cluster.client(leader).await?;
-            client.move_leader(successor.id()).await
+            client.move_leader(new_leader.id()).await
         };
         // The transfer only avoids an election, so a leader that cannot hand over is no obstacle.
         if let Err(error) = transfer.await {

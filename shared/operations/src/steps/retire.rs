@@ -90,11 +90,11 @@ impl<O: MemberOperation> Step<O> for RemoveMembers {
     }
 
     fn is_done(&self, operation: &O) -> bool {
-        operation.removals().is_empty()
+        operation.ids_to_remove().is_empty()
     }
 
     fn describe(&self, operation: &O) -> StepText {
-        let (candidate, ids) = (operation.candidate(), operation.removals());
+        let (candidate, ids) = (operation.candidate(), operation.ids_to_remove());
         let members = ids.iter().filter_map(|id| candidate.view.member(*id));
         let names = Vec::from_iter(members.map(|m| format!("{} ({})", m.label(), m.id())));
         let effect = format!(
@@ -119,7 +119,7 @@ impl<O: MemberOperation> Step<O> for RemoveMembers {
                 return Err(Failure::failed_with_hint(message, hint));
             }
         }
-        for id in operation.removals() {
+        for id in operation.ids_to_remove() {
             remove_member(operation, id).await?;
         }
         Ok(())
@@ -158,7 +158,7 @@ async fn is_listed(operation: &mut impl ClusterOperation, id: MemberId) -> Resul
     Ok(list.iter().any(|member| member.id == id))
 }
 
-/// Returns the alarms of removed members. An alarm with id 0 may concern any member, so it is
+/// Returns the alarms of removed members. An alarm with member id 0 may concern any member, so it is
 /// omitted. The result is empty unless a quorum has confirmed the member list.
 pub fn stale_alarms(view: &ClusterView<'_>) -> Vec<Alarm> {
     let mut alarms = view.alarms();

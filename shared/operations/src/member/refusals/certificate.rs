@@ -13,10 +13,10 @@ use rustls::CertificateError::{
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::Refusal;
-use crate::member::state::ReplacementState;
+use crate::member::state::TargetState;
 
 /// Checks the certificate files, which can be read even if the member is down.
-pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
+pub(super) fn check(state: &TargetState) -> Option<Refusal> {
     let mut certificates = state.node.data.certificates.iter();
     let now = state.observation.taken_at;
     let why = certificates.find_map(|certificate| {
@@ -32,7 +32,7 @@ pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
 }
 
 /// Reports a certificate that the CA in `state.ca_verifier` did not sign.
-fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Option<String> {
+fn issuer_problem(certificate: &OwnCertificate, state: &TargetState) -> Option<String> {
     let settings = &state.node.settings;
     let has_separate_peer_ca = certificate.setting == "peer-cert-file"
         && settings.get("peer-trusted-ca-file") != settings.get("trusted-ca-file");

@@ -10,11 +10,11 @@ use diagnosis::view::Responder;
 use engine::Options;
 use node::view::WalIdentity;
 
-use crate::member::state::ReplacementState;
+use crate::member::state::TargetState;
 use crate::member_files::divergence::DivergedFileSummary;
 
 /// Refuses if the member's files hold writes that the cluster may lack.
-pub(super) fn check_unreplicated_writes(state: &ReplacementState) -> Option<Refusal> {
+pub(super) fn check_unreplicated_writes(state: &TargetState) -> Option<Refusal> {
     let sentence = match state.unreplicated_writes {
         0 => describe_diverged_data(state)?,
         count => format!(
@@ -29,7 +29,7 @@ pub(super) fn check_unreplicated_writes(state: &ReplacementState) -> Option<Refu
 }
 
 /// Describes the data in the member's files that the cluster may lack, if there is any.
-fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
+fn describe_diverged_data(state: &TargetState) -> Option<String> {
     let (files, name) = (state.file_summary.as_ref()?, &state.target.name);
     let WalIdentity { member, cluster } = state.node.data.identity?;
     let cluster_revision = state.view().revision()?;
@@ -66,7 +66,7 @@ fn was_discarded_by_recovery(files: &DivergedFileSummary, cluster_revision: i64)
 
 /// Describes what the member wrote in the separate `cluster`. `None` if the running cluster has all of it.
 fn describe_separate_writes(
-    state: &ReplacementState,
+    state: &TargetState,
     files: &DivergedFileSummary,
     cluster: ClusterId,
 ) -> Option<String> {
@@ -95,7 +95,7 @@ fn describe_separate_writes(
 /// If a flag can override `refusal`, adds a command for each choice. `verb` is the subcommand to repeat.
 pub(super) fn with_choices(
     refusal: Refusal,
-    state: &ReplacementState,
+    state: &TargetState,
     options: &Options,
     verb: &str,
 ) -> Refusal {
@@ -117,7 +117,7 @@ pub(super) fn with_choices(
     if refusal.id == RefusalId::HeldByAService {
         return refusal.with_commands([consent_command]);
     }
-    // Otherwise the member has data that the cluster lacks. If the data seems to belong to another member,
+    // The remaining refusal is about data that the cluster lacks. If that data seems to be another member's,
     // `consent_command` would be refused as `NotTheMember`, so offer only a recovery.
     let mismatch = super::target::check(state, &state.candidate(options));
     if mismatch.is_some_and(|other| other.id == RefusalId::NotTheMember) {

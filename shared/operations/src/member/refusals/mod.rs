@@ -11,12 +11,12 @@ mod target;
 
 pub use diagnosis::model::{Refusal, RefusalId};
 
-use crate::member::state::{ProcessState, ReplacementState};
+use crate::member::state::{ProcessState, TargetState};
 use crate::nodes::obstacle_refusal;
 use engine::Options;
 
 /// All refusals that apply, with the overridden ones marked.
-pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
+pub fn check(state: &TargetState, options: &Options) -> Vec<Refusal> {
     let candidate = state.candidate(options);
     let mut all_refusals: Vec<_> = [
         target::check(state, &candidate),
@@ -68,7 +68,7 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
 /// Extends `all_refusals` with the reasons not to stop the member and rename its data. `is_reached`
 /// tells whether its node was reached.
 pub(crate) fn check_removal(
-    state: &ReplacementState,
+    state: &TargetState,
     options: &Options,
     mut all_refusals: Vec<Refusal>,
     is_reached: bool,

@@ -7,7 +7,7 @@ use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::releases::{flag_removed_in, minimum_before_upgrade_to};
 
 use crate::abandon::lock_file_refusal;
-use crate::member::state::{ProcessState, ReplacementState};
+use crate::member::state::{ProcessState, TargetState};
 use engine::Options;
 use node::view::LockHolder;
 
@@ -16,7 +16,7 @@ const MB: u64 = 1_000_000;
 const WAL_BYTES: u64 = 2 * 64 * MB;
 
 /// Refuses if another operation (a run) holds the lock key in etcd, or the lock file on the node.
-pub(super) fn check_other_run(state: &ReplacementState, options: &Options) -> Option<Refusal> {
+pub(super) fn check_other_run(state: &TargetState, options: &Options) -> Option<Refusal> {
     let own_run = state.unfinished_run.as_ref().map(|run| &run.run);
     let is_other = |holder: &&LockHolder| Some(&holder.run) != own_run;
     if let Some(holder) = state.node.lock.as_ref().filter(is_other) {
@@ -27,10 +27,7 @@ pub(super) fn check_other_run(state: &ReplacementState, options: &Options) -> Op
 }
 
 /// Refuses an etcd binary that is too old or too new for the oldest of the other healthy voters.
-pub(super) fn check_version(
-    state: &ReplacementState,
-    candidate: &Candidate<'_>,
-) -> Option<Refusal> {
+pub(super) fn check_version(state: &TargetState, candidate: &Candidate<'_>) -> Option<Refusal> {
     let place = &state.node.place;
     let Some(installed) = state.node.etcd_version else {
         // A resumed run checked the version when it began, and the pod may be gone since.
@@ -59,7 +56,7 @@ pub(super) fn check_version(
 }
 
 /// Refuses flags that the installed etcd no longer has, unless the replacement removes them anyway.
-pub(super) fn check_flags(state: &ReplacementState) -> Option<Refusal> {
+pub(super) fn check_flags(state: &TargetState) -> Option<Refusal> {
     let (node, version) = (&state.node, state.node.etcd_version?);
     let flags: Vec<_> = node
         .settings
@@ -78,7 +75,7 @@ pub(super) fn check_flags(state: &ReplacementState) -> Option<Refusal> {
 }
 
 /// Refuses if the data disk, or a separate WAL disk, has no room for the new member.
-pub(super) fn check_disk_space(state: &ReplacementState) -> Option<Refusal> {
+pub(super) fn check_disk_space(state: &TargetState) -> Option<Refusal> {
     let (data, has_new_data) = (&state.node.data, state.has_successor_data());
     let refusal = |directory: &str, free: u64, needed: u64| {
         let (free, needed) = (free / MB, needed.div_ceil(MB));

@@ -8,10 +8,10 @@ use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::view::{ClusterView, InitialPeers, bootstrap_ids};
 use etcd_api::Endpoint;
 
-use crate::member::state::{ProcessState, ReplacementState};
+use crate::member::state::{ProcessState, TargetState};
 
 /// Refuses if the node has no etcd, or one that cannot be identified as the member to change.
-pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<Refusal> {
+pub(super) fn check(state: &TargetState, candidate: &Candidate<'_>) -> Option<Refusal> {
     let (node, target) = (&state.node, &state.target);
     if state.process_state() == ProcessState::Absent {
         // A healthy member runs somewhere else and must not be removed.
@@ -59,14 +59,14 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
 }
 
 /// Whether the operation being resumed holds the node's lock file, and so passed these checks.
-fn was_checked_by_this_run(state: &ReplacementState) -> bool {
+fn was_checked_by_this_run(state: &TargetState) -> bool {
     let lock = state.node.lock.as_ref().zip(state.unfinished_run.as_ref());
     lock.is_some_and(|(lock, earlier)| lock.run == earlier.run)
 }
 
-/// Describes why the process seems to belong to another cluster. Returns `None` if its peer URL, its data or
-/// its `--initial-cluster` ties it to this cluster, or if neither its token nor its peer port differs.
-fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<String> {
+/// Describes why the process seems to belong to another cluster. A matching peer URL or cluster id rules
+/// that out. Next, `--initial-cluster` decides. If it names no peers, the token and the peer port decide.
+fn evidence_of_other_cluster(state: &TargetState, view: &ClusterView<'_>) -> Option<String> {
     let (node, cluster) = (&state.node, state.observation.cluster_id?);
     let listed_urls = Vec::from_iter(view.listed().flat_map(|(e, _)| e.peer_urls.clone()));
     if was_checked_by_this_run(state)
@@ -100,7 +100,7 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
 }
 
 /// Describes why the process or its data seems to belong to a member other than the target.
-fn evidence_of_other_member(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<String> {
+fn evidence_of_other_member(state: &TargetState, candidate: &Candidate<'_>) -> Option<String> {
     let urls = state.node.settings.urls("initial-advertise-peer-urls");
     if !urls.is_empty() && !state.target.has_any_peer_url(&urls) {
         return Some(format!("it now advertises {}", urls.join(",")));
@@ -126,11 +126,11 @@ fn evidence_of_other_member(state: &ReplacementState, candidate: &Candidate<'_>)
     {
         return None;
     }
-    // It is also the target's if the node's own settings yield that cluster id, and no other member has it.
+    // The data is also the target's if this node bootstrapped that cluster, and no other member is in it.
     let is_self_bootstrapped = state.node.bootstrap_cluster_id() == Some(identity.cluster);
     let mut headers = state.observation.members.iter().filter_map(|m| m.header());
-    let has_others =
+    let is_id_shared =
         headers.any(|h| h.cluster_id == identity.cluster && h.member_id != identity.member);
-    (!is_self_bootstrapped || has_others)
+    (!is_self_bootstrapped || is_id_shared)
         .then(|| format!("its data belongs to cluster {}", identity.cluster))
 }

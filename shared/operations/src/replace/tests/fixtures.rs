@@ -12,7 +12,7 @@ use diagnosis::model::{
 };
 use jiff::Timestamp;
 
-use crate::member::state::{ReplacementState, Target};
+use crate::member::state::{Target, TargetState};
 use engine::Options;
 use node::view::{DataView, NodeView, NodeWording, RuntimeState, WalIdentity};
 
@@ -121,15 +121,15 @@ fn observation(members: Vec<MemberObservation>) -> Observation {
 }
 
 /// Member 2 of 3 crash-loops on its own data.
-pub fn crash_loop_state() -> ReplacementState {
+pub fn crash_loop_state() -> TargetState {
     state(vec![healthy(1), dead(2), healthy(3)])
 }
 
 /// Builds a state with these members, in which the container of member 2 crash-loops.
-pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
+pub fn state(members: Vec<MemberObservation>) -> TargetState {
     let list =
         "etcd-n1=https://10.0.0.1:2380,etcd-n2=https://10.0.0.2:2380,etcd-n3=https://10.0.0.3:2380";
-    ReplacementState {
+    TargetState {
         observation: observation(members),
         target: Target {
             name: "etcd-n2".to_owned(),

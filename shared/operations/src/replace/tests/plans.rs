@@ -7,7 +7,7 @@ use std::time::Duration;
 use diagnosis::model::{Alarm, AlarmKind, Probe, ProbeErrorKind};
 
 use super::fixtures::{CLUSTER, crash_loop_state, dead, healthy, id, options, state};
-use crate::member::state::{ReplacementState, UnfinishedRun};
+use crate::member::state::{TargetState, UnfinishedRun};
 use crate::replace::Replacement;
 use crate::simulation::{Simulator, World};
 use engine::journal::Run;
@@ -17,7 +17,7 @@ use node::MemberDefinition;
 use node::view::{AsideView, DataView, RuntimeState, WalIdentity};
 
 /// The steps between save and verify that are not done.
-fn remaining_steps(state: &ReplacementState) -> Vec<StepId> {
+fn remaining_steps(state: &TargetState) -> Vec<StepId> {
     let simulator = Simulator::new(World::new(1), Path::new("unused"));
     let environment = simulator.environment();
     let run = Run {
@@ -196,8 +196,7 @@ fn with_an_aside_dir_the_step_is_done_once_the_data_is_moved() {
     state.node.data.identity = None;
     state.node.data.set_aside = vec!["/d/member.before-20251122T101530Z".to_owned()];
     state.node.data.aside = Some(AsideView::default());
-    let needs_set_aside =
-        |state: &ReplacementState| remaining_steps(state).contains(&StepId::SetAside);
+    let needs_set_aside = |state: &TargetState| remaining_steps(state).contains(&StepId::SetAside);
     assert!(!needs_set_aside(&state), "an earlier replacement's stays");
     let renamed = "/d/member.before-20261122T101530Z".to_owned();
     state.node.data.set_aside.push(renamed);
@@ -248,7 +247,7 @@ fn the_initial_cluster_names_the_target_before_during_and_after() {
 /// quorum.
 #[test]
 fn only_a_member_that_is_known_to_be_down_is_to_be_brought_back() {
-    let labels = |state: &ReplacementState| -> Vec<String> {
+    let labels = |state: &TargetState| -> Vec<String> {
         let candidate = state.base_candidate();
         candidate
             .voters_to_bring_back()

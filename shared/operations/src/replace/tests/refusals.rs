@@ -13,13 +13,13 @@ use super::fixtures::{
     CLUSTER, crash_loop_state, dead, header, healthy, id, listed, options, state,
 };
 use crate::member::refusals::check;
-use crate::member::state::{ReplacementState, UnfinishedRun};
+use crate::member::state::{TargetState, UnfinishedRun};
 use crate::steps::is_temporary;
 use engine::Options;
 use node::RunRecord;
 use node::view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
 
-fn refusal_ids(state: &ReplacementState) -> Vec<RefusalId> {
+fn refusal_ids(state: &TargetState) -> Vec<RefusalId> {
     check(state, &options())
         .into_iter()
         .map(|refusal| refusal.id)
@@ -47,7 +47,7 @@ fn a_crash_looping_member_is_not_refused() {
 
 #[test]
 fn each_state_is_refused_for_its_own_reason() {
-    let ids_after = |change: &dyn Fn(&mut ReplacementState)| {
+    let ids_after = |change: &dyn Fn(&mut TargetState)| {
         let mut state = crash_loop_state();
         change(&mut state);
         refusal_ids(&state)
@@ -297,7 +297,7 @@ fn space_that_the_aside_dir_frees_counts_as_available() {
     assert_eq!(refusal_ids(&full), Vec::<RefusalId>::new());
 }
 
-fn set_flags(state: &mut ReplacementState, words: &[&str]) {
+fn set_flags(state: &mut TargetState, words: &[&str]) {
     let name = ["etcd", "--name=etcd-n2"];
     state.node.settings = EtcdConfig::from_command(name.iter().chain(words).copied(), []);
 }
@@ -388,7 +388,7 @@ fn a_self_bootstrapped_member_needs_the_same_token_and_peer_port() {
     );
 }
 
-fn with_version(mut state: ReplacementState, version: &str) -> ReplacementState {
+fn with_version(mut state: TargetState, version: &str) -> TargetState {
     for member in &mut state.observation.members {
         if let Some(mut status) = member.status.value().cloned() {
             status.version = version.to_owned();
@@ -550,7 +550,7 @@ fn refusals_caused_by_a_silent_voter_are_temporary() {
 fn another_machine_is_advised_to_resume_only_with_a_run_record() {
     let mut state = crash_loop_state();
     state.node.lock = Some(LockHolder::default());
-    let advises = |state: &ReplacementState, command| {
+    let advises = |state: &TargetState, command| {
         format!("{:?}", check(state, &options())[0]).contains(command)
     };
     assert!(advises(&state, "--abandon") && !advises(&state, "etcd-replace resume"));

@@ -6,11 +6,11 @@ use std::time::Duration;
 use diagnosis::model::{Alarm, AlarmKind, MemberId, Probe};
 
 use super::fixtures::{dead, healthy, id, options, state};
-use crate::member::state::ReplacementState;
+use crate::member::state::TargetState;
 use crate::replace::{join::waiting_message, verify::verification_error};
 use crate::steps::stale_alarms;
 
-fn state_with_alarms(alarms: &[(MemberId, AlarmKind)]) -> ReplacementState {
+fn state_with_alarms(alarms: &[(MemberId, AlarmKind)]) -> TargetState {
     let mut state = state(vec![healthy(1), healthy(2), healthy(3)]);
     let alarms: Vec<Alarm> = alarms
         .iter()
