@@ -21,7 +21,7 @@ impl Evidence {
             .or_else(|| self.different_histories())
             .or_else(|| self.intact_majority())
             .or_else(|| self.unreachable_majority())
-            .or_else(|| self.unfit_source(accepts_data_loss))
+            .or_else(|| self.missing_or_lossy_source(accepts_data_loss))
     }
 
     /// Refuses if the files have several cluster IDs. Exempt are members that were restored separately, and
@@ -74,7 +74,7 @@ impl Evidence {
         ))
     }
 
-    /// Whether the operator has yet to choose between the members' data.
+    /// Whether the user has yet to choose between the members' data.
     pub fn needs_choice(&self) -> bool {
         self.is_split() && !self.is_source_given() && self.different_clusters().is_none()
     }
@@ -127,8 +127,8 @@ impl Evidence {
     fn unreachable_majority(&self) -> Option<Refusal> {
         let is_unreachable = |member: &Candidate| member.presence == Presence::Unreachable;
         let names = self.names_where(|member| self.may_vote(member) && is_unreachable(member));
-        // The old cluster cannot return if every quorum needs a member that was reached. Otherwise,
-        // the user must pass `--destroyed` for every unreachable member, not just for some.
+        // The old cluster cannot return if every quorum needs a member that was reached. If a quorum does
+        // not, the user must pass `--destroyed` for every unreachable member, not just for some.
         if names.is_empty() || self.covers_every_quorum(|member| member.presence.is_reached()) {
             return None;
         }
@@ -170,7 +170,7 @@ impl Evidence {
     }
 
     /// Refuses a source that is missing, is ambiguous, or loses data without the user's consent.
-    fn unfit_source(&self, accepts_data_loss: bool) -> Option<Refusal> {
+    fn missing_or_lossy_source(&self, accepts_data_loss: bool) -> Option<Refusal> {
         let Some(source) = self.source() else {
             let name = self.requested_source.map(|at| &self.candidates[at].name);
             let (sentence, remedy) = match name {

@@ -32,7 +32,7 @@ pub struct Evidence {
     /// A reason for which raft's guarantees may not hold for these members.
     pub uncertainty: Option<Uncertainty>,
     /// The highest revision that a member reported before it was stopped.
-    pub earlier_revision: i64,
+    pub revision_before_stop: i64,
     /// The file given with `--snapshot`.
     pub snapshot: Option<AppliedState>,
     /// The facts about a salvage. If set, the salvaged database is always the source.
@@ -60,8 +60,8 @@ pub enum BaseData {
 }
 
 impl Evidence {
-    /// Chooses the data to restore. A salvage comes first, then `--snapshot`. Otherwise it is the replayable
-    /// WAL with the highest (term, index), or a database that is ahead of that WAL. `None` if nothing fits.
+    /// Chooses the data to restore, if any. A salvage comes first, then `--snapshot`. Without either,
+    /// it is the replayable WAL with the highest (term, index), or a database that is ahead of that WAL.
     pub fn source(&self) -> Option<Source> {
         let without_log = |base| Source { base, log: None };
         if self.salvage.is_some() {
@@ -133,11 +133,11 @@ impl Evidence {
             let candidate = &self.candidates[owner];
             let is_related =
                 candidate.history != Lineage::Different && !candidate.has_other_database;
-            let fits = |applied| {
+            let log_continues = |applied| {
                 replayable_indexes.contains(&applied)
                     && self.log_agrees_with(log, candidate, applied)
             };
-            (owner == member || is_related) && applied_index(owner).is_some_and(fits)
+            (owner == member || is_related) && applied_index(owner).is_some_and(log_continues)
         };
         let best_owner = (0..self.candidates.len())
             .filter(is_usable)
@@ -150,21 +150,21 @@ impl Evidence {
         }
     }
 
-    /// Whether `log` has the entries that `owner`'s database applied, up to index `applied`. Uncommitted
-    /// entries of `log` count only if `owner`'s WAL covers them and ends in the same term, or if `log` has
-    /// every acknowledged write.
+    /// Whether `log` has the entries that `owner`'s database applied, up to index `applied`. A later leader
+    /// may have replaced the entries after `log.commit`. They are trusted if `owner`'s WAL covers them and
+    /// ends in the same term, or if `log` has every acknowledged write.
     fn log_agrees_with(&self, log: Log, owner: &Candidate, applied: u64) -> bool {
         let confirms = |own: Log| own.end.term == log.end.term && applied <= own.end.index;
         applied <= log.commit || owner.log.is_some_and(confirms) || self.holds_every_write(log)
     }
 
-    /// The best member for a procedure that starts from one member's own files.
+    /// The best voter for a procedure that starts from one member's files. `is_intact` need not be set.
     pub fn best_intact_member(&self) -> Option<&Candidate> {
-        let intact = self
+        let sound = self
             .voters()
             .filter(|member| member.has_sound_files)
             .filter(|member| self.requested_source.is_none() || !member.has_other_database);
-        intact.max_by_key(|member| member.log.map(|log| log.end))
+        sound.max_by_key(|member| member.log.map(|log| log.end))
     }
 
     /// Returns the applied index and revision of the base. Both are 0 for an empty or a salvaged one.
@@ -179,10 +179,10 @@ impl Evidence {
 
     /// The highest revision in any undamaged database, or that a member reports or reported before its stop.
     pub fn highest_revision(&self) -> i64 {
-        let databases = self.candidates.iter().flat_map(databases_of);
+        let databases = self.candidates.iter().flat_map(applied_states_of);
         databases
             .map(|database| database.revision)
-            .fold(self.earlier_revision, i64::max)
+            .fold(self.revision_before_stop, i64::max)
     }
 
     /// What restoring `source` loses. `replayed` is the revision that the replay reached, if it has run.
@@ -282,7 +282,7 @@ impl Evidence {
         let is_past_base = member
             .log
             .is_some_and(|it| it.end.index > base.applied_index)
-            || databases_of(member).any(|database| database.revision > base.revision);
+            || applied_states_of(member).any(|database| database.revision > base.revision);
         // Even writes that the member shares with the source's WAL are lost without a replay.
         let may_lose_writes = member.has_own_writes || (replay_end.is_none() && is_past_base);
         if may_lose_writes && self.is_incomparable(member, source) {
@@ -365,9 +365,10 @@ fn has_complete_log(member: &Candidate) -> bool {
 }
 
 fn has_committed_past(member: &Candidate, index: u64) -> bool {
-    member.last_committed_write > index || databases_of(member).any(|db| db.applied_index > index)
+    member.last_committed_write > index
+        || applied_states_of(member).any(|db| db.applied_index > index)
 }
 
-fn databases_of(member: &Candidate) -> impl Iterator<Item = AppliedState> {
+fn applied_states_of(member: &Candidate) -> impl Iterator<Item = AppliedState> {
     member.database.into_iter().chain(member.live)
 }

@@ -5,7 +5,7 @@
 //! etcd derives its ids from the peer URLs and the cluster token alone. A member therefore keeps its ids
 //! after a wipe, a restore or `--force-new-cluster`, although the same raft term and index then name a
 //! different entry. The write-ahead logs (WALs) are therefore compared entry by entry. A *history* is what
-//! one uninterrupted cluster wrote, but `history()` and `WalHistory` are the content of a single WAL.
+//! one uninterrupted cluster wrote, but a `WalHistory` is the content of a single WAL.
 
 use etcd_files::{EntryKind, LogEntry, WalHistory};
 
@@ -26,26 +26,26 @@ impl Survey<'_> {
         // The order is reversed so that the first member wins a tie in `max_by_key`.
         let with_log = (0..self.members.len())
             .rev()
-            .filter_map(|member| Some((member, self.members[member].history()?)));
+            .filter_map(|member| Some((member, self.members[member].wal()?)));
         let requested = with_log
             .clone()
             .find(|(member, _)| Some(*member) == self.requested_source);
-        let newest = with_log.clone().max_by_key(|(_, history)| {
-            let end = history.end();
+        let newest = with_log.clone().max_by_key(|(_, wal)| {
+            let end = wal.end();
             (end.term, end.index)
         });
-        let lineages = self.relative_to(requested.or(newest).map(|(member, _)| member));
+        let lineages = self.lineages_relative_to(requested.or(newest).map(|(member, _)| member));
         if requested.is_some() || !lineages.by_member.contains(&Lineage::Different) {
             return lineages;
         }
         // Terms of different histories cannot be compared, so choose the reference by revision.
         let largest = with_log.max_by_key(|(member, _)| self.members[*member].estimated_revision());
-        self.relative_to(largest.map(|(member, _)| member))
+        self.lineages_relative_to(largest.map(|(member, _)| member))
     }
 
     /// Classifies every member, starting with only `reference` accepted as `Same`. A member is
     /// accepted if its WAL shares an entry with an accepted member's, and contradicts none of them.
-    fn relative_to(&self, reference: Option<usize>) -> Lineages {
+    fn lineages_relative_to(&self, reference: Option<usize>) -> Lineages {
         let mut by_member = vec![Lineage::Unverified; self.members.len()];
         let mut accepted = Vec::from_iter(reference);
         for member in &accepted {
@@ -102,24 +102,23 @@ impl MemberFacts<'_> {
         let revisions = databases.iter().chain(&self.live).map(|db| db.revision);
         let revision = revisions.max().map(i64::unsigned_abs);
         let estimate = || {
-            let history = self.history()?;
-            let entries = history.entries();
-            let writes = entries.filter(|(_, entry)| entry.kind == EntryKind::Write);
+            let wal = self.wal()?;
+            let writes = wal.entries().filter(|(_, it)| it.kind == EntryKind::Write);
             // The WAL no longer holds the first `offset` entries, so all of them count as writes.
-            Some(history.offset().saturating_add(writes.count() as u64))
+            Some(wal.offset().saturating_add(writes.count() as u64))
         };
         revision.or_else(estimate).unwrap_or(0)
     }
 
-    /// Whether this member may hold writes that `history` lacks. If `history` is `None` or shares
+    /// Whether this member may hold writes that `other_wal` lacks. If `other_wal` is `None` or shares
     /// no past with this member's WAL, any write counts.
-    pub(super) fn has_writes_outside(&self, history: Option<&WalHistory>) -> bool {
-        let pair = self.history().zip(history);
+    pub(super) fn has_writes_outside(&self, other_wal: Option<&WalHistory>) -> bool {
+        let pair = self.wal().zip(other_wal);
         if let Some((ours, other)) = pair.filter(|(ours, other)| share_their_past(ours, other)) {
             return count_writes_outside(ours, other) > 0;
         }
         let has_keys = |database: &AppliedState| database.revision > crate::view::EMPTY_REVISION;
-        self.history().is_some_and(WalHistory::has_writes)
+        self.wal().is_some_and(WalHistory::has_writes)
             || self.live.as_ref().is_some_and(has_keys)
             || self.sound_database().is_some_and(|db| has_keys(&db.state))
     }
@@ -139,7 +138,7 @@ pub fn count_unreplicated_writes(
     }) {
         return count_writes_outside(ours, cluster);
     }
-    // Otherwise, count only conflicts at indexes that both WALs committed, which prove separate clusters.
+    // Without a forced removal, only conflicts at indexes that both WALs committed prove separate clusters.
     let committed = ours.commit().index.min(cluster.commit().index);
     ours.entries()
         .filter(|(index, entry)| *index <= committed && entry.kind == EntryKind::Write)

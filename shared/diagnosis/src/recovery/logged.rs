@@ -6,8 +6,8 @@ use etcd_files::{Ending, WalHistory};
 
 use crate::model::{ListedMember, MemberId};
 
-/// Returns every member whose address the WAL records, even if it was removed later. A list of one would
-/// imply that the cluster never had another member, so a partial WAL gives an empty list instead.
+/// Returns every member whose address the WAL records, even if it was removed later. A single result means
+/// that the cluster never had another member. A partial WAL cannot prove that, so it never gives just one.
 pub fn logged_members(log: &WalHistory, ending: Ending) -> Vec<ListedMember> {
     let mut members: Vec<ListedMember> = Vec::new();
     for change in log.member_changes().iter().rev() {

@@ -60,7 +60,7 @@ impl<'s> Membership<'s> {
         let best_database = possibly_same_history
             .clone()
             .filter_map(|(member, &lineage)| {
-                let is_verified = lineage == Lineage::Same && member.has_log_of_database();
+                let is_verified = lineage == Lineage::Same && member.wal_reaches_database();
                 Some((is_verified, member.database.as_ref()?))
             })
             .filter(|(_, database)| !database.members.is_empty())
@@ -68,7 +68,7 @@ impl<'s> Membership<'s> {
         let database = best_database.map(|(_, db)| db).filter(|db| db.is_sound);
         let logs: Vec<_> = possibly_same_history
             .filter(|(_, lineage)| **lineage == Lineage::Same)
-            .filter_map(|(member, _)| member.history())
+            .filter_map(|(member, _)| member.wal())
             .collect();
         let listed = best_database.map_or(&survey.live_list, |(_, db)| &db.members);
         let mut membership = Self {
@@ -174,11 +174,11 @@ impl<'s> Membership<'s> {
         }
     }
 
-    /// Whether half of the current voters could all lack a committed write. The previous voters keep
-    /// committing until the leader applies a change of voters, and only a later change shows when it did. For
-    /// example, after D joins A, B and C, the old quorum A and B can commit a write that C and D both lack,
-    /// although every new quorum includes C or D. This needs an even number of voters.
-    pub(super) fn may_miss_previous_quorum(&self) -> bool {
+    /// Whether a change of voters may have left a committed write on only half of an even number of voters.
+    /// The previous voters keep committing until the leader applies the change, and only a later change shows
+    /// when it did. For example, after D joins A, B and C, the old quorum A and B can commit a write that C
+    /// and D both lack, although every new quorum includes C or D.
+    pub(super) fn half_of_voters_may_lack_a_write(&self) -> bool {
         let voters = self.entries.iter().filter(|entry| !entry.is_learner);
         let voters_changed = self.changes().last().is_some_and(|change| {
             change.position.term != BOOTSTRAP_TERM
@@ -197,7 +197,9 @@ impl<'s> Membership<'s> {
         let [sole_member] = others[..] else {
             return false;
         };
-        let log = self.log_owner_of(sole_member).and_then(|member| member.log);
+        let log = self
+            .member_with_wal_of(sole_member)
+            .and_then(|member| member.log);
         log.filter(|log| log.ending == Ending::Clean)
             .is_some_and(|log| self.logs.iter().any(|it| std::ptr::eq(*it, log.history)))
     }
@@ -205,7 +207,7 @@ impl<'s> Membership<'s> {
     /// Finds a member's entry by the id in its WAL, which survives a move, or else by address.
     pub(super) fn entry_of(&self, member: &MemberFacts<'_>) -> Option<&ListedMember> {
         let mut entries = self.entries.iter().rev();
-        entries.find(|entry| match self.log_owner_of(entry) {
+        entries.find(|entry| match self.member_with_wal_of(entry) {
             Some(_) => member.wal_member_id() == Some(entry.id),
             None if entry.peer_urls.is_empty() => member.name == entry.name,
             None => member.has_any_peer_url(&entry.peer_urls),
@@ -213,7 +215,7 @@ impl<'s> Membership<'s> {
     }
 
     /// Whether any sound database, of any history, lists `member` as a voter that no quorum removed.
-    pub(super) fn votes_elsewhere(&self, member: &MemberFacts<'_>) -> bool {
+    pub(super) fn is_voter_in_any_database(&self, member: &MemberFacts<'_>) -> bool {
         let databases = self.survey.sound_databases();
         let removed: Vec<_> = (databases.clone().flat_map(|db| &db.removed))
             .filter(|id| !self.was_forced_out(**id))
@@ -227,7 +229,7 @@ impl<'s> Membership<'s> {
 
     /// Whether `member` has no sound database, but its WAL made it a voter and no database records its
     /// removal by a quorum.
-    pub(super) fn votes_in_own_log(&self, member: &MemberFacts<'_>) -> bool {
+    pub(super) fn is_voter_in_own_log(&self, member: &MemberFacts<'_>) -> bool {
         let (Some(log), None) = (member.log, member.sound_database()) else {
             return false;
         };
@@ -242,12 +244,12 @@ impl<'s> Membership<'s> {
     }
 
     fn was_forced_out(&self, id: MemberId) -> bool {
-        let logs = self.survey.members.iter().filter_map(MemberFacts::history);
+        let logs = self.survey.members.iter().filter_map(MemberFacts::wal);
         let mut changes = logs.flat_map(WalHistory::member_changes);
         changes.any(|change| change.kind == ChangeKind::ForcedRemove && change.member_id == id.0)
     }
 
-    fn log_owner_of(&self, entry: &ListedMember) -> Option<&MemberFacts<'s>> {
+    fn member_with_wal_of(&self, entry: &ListedMember) -> Option<&MemberFacts<'s>> {
         let mut members = self.survey.members.iter();
         members.find(|member| member.wal_member_id() == Some(entry.id))
     }
@@ -280,15 +282,14 @@ impl<'s> Membership<'s> {
             if self.entry_of(member).is_some() || has_moved || self.database.is_none() {
                 continue;
             }
-            // An unlisted member with a WAL was left behind unless a quorum removed its id. Without a WAL,
-            // its peer URL decides: `listed_elsewhere` means left behind, and a logged change a former
-            // member.
+            // The member is unlisted. Its id, or without a WAL its URL, shows whether it left properly.
             match member.wal_member_id() {
                 Some(id) if self.removed.contains(&id) => {}
                 Some(_) => left_behind.push(position),
                 None if self.listed_elsewhere.iter().copied().any(has_its_address) => {
                     left_behind.push(position);
                 }
+                // This history once listed the URL, so it belongs to a former member.
                 None if changes.iter().any(has_its_url) => {}
                 None => never_listed.push(position),
             }

@@ -11,7 +11,7 @@ use crate::model::MemberId;
 impl Survey<'_> {
     /// Whether a quorum removed the member of this node, and no other has taken its place there.
     pub(super) fn is_retired(&self, node: &MemberFacts<'_>) -> bool {
-        let logs = self.members.iter().filter_map(MemberFacts::history);
+        let logs = self.members.iter().filter_map(MemberFacts::wal);
         let changes = logs.clone().flat_map(|log| log.member_changes());
         let changes_at_node =
             Vec::from_iter(changes.filter(|change| node.has_any_peer_url(&change.peer_urls)));
@@ -27,7 +27,7 @@ impl Survey<'_> {
         // An id that comes only from `--initial-cluster` is no successor. A restore with an outdated list
         // creates one. So does a start with empty data, which has joined nothing until it hears from a
         // leader.
-        let last_term = node.history().map(|log| log.end().term);
+        let last_term = node.wal().map(|log| log.end().term);
         let has_any_write = node.has_writes_outside(None);
         let is_blank = !has_any_write && last_term == Some(BOOTSTRAP_TERM);
         let is_only_configured = |id: &MemberId| {
@@ -47,7 +47,7 @@ impl Survey<'_> {
     }
 
     fn logs_show_committed_removal(&self, id: MemberId) -> bool {
-        let mut logs = self.members.iter().filter_map(MemberFacts::history);
+        let mut logs = self.members.iter().filter_map(MemberFacts::wal);
         logs.any(|log| {
             log.member_changes().iter().any(|change| {
                 (change.kind, change.member_id) == (ChangeKind::Remove, id.0)

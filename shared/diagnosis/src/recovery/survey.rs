@@ -26,7 +26,7 @@ pub struct Survey<'a> {
     /// The position in `members` of the member given with `--source`.
     pub requested_source: Option<usize>,
     /// The highest revision that a member reported before it was stopped.
-    pub earlier_revision: i64,
+    pub revision_before_stop: i64,
 }
 
 /// A node that may hold a member.
@@ -107,7 +107,7 @@ impl MemberFacts<'_> {
         self.peer_urls.iter().any(|url| peer_urls.contains(url))
     }
 
-    /// Whether none of the peer hosts in `entry` is an address of this node. False if one is a host
+    /// Whether none of the peer hosts in `entry` is an address of this node. False if any of them is a DNS
     /// name other than localhost, because that name may resolve to this node.
     pub(super) fn has_moved_from(&self, entry: &ListedMember) -> bool {
         let is_elsewhere = |host: &String| {
@@ -122,7 +122,7 @@ impl MemberFacts<'_> {
         self.log.map(|log| log.owner)
     }
 
-    pub(super) fn history(&self) -> Option<&WalHistory> {
+    pub(super) fn wal(&self) -> Option<&WalHistory> {
         self.log.map(|log| log.history)
     }
 
@@ -134,7 +134,7 @@ impl MemberFacts<'_> {
     pub(super) fn committed_index(&self) -> u64 {
         let databases = self.sound_database().map(|database| database.state);
         let applied = databases.iter().chain(&self.live);
-        let commit = self.history().map_or(0, |history| history.commit().index);
+        let commit = self.wal().map_or(0, |wal| wal.commit().index);
         applied
             .map(|database| database.applied_index)
             .fold(commit, u64::max)
@@ -142,7 +142,7 @@ impl MemberFacts<'_> {
 
     /// Whether the member's WAL reaches the last entry that its sound database applied, which is the only
     /// sign that the database was built from this WAL. A WAL with an unreadable end is assumed to reach it.
-    pub(super) fn has_log_of_database(&self) -> bool {
+    pub(super) fn wal_reaches_database(&self) -> bool {
         let pair = self.log.zip(self.sound_database());
         pair.is_some_and(|(log, database)| {
             !log.ending.has_all_entries() || database.state.applied_index <= log.history.end().index

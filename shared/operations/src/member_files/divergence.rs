@@ -21,7 +21,7 @@ use crate::nodes::{self, ReachedNode};
 /// that they were not read.
 #[derive(Clone, Debug, Default)]
 pub struct DivergedFileSummary {
-    /// The members in its database or, if none can be read there, those in its WAL.
+    /// The members in its database or, if the database shows none, those in its WAL.
     pub members: Vec<ListedMember>,
     /// Whether its WAL shows that its cluster never had a second member.
     pub is_alone_in_log: bool,
@@ -31,7 +31,7 @@ pub struct DivergedFileSummary {
     pub is_restored: bool,
     /// Whether HashKV results showed that the running cluster has all of the member's writes.
     pub is_contained_in_cluster: bool,
-    /// Whether the member responded with revision 1, that of an empty database. This needs no files.
+    /// Whether the member responded with revision 1, that of an empty database. The caller sets it.
     pub has_answered_empty: bool,
     /// The number of writes in its WAL. `None` if the WAL was not read or has lost entries.
     pub writes: Option<usize>,

@@ -81,12 +81,11 @@ pub(crate) enum NodeCheck {
 /// The list of one member's files, and the result of checking them.
 #[derive(Default)]
 pub(crate) struct MemberFiles {
-    /// Whether the files must be copied to `directory` and checked there, instead of on their node.
+    /// Whether the files are checked as copies in the local `directory`, which `Recovery::add_members` sets.
     pub uses_local_copy: bool,
     pub directory: PathBuf,
     pub listing: Listing,
-    /// Whether etcd wrote to the database while it was read.
-    pub is_changing: bool,
+    pub database_was_changing: bool,
     pub read_errors: Vec<String>,
     /// `None` if the member has no files.
     pub summary: Option<MemberSummary>,
@@ -180,7 +179,8 @@ impl MemberFiles {
     async fn detect_database_writes(&mut self, workspace: &Workspace) -> Result<(), ShownError> {
         let current_metadata = workspace.metadata(&workspace.paths.database()).await?;
         let listed = self.listing.get("snap/db");
-        self.is_changing = listed.is_some_and(|file| Some(file.metadata) != current_metadata);
+        self.database_was_changing =
+            listed.is_some_and(|file| Some(file.metadata) != current_metadata);
         Ok(())
     }
 

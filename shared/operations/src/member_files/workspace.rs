@@ -21,7 +21,7 @@ use super::files::local_error;
 /// Files are transferred in parts of this size, which bounds the memory that is used.
 const PART_BYTES: u64 = 8 << 20;
 /// A copy within a node is synced after each part, so its parts are larger.
-const COPY_BYTES: u64 = 128 << 20;
+const COPY_PART_BYTES: u64 = 128 << 20;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Access to one member's files on its node.
@@ -185,7 +185,7 @@ impl Workspace {
     /// Like [`upload`](Self::upload), for a file on another node. It is not stored on this machine.
     pub async fn relay(
         &self,
-        source: &Self,
+        origin: &Self,
         from: &str,
         size: u64,
         to: &str,
@@ -193,12 +193,12 @@ impl Workspace {
     ) -> Result<(), ShownError> {
         for offset in (0..size).step_by(PART_BYTES as usize) {
             let length = PART_BYTES.min(size - offset);
-            let part = with_io_timeout(source.machine.read_range(from, offset, length)).await;
+            let part = with_io_timeout(origin.machine.read_range(from, offset, length)).await;
             let part = part.and_then(|part| match part.len() as u64 == length {
                 true => Ok(part),
                 false => Err(io::ErrorKind::UnexpectedEof.into()),
             });
-            let part = part.map_err(|error| source.error(&format!("read \"{from}\""), error))?;
+            let part = part.map_err(|error| origin.error(&format!("read \"{from}\""), error))?;
             self.append(to, &part).await?;
             progress.inc(length);
         }
@@ -215,8 +215,8 @@ impl Workspace {
     ) -> Result<(), ShownError> {
         // Even and odd parts are copied concurrently, so that one is written while the other is synced.
         let every_other_part = async |start: u64| {
-            for offset in (start..size).step_by(2 * COPY_BYTES as usize) {
-                let length = COPY_BYTES.min(size - offset);
+            for offset in (start..size).step_by(2 * COPY_PART_BYTES as usize) {
+                let length = COPY_PART_BYTES.min(size - offset);
                 let (offset_text, length_text) = (offset.to_string(), length.to_string());
                 let command = ["copy-part", from, to, &offset_text, &length_text];
                 self.run_helper(&command).await?;
@@ -224,7 +224,7 @@ impl Workspace {
             }
             Ok::<_, ShownError>(())
         };
-        let (even, odd) = tokio::join!(every_other_part(0), every_other_part(COPY_BYTES));
+        let (even, odd) = tokio::join!(every_other_part(0), every_other_part(COPY_PART_BYTES));
         even.and(odd)
     }
 }

@@ -40,7 +40,7 @@ const DATED_DIRECTORIES: [(&str, &str, &str); 2] = [
 ];
 /// kubeadm copies the data directory, so this file has no checksum.
 const KUBEADM_DB: &str = "etcd/member/snap/db";
-/// Each check downloads a file, so the search ends after this many usable backups, or this many files.
+/// Each check downloads a file, so the search ends at whichever of these limits it reaches first.
 const MAX_USABLE_BACKUPS: usize = 3;
 const MAX_CHECKS: usize = 20;
 
@@ -258,7 +258,7 @@ impl Recovery {
             .await?;
         copied.map_err(|error| node.error("read it", error))?;
         drop(progress);
-        let report = self.check_backup(&path, copy).await;
+        let summary = self.check_backup(&path, copy).await;
         // `copy` exists if the download was an archive. The archive is then deleted, because those of
         // RKE1 hold private keys.
         let moved = match copy.exists() {
@@ -266,7 +266,7 @@ impl Recovery {
             false => fs::rename(&path, copy),
         };
         moved.map_err(local_error(&path))?;
-        report
+        summary
     }
 
     /// Fails unless the backup can be restored. A backup from a node is left at `copy`, as a plain snapshot.
@@ -275,15 +275,15 @@ impl Recovery {
         backup: &Backup,
         copy: &Path,
     ) -> Result<i64, ShownError> {
-        let report = self.fetch_and_check(backup, copy).await?;
-        let database = state_if_sound(&report)
+        let summary = self.fetch_and_check(backup, copy).await?;
+        let database = state_if_sound(&summary)
             .ok_or_else(|| ShownError::failed("it is damaged or is not a snapshot"))?;
-        if !self.is_backup_of_this_cluster(&report) {
+        if !self.is_backup_of_this_cluster(&summary) {
             return Err(ShownError::failed(
                 "it belongs to another cluster, or to members that were not found",
             ));
         }
-        if !report.has_checksum {
+        if !summary.has_checksum {
             let is_kubeadm_copy = backup.node.is_some() && backup.path.ends_with(KUBEADM_DB);
             if !is_kubeadm_copy {
                 return Err(ShownError::failed(
@@ -297,8 +297,8 @@ impl Recovery {
 
     /// Whether a backup shares a member id or a peer URL with this cluster. A search can also find the
     /// backups of other clusters.
-    fn is_backup_of_this_cluster(&self, report: &DatabaseSummary) -> bool {
-        report.identity.as_ref().is_some_and(|identity| {
+    fn is_backup_of_this_cluster(&self, summary: &DatabaseSummary) -> bool {
+        summary.identity.as_ref().is_some_and(|identity| {
             let mut members = self.members.iter();
             members.any(|member| {
                 // `is_of_this_cluster` accepts every database if no log was read.

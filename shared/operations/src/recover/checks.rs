@@ -12,7 +12,7 @@ use diagnosis::view::ClusterView;
 use engine::{Failure, refuse};
 
 use super::Recovery;
-use super::member::Member;
+use super::member::{Member, Node};
 use super::plan::rejoins;
 use crate::member::refusals::certificate::validity_problem;
 use crate::nodes::obstacle_refusal;
@@ -26,13 +26,13 @@ impl Recovery {
         let Some(path) = &self.record.choices.snapshot else {
             return Ok(());
         };
-        let report = self.check_backup(path, &self.unpacked_snapshot()).await?;
-        let problem = if !report.is_sound {
+        let summary = self.check_backup(path, &self.unpacked_snapshot()).await?;
+        let problem = if !summary.is_sound {
             "is truncated, corrupt or not an etcd snapshot"
-        } else if !report.has_checksum {
+        } else if !summary.has_checksum {
             "has no checksum at its end, so it is truncated or was not made by `etcdctl snapshot save`"
         } else {
-            self.snapshot_summary = Some(report);
+            self.snapshot_summary = Some(summary);
             return Ok(());
         };
         let path = path.to_string_lossy();
@@ -147,7 +147,7 @@ impl Recovery {
     /// Refuses if a rejoining member's node has no room for the new data beside the old.
     pub(crate) fn check_space(&self, source: Source) -> Result<(), Failure> {
         let databases = self.databases().chain(&self.snapshot_summary);
-        let database_bytes = databases.map(|report| report.file_bytes).max().unwrap_or(0);
+        let database_bytes = databases.map(|it| it.file_bytes).max().unwrap_or(0);
         // A salvage replays at most one WAL. The first member's WAL serves as its size estimate.
         let salvage_log_owner = self.salvage.as_ref().map(|_| self.record.first);
         let mut log_bytes: u64 = 0;
@@ -158,7 +158,7 @@ impl Recovery {
         }
         let members = self.members.iter().enumerate();
         for (position, member) in members.filter(|(_, member)| rejoins(member)) {
-            let view = &member.node_and_workspace()?.0.view;
+            let (Node { view, .. }, _) = member.node_and_workspace()?;
             let replays_here = position == self.record.first;
             let copied_log_bytes = if replays_here { log_bytes } else { 0 };
             // The database exists twice while it is restored or received.

@@ -43,7 +43,7 @@ impl Recovery {
             unread_members = self.survey().unknown_members();
             if unread_members.is_empty() {
                 // The salvaged member list may be the only one that can be read.
-                self.read_salvage().await?;
+                self.plan_salvage().await?;
                 unread_members = self.survey().unknown_members();
             }
             if unread_members.is_empty() {
@@ -57,7 +57,6 @@ impl Recovery {
                 }
             }
         }
-        // Record up to which revision the source has each member's writes. Only running members show that.
         self.record_shared_revisions();
         let candidates = self.survey().evidence().candidates;
         for (member, candidate) in self.members.iter_mut().zip(candidates) {
@@ -147,8 +146,8 @@ impl Recovery {
                 largest_file_bytes = largest_file_bytes.max(size);
             }
         }
-        // Allow for the recovered snapshot, a copy of it with a raised revision (so that clients never see it
-        // go back), and a salvage's replay result. The largest file serves as the size estimate for each.
+        // Allow for the recovered snapshot, its copy with the bumped revision, and with `--salvage` the
+        // result of the replay. The largest file serves as the size estimate for each.
         let snapshots = if self.record.choices.salvage { 3 } else { 2 };
         let directory = &self.context.options.snapshot_dir();
         let needed = copy_bytes + snapshots * largest_file_bytes;
@@ -173,7 +172,7 @@ impl Recovery {
 
     pub(crate) fn evidence(&self) -> Result<Evidence, ShownError> {
         if let Some(name) = &self.record.choices.source {
-            // This fails if `--source` names an unknown member.
+            // Called only to reject an unknown name.
             self.member_index(name)?;
         }
         Ok(self.survey().evidence())
@@ -196,15 +195,13 @@ impl Recovery {
             members: members.collect(),
             snapshot: self.snapshot_summary.as_ref().and_then(database_facts),
             salvage: self.salvage_facts(),
-            // The survey uses this member list if no database has a usable one.
             live_list: match self.observation.list_source {
                 // A member without a quorum serves its local list. A configured or cached list may be wrong.
                 ListSource::Serializable { .. } => self.observed_list(),
                 _ => Vec::new(),
             },
             requested_source: requested,
-            // Members that have stopped since an earlier survey no longer report their revision.
-            earlier_revision: self.record.highest_revision,
+            revision_before_stop: self.record.highest_revision,
         }
     }
 
@@ -235,7 +232,7 @@ impl Recovery {
         }
         let is_sound = files.summary.as_ref().is_some_and(|s| s.is_sound);
         // A database that etcd is writing to can look damaged, but the writes show that it works.
-        let has_usable_files = is_sound || (files.is_changing && is_running);
+        let has_usable_files = is_sound || (files.database_was_changing && is_running);
         MemberFacts {
             name: member.name().to_owned(),
             peer_urls,
@@ -253,8 +250,7 @@ impl Recovery {
                 revision: status.header.revision,
             }),
             differs_from: self.members_differing_from(member),
-            // The source has all of this member's writes up to this revision. Prefer the recorded value,
-            // because it cannot be computed again once the members are stopped.
+            // Prefer the recorded value, because it cannot be computed once the members are stopped.
             shared_revision: (member.record.shared_revision)
                 .or_else(|| self.revision_shared_with_source(member, source?)),
             has_files: files.summary.is_some(),

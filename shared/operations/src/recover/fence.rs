@@ -43,11 +43,10 @@ impl Recovery {
         if !has_quorum(&self.observation) || may_be_split || has_moved_alone {
             return Ok(());
         }
-        refuse(self.has_quorum_refusal(&view, evidence.is_some()))
+        refuse(self.working_cluster_refusal(&view, evidence.is_some()))
     }
 
-    /// Builds the refusal for a cluster that has a quorum, with the command to run instead.
-    fn has_quorum_refusal(&self, view: &ClusterView<'_>, were_files_read: bool) -> Refusal {
+    fn working_cluster_refusal(&self, view: &ClusterView<'_>, were_files_read: bool) -> Refusal {
         let options = &self.context.options;
         let sentence = if were_files_read {
             "the cluster has a quorum, and the files that were read show no other history"
@@ -69,7 +68,7 @@ impl Recovery {
             let command = options.command(&format!("node {name} --even-if-more-data"));
             return Refusal::new(RefusalId::HasQuorum, sentence, remedy).with_commands([command]);
         }
-        // The same applies to a member that a forced start has dropped from the list.
+        // Likewise, advise adding a member that a forced start has dropped from the list.
         let is_dropped = |member: &&Member| {
             let observed = view.member_of(&member.record.target);
             member.node.is_some() && observed.is_none_or(|it| it.listed().is_none())

@@ -67,9 +67,8 @@ impl Recovery {
         Ok(self.save_record()?)
     }
 
-    /// Whether the node was reached earlier in this run, and is now gone and in `--destroyed`.
     fn was_destroyed_during_run(&self, member: &Member) -> bool {
-        member.record.address.is_some() && member.node.is_none() && self.is_destroyed(member)
+        member.record.was_reached_at_lock() && member.node.is_none() && self.is_destroyed(member)
     }
 
     fn is_destroyed_entry(&self, entry: &ListedMember) -> bool {

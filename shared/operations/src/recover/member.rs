@@ -27,7 +27,7 @@ use crate::member_files::workspace::Workspace;
 pub(crate) struct Member {
     /// The part that is stored for `resume`.
     pub record: MemberRecord,
-    /// The member's id in the newest member list.
+    /// The member's id in the newest member list. `read_members` sets it, and fills in `files`.
     pub id: Option<MemberId>,
     pub process: Option<ProcessObservation>,
     /// The etcd release, as found before the member was stopped.

@@ -29,14 +29,14 @@ pub struct Recovery {
     /// Members are only ever appended, because `record` refers to them by position.
     pub(super) members: Vec<Member>,
     pub(super) copy_directory: CopyDirectory,
-    /// The result of checking the `--snapshot` file.
+    /// The `--snapshot` file, once `check_snapshot` has found it sound.
     pub(super) snapshot_summary: Option<DatabaseSummary>,
     /// `None` without `--salvage`, or if the undamaged files are enough. If the salvage is not possible, its
     /// refusal is kept as `Err`, so that other refusals can be reported first.
     pub(super) salvage: Option<Result<Salvage, Refusal>>,
-    /// The database and WAL that were chosen for the restore.
+    /// The database and WAL to restore. `choose_source` sets it.
     pub(super) source: Option<Source>,
-    /// The summary of the database after the WAL was replayed on it. Set only if `restores_without_download`.
+    /// The database after the replay. `recover_data` sets it if `restores_without_download`.
     pub(super) replayed_summary: Option<DatabaseSummary>,
     pub(super) programs: Programs,
     /// Empty in a resumed run.
@@ -91,16 +91,17 @@ impl Operation for Recovery {
 
     fn rollback_refusal(&self) -> Option<Refusal> {
         // If `Start` was interrupted, `roll_back` itself decides, from the new cluster's WAL.
-        self.too_late_refusal().filter(|_| !self.is_start_pending())
+        self.too_late_refusal()
+            .filter(|_| !self.is_start_unfinished())
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
-        // Find nodes that this run locked (they have an `address`) but no longer holds. `undo` skips them.
+        // Find the nodes whose lock this run has lost. `undo` skips them.
         let unlocked: Vec<_> = self
             .reached_nodes()
             .filter(|(_, node)| self.record.step > StepId::Lock && !self.has_locked(node))
             .map(|(position, _)| &self.members[position])
-            .filter(|member| member.record.address.is_some())
+            .filter(|member| member.record.was_reached_at_lock())
             .map(|member| member.name().to_owned())
             .collect();
         let changed_members = self.undo_as_requested().await?;
@@ -186,9 +187,8 @@ impl Step<Recovery> for Stage {
             Self::Reobserve => false,
             Self::Join { position, .. } => {
                 let record = &recovery.members[*position].record;
-                // A node without an `address` was unreachable when the others were locked, and is skipped.
                 record.has_joined
-                    || (recovery.has_new_cluster_started() && record.address.is_none())
+                    || (recovery.has_new_cluster_started() && !record.was_reached_at_lock())
             }
             _ => recovery.record.step > self.id(),
         }
@@ -233,7 +233,7 @@ impl Step<Recovery> for Stage {
             Self::Reobserve => recovery.reobserve().await,
             Self::Lock => recovery.lock().await,
             Self::Stop => recovery.stop().await,
-            Self::Choose => recovery.choose_again().await,
+            Self::Choose => recovery.choose_source_again().await,
             Self::Replay => recovery.recover_data().await,
             Self::Restore => {
                 recovery.record.new_cluster =

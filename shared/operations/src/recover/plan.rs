@@ -125,7 +125,7 @@ impl Recovery {
     fn replay_requirements(&self, source: Source, evidence: &Evidence) -> ReplayRequirements {
         let mut urls = self.members.iter().flat_map(|m| &m.record.target.peer_urls);
         ReplayRequirements {
-            replays: source.log.is_some() || source.base != BaseData::Snapshot,
+            may_replay: source.log.is_some() || source.base != BaseData::Snapshot,
             peers_use_tls: urls.all(|url| url.starts_with("https://")),
             replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
             oldest_etcd: self.minimum_etcd_version(source, evidence.base(source)),
@@ -220,7 +220,7 @@ impl Recovery {
     /// the others can join, and then the node that has the source's database. A member with `--wal-dir` is
     /// excluded, because the restore puts the new WAL in `member/wal`.
     fn choose_first_member(&self, source: Source) -> Result<usize, Failure> {
-        let possible = self.reached_nodes().filter_map(|(position, node)| {
+        let ranks = self.reached_nodes().filter_map(|(position, node)| {
             let (member, view) = (&self.members[position], &node.view);
             // An unknown version ranks last.
             let version = view.etcd_version.map_or((u32::MAX, 0), Version::minor_pair);
@@ -228,7 +228,7 @@ impl Recovery {
             let rank = (version, lacks_database, position);
             (rejoins(member) && view.data.wal_dir.is_none()).then_some(rank)
         });
-        match possible.min() {
+        match ranks.min() {
             Some((.., position)) => Ok(position),
             None => refuse(Refusal::new(
                 RefusalId::CannotRecoverHere,

@@ -61,8 +61,8 @@ pub(crate) fn exit_reason(output: io::Result<CommandOutput>) -> String {
 
 #[derive(Clone, Copy)]
 pub(crate) struct ReplayRequirements {
-    /// Whether a replay may be needed. False only if a snapshot is restored without a WAL.
-    pub replays: bool,
+    /// False only if a snapshot is restored without a WAL.
+    pub may_replay: bool,
     pub peers_use_tls: bool,
     /// Whether the replayed part of the WAL adds a learner.
     pub replays_a_learner: bool,
@@ -140,7 +140,7 @@ impl Programs {
         choices: &Choices,
         needs: ReplayRequirements,
     ) -> Result<Self, Failure> {
-        if !needs.replays {
+        if !needs.may_replay {
             let (restore, _) = find_restore_tool(member, choices).await?;
             return Ok(Self {
                 restore,

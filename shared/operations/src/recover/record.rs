@@ -65,6 +65,13 @@ pub(crate) struct MemberRecord {
     pub shared_revision: Option<i64>,
 }
 
+impl MemberRecord {
+    /// Whether the node was reachable when step `Lock` began. Only such nodes are locked and stopped.
+    pub fn was_reached_at_lock(&self) -> bool {
+        self.address.is_some()
+    }
+}
+
 /// The data that the new cluster starts with.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RecoveredData {

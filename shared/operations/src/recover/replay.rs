@@ -113,8 +113,8 @@ impl Recovery {
         let snapshot = self.snapshot_file().zip(self.snapshot_summary.as_ref());
         match (source.base, snapshot) {
             (BaseData::Member(owner), _) => self.stage(owner, "snap/db", None, &progress).await?,
-            (BaseData::Snapshot, Some((path, report))) => {
-                let (size, to) = (report.file_bytes - CHECKSUM_BYTES, staged("snap/db"));
+            (BaseData::Snapshot, Some((path, summary))) => {
+                let (size, to) = (summary.file_bytes - CHECKSUM_BYTES, staged("snap/db"));
                 progress.inc_length(size);
                 workspace.upload(&path, size, &to, &progress).await?;
             }
@@ -153,10 +153,10 @@ impl Recovery {
         progress.inc_length(size);
         if owner == self.record.first {
             workspace.copy(path, size, &to, progress).await
-        } else if let Some(source) = &self.members[owner].workspace
+        } else if let Some(origin) = &self.members[owner].workspace
             && !files.uses_local_copy
         {
-            workspace.relay(source, path, size, &to, progress).await
+            workspace.relay(origin, path, size, &to, progress).await
         } else {
             let local_copy = files.directory.join(name);
             workspace.upload(&local_copy, size, &to, progress).await
@@ -193,7 +193,7 @@ impl Recovery {
         workspace: &Workspace,
         last_index: u64,
     ) -> Result<EtcdClient, ShownError> {
-        let socket = UnixSocket::of_replay(workspace);
+        let socket = ReplaySocket::new(workspace);
         let timeout = Duration::from_secs(30);
         // The socket has no TLS. This setting only avoids loading the system's certificates.
         let no_certificates = net::TlsMaterial {
@@ -228,7 +228,7 @@ impl Recovery {
 
     /// Waits until the replay's socket closes, which happens when etcd's last thread has ended.
     async fn wait_for_exit(&self, workspace: &Workspace) -> Result<(), ShownError> {
-        let UnixSocket { machine, path } = UnixSocket::of_replay(workspace);
+        let ReplaySocket { machine, path } = ReplaySocket::new(workspace);
         let check_closed =
             async || match with_io_timeout(machine.connect(Socket::Unix(&path))).await {
                 Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
@@ -240,14 +240,13 @@ impl Recovery {
     }
 }
 
-/// The socket on which the replaying etcd serves clients.
-struct UnixSocket {
+struct ReplaySocket {
     machine: Arc<dyn Machine>,
     path: String,
 }
 
-impl UnixSocket {
-    fn of_replay(workspace: &Workspace) -> Self {
+impl ReplaySocket {
+    fn new(workspace: &Workspace) -> Self {
         // etcd creates the socket in its working directory, which is `/` in a container.
         let directory = match workspace.is_container {
             true => "",
@@ -260,7 +259,7 @@ impl UnixSocket {
 }
 
 #[async_trait]
-impl StreamFactory for UnixSocket {
+impl StreamFactory for ReplaySocket {
     async fn open(&self, _: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let stream = self.machine.connect(Socket::Unix(&self.path)).await;
         stream.map_err(|error| EtcdError::from_io(&self.path, &error))

@@ -31,7 +31,7 @@ impl Recovery {
         let source = plan.source.clone().map(|source| ("source", source));
         let loss = plan.loss.as_ref().map(styled_loss);
         let mut facts = Vec::from_iter(source);
-        facts.extend(plan.salvage.iter().flat_map(salvage_facts));
+        facts.extend(plan.salvage.iter().flat_map(salvage_lines));
         facts.extend(loss.map(|loss| ("expected result", loss)));
         let problems = plan.candidates.iter().flat_map(|member| {
             let problems = member.problems.iter();
@@ -82,7 +82,7 @@ impl Recovery {
         Ok(Report {
             subject: format!("the cluster with {count}"),
             result: members.join(", "),
-            facts: (data.salvage.iter().flat_map(salvage_facts).chain([
+            facts: (data.salvage.iter().flat_map(salvage_lines).chain([
                 ("result", styled_loss(&data.loss)),
                 ("source", data.source.clone()),
                 ("revision", format!("{} before the bump", data.revision)),
@@ -136,7 +136,7 @@ impl Recovery {
     }
 }
 
-fn salvage_facts(salvaged: &Salvaged) -> [(&'static str, String); 2] {
+fn salvage_lines(salvaged: &Salvaged) -> [(&'static str, String); 2] {
     let (summary, review_file) = (&salvaged.summary, &salvaged.review_file);
     let mut claims = summary.claims();
     claims.extend(review_file.iter().map(|file| summary.review_advice(file)));

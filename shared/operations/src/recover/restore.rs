@@ -130,7 +130,7 @@ impl Recovery {
             None => self.upload_and_restore(path, revision).await?,
         }
         let (_, workspace) = self.first_member().node_and_workspace()?;
-        adopt_ownership(workspace).await?;
+        copy_old_ownership(workspace).await?;
         // The new cluster id is at the start of the first WAL segment, which has sequence number and index 0.
         let segment = format!("{RESTORED_MEMBER_DIR}/wal/{0:016x}-{0:016x}.wal", 0);
         let segment = workspace.scratch_path(&segment);
@@ -141,8 +141,8 @@ impl Recovery {
         Ok(ClusterId(identity.cluster_id))
     }
 
-    /// Restores the replayed database. On failure, it is saved as the snapshot `path` at once. Otherwise
-    /// `save_and_remove_scratch` saves it after the new cluster has started.
+    /// Restores the replayed database. If that fails, the database is saved as the snapshot `path` at once.
+    /// After a success, `save_and_remove_scratch` saves it once the new cluster has started.
     async fn restore_on_node(
         &self,
         summary: &DatabaseSummary,
@@ -275,7 +275,7 @@ impl Recovery {
 
 /// Gives the restored files the owner and SELinux label of the old ones, and syncs them. They hold
 /// every Secret, so only the owner gets access, whatever the old modes were.
-async fn adopt_ownership(workspace: &Workspace) -> Result<(), ShownError> {
+async fn copy_old_ownership(workspace: &Workspace) -> Result<(), ShownError> {
     let paths = &workspace.paths;
     let old_directory = match workspace.metadata(&paths.member_dir()).await? {
         Some(_) => paths.member_dir(),

@@ -42,7 +42,7 @@ impl Recovery {
     }
 
     /// Whether the start of the first member has begun but not finished, and its node is reachable.
-    pub(super) fn is_start_pending(&self) -> bool {
+    pub(super) fn is_start_unfinished(&self) -> bool {
         let first = self.first_member();
         self.record.step == StepId::Start && !first.record.has_joined && first.node.is_some()
     }
@@ -74,9 +74,8 @@ impl Recovery {
     /// Whether the first member is unreachable, and is the only member of the new cluster. A join begins by
     /// setting the old data aside, so nobody has joined if every other locked node still shows its old WAL.
     pub(crate) fn is_first_alone_and_unreachable(&self) -> bool {
-        // An `address` is recorded for each member that this run locks.
         let mut other_locked_members = self.members.iter().filter(|member| {
-            member.record.address.is_some() && member.name() != self.first_member().name()
+            member.record.was_reached_at_lock() && member.name() != self.first_member().name()
         });
         let has_old_data = |member: &Member| {
             let node = member.node.as_ref();
@@ -122,7 +121,7 @@ impl Recovery {
 
     /// Runs `undo` for the user's `rollback`, unless the new cluster may have writes to keep.
     pub(super) async fn undo_as_requested(&mut self) -> Result<Vec<String>, Failure> {
-        if self.is_start_pending() && self.stop_first_if_unused().await? {
+        if self.is_start_unfinished() && self.stop_first_if_unused().await? {
             // Return to the step before the start, so that the rollback is not refused as too late.
             self.record.step = StepId::Swap;
             self.save_record()?;
@@ -152,9 +151,8 @@ impl Recovery {
         Ok(changed_members)
     }
 
-    /// Undoes the swap unless the new cluster has started. Then restores the saved container, manifest or
-    /// unit of each locked node whose member is safe to restart, and unlocks all of them. Returns the names
-    /// of the members whose data was changed outside this run.
+    /// Undoes the swap unless the new cluster has started. Then unlocks each node, after restoring its saved
+    /// container, manifest or unit if a restart is safe. Returns the members whose data others changed.
     pub(crate) async fn undo(&mut self) -> Result<Vec<String>, Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
@@ -183,7 +181,7 @@ impl Recovery {
             }
             node.manager.release().await?;
         }
-        self.check_stopped_nodes_reachable()?;
+        self.check_locked_nodes_reachable()?;
         self.report_kept_snapshots();
         Ok(changed_members)
     }

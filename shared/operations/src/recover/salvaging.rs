@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `--salvage`: rebuilds the data to restore (the source) from local copies of damaged files. `read_salvage`
+//! `--salvage`: rebuilds the data to restore (the source) from local copies of damaged files. `plan_salvage`
 //! plans the result, and `run_salvage` writes it as a snapshot once the members are stopped.
 
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ impl Recovery {
     }
 
     /// With `--salvage`, searches the copied files for data, unless the sound files are enough.
-    pub(super) async fn read_salvage(&mut self) -> Result<(), ShownError> {
+    pub(super) async fn plan_salvage(&mut self) -> Result<(), ShownError> {
         self.salvage = None;
         if !self.record.choices.salvage {
             return Ok(());
@@ -65,8 +65,8 @@ impl Recovery {
             }
             // `candidate` omits a sound-looking database that has a CORRUPT alarm. Use only the WAL then.
             let looks_sound = files.database().and_then(state_if_sound).is_some();
-            let is_disqualified = looks_sound && candidate.database.is_none();
-            if !is_disqualified {
+            let has_corrupt_alarm = looks_sound && candidate.database.is_none();
+            if !has_corrupt_alarm {
                 paths.push(files.directory.clone());
             } else if files.log_owner().is_some() {
                 paths.push(files.directory.join("wal"));
@@ -118,8 +118,8 @@ impl Recovery {
         summary
     }
 
-    /// Chooses the refusal to show. A `blocker` that is not about missing data comes first, then the refusal
-    /// of a failed salvage. Otherwise it is `blocker`, which suggests `--salvage` if that flag could help.
+    /// Chooses the refusal to show, in this order: a `blocker` that is not about missing data, the refusal of
+    /// a failed salvage, and a `blocker` about missing data. The last suggests `--salvage` if it could help.
     pub(super) fn with_salvage_advice(
         &self,
         blocker: Option<Refusal>,

@@ -27,8 +27,8 @@ use crate::replace::api_server;
 use crate::steps::save_snapshot;
 
 impl Recovery {
-    /// Begins a resumed run. If the new cluster has not started, the recovery starts over. Otherwise this
-    /// stops the old members again, and removes the `--destroyed` ones from the new cluster.
+    /// Begins a resumed run. Before the new cluster has started, the recovery starts over. After that start,
+    /// this stops the old members again, and removes the `--destroyed` members from the new cluster.
     pub(super) async fn reobserve(&mut self) -> Result<(), Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
@@ -68,7 +68,7 @@ impl Recovery {
         let with_hashes = false;
         // Observe again, because the quorum may have returned while the user was reading the plan.
         self.observation = match self.evidence()?.is_split() {
-            // The files show that the members' data differs. Among running members, only HashKV may show it.
+            // Include HashKV, which may be the only sign that the running members have different data.
             true => self.context.cluster.observe_fully().await?,
             false => self.context.cluster.observe_members(with_hashes).await?,
         };
@@ -107,7 +107,7 @@ impl Recovery {
     }
 
     /// Chooses the source again, because only the files of stopped members are final.
-    pub(super) async fn choose_again(&mut self) -> Result<(), Failure> {
+    pub(super) async fn choose_source_again(&mut self) -> Result<(), Failure> {
         for member in &mut self.members {
             if let Some(workspace) = &member.workspace {
                 member.record.log_modified = workspace.log_modified().await?;
@@ -141,6 +141,7 @@ impl Recovery {
             Loss::None => true,
             _ if self.record.promised_no_loss => false,
             Loss::AtLeast { .. } => self.record.choices.accept_data_loss,
+            // The confirmed plan did not rule out a loss. Only a proven loss needs the flag.
             Loss::Unknown { .. } => true,
         };
         if !is_loss_accepted {
@@ -181,7 +182,7 @@ impl Recovery {
         Ok(workspace.run_helper(&["rename", &from, &to]).await?)
     }
 
-    /// Whether the member's WAL was modified since `choose_again` recorded its time.
+    /// Whether the member's WAL was modified since `choose_source_again` recorded its time.
     pub(crate) async fn has_log_changed(&self, position: usize) -> Result<bool, ShownError> {
         let member = &self.members[position];
         let (_, workspace) = member.node_and_workspace()?;
@@ -198,7 +199,7 @@ impl Recovery {
 
     /// Waits for the nodes and API servers, warns of any that are not ready, and unlocks the nodes.
     pub(super) async fn unlock(&mut self) -> Result<(), Failure> {
-        self.check_stopped_nodes_reachable()?;
+        self.check_locked_nodes_reachable()?;
         let progress = self
             .context
             .progress("waiting for the nodes and their API servers", None);
@@ -218,9 +219,9 @@ impl Recovery {
     }
 
     /// Fails if a node that this run locked is unreachable, unless its member has joined or is destroyed.
-    pub(crate) fn check_stopped_nodes_reachable(&self) -> Result<(), ShownError> {
+    pub(crate) fn check_locked_nodes_reachable(&self) -> Result<(), ShownError> {
         let lost = self.members.iter().find(|member| {
-            member.record.address.is_some()
+            member.record.was_reached_at_lock()
                 && member.node.is_none()
                 && !member.record.has_joined
                 && !self.is_destroyed(member)
@@ -292,7 +293,7 @@ impl Recovery {
     }
 
     pub(crate) fn save_record(&mut self) -> Result<(), ShownError> {
-        // A recorded address marks a node that this run locks, so none is added in later steps.
+        // `was_reached_at_lock` relies on no address being added in a later step.
         if self.record.step == StepId::Lock {
             for member in &mut self.members {
                 if let Some(node) = &member.node {
