@@ -11,7 +11,7 @@ use std::ops::Range;
 use crate::keys::{ContentDigest, KeyId, KeyInterner, LeaseId};
 use crate::log::Entry;
 use crate::pages::Record;
-use crate::request::{Action, Request, Write, is_below};
+use crate::request::{Action, Request, Write, is_before_end};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Anchor {
@@ -102,7 +102,6 @@ impl<'a> Timeline<'a> {
         unique.flatten().copied().collect()
     }
 
-    /// The positions in `window` of the entries with this effect.
     fn entries_with(&self, effect: Effect, window: Range<usize>) -> impl Iterator<Item = usize> {
         let (from, until) = ((effect, window.start), (effect, window.end));
         let first = self.effects.partition_point(|known| *known < from);
@@ -139,7 +138,9 @@ impl<'a> Timeline<'a> {
         }
         let name = self.keys.name(record.key);
         let deletes_key = |write: &Write| match &write.action {
-            Action::DeleteUntil(end) => name >= self.keys.name(write.key) && is_below(name, end),
+            Action::DeleteUntil(end) => {
+                name >= self.keys.name(write.key) && is_before_end(name, end)
+            }
             _ => false,
         };
         let mut ranges = self.entries_with(Effect::DeleteRange, window.clone());

@@ -11,7 +11,7 @@
 //!
 //! A *revision* here is etcd's counter of authentication changes, which a user's request also carries in its
 //! header. An *anchor* is a WAL entry whose write was found in a database. A database is *comparable* if no
-//! restore separates it from the WALs. Only those are *authoritative*, unless none of them has records.
+//! restore separates it from the WALs. The others are *authoritative* only if no comparable one has records.
 
 use std::cmp::Reverse;
 use std::ops::{Range, RangeInclusive};
@@ -341,7 +341,7 @@ fn highest_enabled_revision(inputs: &Inputs, since: u64) -> Option<u64> {
     enabled.map(|buckets| buckets.auth_revision()).max()
 }
 
-/// The small buckets with the highest index among the databases with an intact meta page, and that index.
+/// The highest consistent index among the databases with an intact meta page, and its small buckets.
 fn last_committed_buckets(inputs: &Inputs) -> Option<(u64, SmallBuckets)> {
     let databases = inputs.comparable_databases();
     let databases = databases.filter(|db| db.bolt.meta.is_some() && !inputs.logs.is_empty());
@@ -367,7 +367,7 @@ fn last_readable_index(logs: &[Log], mut index: u64) -> u64 {
 fn newest_version(inputs: &Inputs) -> Option<(AuthVersion, PathBuf)> {
     // Skip a backup with older keys: a restore since then may have undone its authentication changes.
     let recent = inputs.databases.iter().filter(|db| {
-        db.has_comparable_indexes || db.verified.highest_revision >= inputs.confirmed_revision()
+        db.has_comparable_indexes || db.verified.highest_revision >= inputs.verified_revision()
     });
     let versions = recent.filter_map(|db| {
         let trust = db.bucket_lists.first()?.trust.max(Trust::HasVerifiedTree);

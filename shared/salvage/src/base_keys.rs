@@ -277,7 +277,7 @@ fn reason_to_review(found: FoundRecord<'_>, inputs: &BaseKeyInputs<'_>) -> Optio
     match found.dispute {
         Dispute::Value | Dispute::Key => Some(ReviewReason::Disputed),
         _ if is_value_unconfirmed || may_be_deleted => Some(ReviewReason::Unlinked),
-        Dispute::UnlinkedValue => Some(ReviewReason::OtherCopy),
+        Dispute::UnlikelyValue => Some(ReviewReason::OtherCopy),
         Dispute::None => None,
     }
 }

@@ -4,7 +4,8 @@
 //!
 //! One revision can be found several times: in different members' files, and in pages that bbolt has freed.
 //! Equal copies form a *variant*. A copy is *linked* if a verified tree leads to it, which is a version of
-//! the bucket `key` that etcd evidently wrote. It is *logged* if a WAL entry requests that write.
+//! the bucket `key` that etcd evidently wrote. In this file, a backup's tree counts too. A copy is *logged*
+//! if a WAL entry requests that write.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -38,38 +39,37 @@ pub(crate) enum RecordEvidence {
     Complete,
 }
 
-/// Which structure links a record's neighbors but omits the record, as after a compaction.
+/// The sign that a compaction removed a record: a leaf or a verified tree holds only its neighbors.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum SkipEvidence {
-    No,
-    ByUnlinkedLeaf,
-    ByTree,
+pub(crate) enum CompactionSign {
+    None,
+    InUnlinkedLeaf,
+    InTree,
 }
 
 /// How another copy differs, if neither the WAL nor a majority decides between them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Dispute {
     None,
-    /// A weak doubt. The other value is in an unlinked copy, which is common because free pages are partly
-    /// reused, or it was outvoted only by copies that share one offset.
-    UnlinkedValue,
+    /// Another value that is probably wrong. Either its copy is unlinked, which is common because free pages
+    /// are partly reused, or it is linked but outvoted by copies that all share one offset.
+    UnlikelyValue,
     Value,
     Key,
 }
 
-/// The best copy of a record.
+/// The best copy of a record. `History::build` sets the last two fields, and can also set `is_damaged`.
 #[derive(Clone, Copy)]
 pub(crate) struct FoundRecord<'a> {
     pub record: &'a Record,
     pub evidence: RecordEvidence,
-    /// Whether the record's content is taken to be wrong.
-    pub is_torn: bool,
+    pub is_damaged: bool,
     /// Whether a verified tree links a damaged copy, and only an unconfirmed copy has this value.
     pub replaces_damaged_copy: bool,
     pub dispute: Dispute,
-    /// The best intact copy with another value, if this one is torn or disputed.
+    /// The best intact copy with another value, if `record` is damaged or disputed.
     pub alternative: Option<&'a Record>,
-    pub skip_evidence: SkipEvidence,
+    pub compaction_sign: CompactionSign,
     /// Whether this is known to be the last record of its transaction.
     pub ends_revision: bool,
 }
@@ -81,8 +81,8 @@ impl FoundRecord<'_> {
 
     /// Whether a compaction removed the record. An unlinked leaf cannot show that for a linked record.
     pub fn is_compacted(&self) -> bool {
-        self.skip_evidence == SkipEvidence::ByTree
-            || (self.skip_evidence == SkipEvidence::ByUnlinkedLeaf
+        self.compaction_sign == CompactionSign::InTree
+            || (self.compaction_sign == CompactionSign::InUnlinkedLeaf
                 && self.evidence < RecordEvidence::Linked)
     }
 
@@ -96,13 +96,13 @@ impl FoundRecord<'_> {
 }
 
 /// A copy, with the evidence that its location gives: in a tree, in an unlinked leaf, or outside any leaf.
-pub(crate) type SourcedRecord<'a> = (&'a Record, RecordEvidence);
+pub(crate) type RecordCopy<'a> = (&'a Record, RecordEvidence);
 
 /// The equal copies of one revision.
 struct Variant<'a> {
     record: &'a Record,
     /// The strongest evidence that the location of any copy gives, without the WAL.
-    location: RecordEvidence,
+    page_evidence: RecordEvidence,
     is_logged: bool,
     is_intact: bool,
     /// The number of members whose verified trees link this variant.
@@ -115,12 +115,12 @@ struct Variant<'a> {
 
 impl<'a> Variant<'a> {
     /// Sums up the evidence of equal `copies`, which must be sorted by their flaws.
-    fn from_copies(copies: &[SourcedRecord<'a>], databases: &[Database], is_logged: bool) -> Self {
+    fn from_copies(copies: &[RecordCopy<'a>], databases: &[Database], is_logged: bool) -> Self {
         let (record, _) = copies[0];
-        let database = |copy: &SourcedRecord<'_>| &databases[usize::from(copy.0.database)];
+        let database = |(copy, _): &RecordCopy<'_>| &databases[usize::from(copy.database)];
         let linking_files = copies
             .iter()
-            .filter(|(_, location)| *location >= RecordEvidence::Backup)
+            .filter(|(_, evidence)| *evidence >= RecordEvidence::Backup)
             .map(database);
         let voters = linking_files
             .clone()
@@ -129,13 +129,13 @@ impl<'a> Variant<'a> {
         // A member can have several files, but votes only once.
         let is_first_vote =
             |(position, voter): &(usize, u64)| !voters.clone().take(*position).any(|v| v == *voter);
-        let has_several_offsets = copies.iter().any(|copy| copy.0.offset != record.offset);
+        let has_several_offsets = copies.iter().any(|(copy, _)| copy.offset != record.offset);
         let has_whole_last_commit =
             |db: &Database| db.verified.tree.is_whole() && db.last_commit_lists().next().is_some();
-        let locations = copies.iter().map(|(_, location)| *location);
+        let evidence = copies.iter().map(|(_, evidence)| *evidence);
         Self {
             record,
-            location: locations.fold(RecordEvidence::Fragment, RecordEvidence::max),
+            page_evidence: evidence.fold(RecordEvidence::Fragment, RecordEvidence::max),
             is_logged: is_logged && record.flaw < Flaw::Certain,
             // A flaw is a sign of overwritten pages. A stronger sign needs stronger evidence.
             is_intact: match record.flaw {
@@ -154,8 +154,8 @@ impl<'a> Variant<'a> {
         }
     }
 
-    fn is_linked(&self) -> bool {
-        self.location >= RecordEvidence::Backup
+    fn is_in_any_tree(&self) -> bool {
+        self.page_evidence >= RecordEvidence::Backup
     }
 
     fn revision_and_key(&self) -> (Revision, KeyId) {
@@ -168,8 +168,8 @@ impl<'a> Variant<'a> {
         if rival.revision_and_key() != self.revision_and_key() {
             // Against a linked variant, an unlinked rival counts only if a changed byte can explain
             // the difference and the WAL does not settle it.
-            let is_credible = rival.is_linked()
-                || !self.is_linked()
+            let is_credible = rival.is_in_any_tree()
+                || !self.is_in_any_tree()
                 || (rival.resembles(self) && !self.is_logged);
             return match is_credible && !has_majority {
                 true => Dispute::Key,
@@ -178,16 +178,16 @@ impl<'a> Variant<'a> {
         }
         if has_majority {
             // A majority at a single offset still needs review, because members can lose the same page.
-            match rival.is_linked() && !self.has_several_offsets {
-                true => Dispute::UnlinkedValue,
+            match rival.is_in_any_tree() && !self.has_several_offsets {
+                true => Dispute::UnlikelyValue,
                 false => Dispute::None,
             }
-        } else if rival.is_linked() || rival.record.flaw < self.record.flaw {
+        } else if rival.is_in_any_tree() || rival.record.flaw < self.record.flaw {
             Dispute::Value
         } else if self.has_several_offsets && !rival.has_several_offsets {
             Dispute::None
         } else {
-            Dispute::UnlinkedValue
+            Dispute::UnlikelyValue
         }
     }
 
@@ -202,7 +202,7 @@ impl<'a> Variant<'a> {
 
 /// The best copy of each revision, sorted. Fails if two databases record different histories.
 pub(crate) fn best_copies<'a>(
-    mut copies: Vec<SourcedRecord<'a>>,
+    mut copies: Vec<RecordCopy<'a>>,
     databases: &[Database],
     timeline: &Timeline<'_>,
 ) -> Result<Vec<FoundRecord<'a>>, SalvageError> {
@@ -211,18 +211,17 @@ pub(crate) fn best_copies<'a>(
         (r.revision, r.key, is_broken, r.content, r.counters_checksum)
     };
     let order = |r: &Record| (identity(r), r.flaw, r.database, r.offset);
-    copies.sort_unstable_by(|a, b| {
-        a.0.revision
-            .cmp(&b.0.revision)
-            .then_with(|| order(a.0).cmp(&order(b.0)))
+    copies.sort_unstable_by(|(a, _), (b, _)| {
+        let by_revision = a.revision.cmp(&b.revision);
+        by_revision.then_with(|| order(a).cmp(&order(b)))
     });
     let (mut found, mut conflicts) = (Vec::with_capacity(copies.len()), 0);
     let mut variants = Vec::new();
     // Each key's lease is remembered, because its revocation can confirm a later deletion of the key.
     let mut leases = HashMap::new();
-    for same_revision in copies.chunk_by(|a, b| !is_before(a.0.revision, b.0.revision)) {
+    for same_revision in copies.chunk_by(|(a, _), (b, _)| !is_before(a.revision, b.revision)) {
         variants.clear();
-        for equal in same_revision.chunk_by(|a, b| identity(a.0) == identity(b.0)) {
+        for equal in same_revision.chunk_by(|(a, _), (b, _)| identity(a) == identity(b)) {
             let (record, _) = equal[0];
             let lease = match record.revision.is_tombstone {
                 true => leases.get(&record.key).copied().unwrap_or(LeaseId::NONE),
@@ -238,7 +237,7 @@ pub(crate) fn best_copies<'a>(
         // Files that link different keys at many revisions come from different histories.
         let mut others = variants
             .iter()
-            .filter(|v| v.is_linked() && v.record.database != record.database);
+            .filter(|v| v.is_in_any_tree() && v.record.database != record.database);
         if let Some(other) = others.find(|other| other.record.key != record.key) {
             conflicts += 1;
             if conflicts > TOLERATED_CONFLICTS {
@@ -259,20 +258,20 @@ pub(crate) fn best_copies<'a>(
 
 /// Chooses by the WAL, and then by a majority of members. Unlinked copies never outvote linked ones.
 fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
-    let best_located = variants.iter().max_by_key(|variant| variant.location)?;
-    // A worse-located variant competes only if it is linked, logged, or in a leaf and has the same key.
+    let best_on_pages = variants.iter().max_by_key(|v| v.page_evidence)?;
     let eligible = variants.iter().filter(|v| {
+        // The WAL overrules `Linked` or better evidence only if a changed byte can explain the difference.
         let log_can_decide =
-            || best_located.location < RecordEvidence::Linked || v.resembles(best_located);
-        let has_same_key = v.revision_and_key() == best_located.revision_and_key();
-        v.is_linked()
-            || v.location == best_located.location
+            || best_on_pages.page_evidence < RecordEvidence::Linked || v.resembles(best_on_pages);
+        let has_same_key = v.revision_and_key() == best_on_pages.revision_and_key();
+        v.is_in_any_tree()
+            || v.page_evidence == best_on_pages.page_evidence
             || (v.is_logged && log_can_decide())
-            || (v.location > RecordEvidence::Fragment && has_same_key)
+            || (v.page_evidence > RecordEvidence::Fragment && has_same_key)
     });
     let best = eligible.max_by_key(|v| {
-        let location = v.location.min(RecordEvidence::Linked);
-        let evidence = (v.is_logged, v.is_intact, location, Reverse(v.record.flaw));
+        let on_page = v.page_evidence.min(RecordEvidence::Linked);
+        let evidence = (v.is_logged, v.is_intact, on_page, Reverse(v.record.flaw));
         let earliest_copy = Reverse((v.record.database, v.record.offset));
         let agreement = (v.votes, v.has_several_offsets, v.copy_count);
         (evidence, agreement, earliest_copy)
@@ -293,19 +292,27 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
             && v.revision_and_key() == best.revision_and_key()
             && !std::ptr::eq(*v, best)
     });
-    let alternative =
-        alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.has_several_offsets, v.location));
+    let alternative = alternatives.max_by_key(|v| {
+        (
+            Reverse(v.record.flaw),
+            v.has_several_offsets,
+            v.page_evidence,
+        )
+    });
     Some(FoundRecord {
         record: best.record,
+        // A damaged copy in a tree still shows that the record existed, even if `best` supplies the value.
         evidence: match best.is_logged {
-            true => best_located.location.max(RecordEvidence::Logged),
-            false => best_located.location,
+            true => best_on_pages.page_evidence.max(RecordEvidence::Logged),
+            false => best_on_pages.page_evidence,
         },
-        is_torn: !best.is_intact,
-        replaces_damaged_copy: best_located.is_linked() && !best.is_linked() && !best.is_logged,
+        is_damaged: !best.is_intact,
+        replaces_damaged_copy: best_on_pages.is_in_any_tree()
+            && !best.is_in_any_tree()
+            && !best.is_logged,
         dispute,
         alternative: alternative.map(|variant| variant.record),
-        skip_evidence: SkipEvidence::No,
+        compaction_sign: CompactionSign::None,
         ends_revision: false,
     })
 }

@@ -31,7 +31,7 @@ pub(crate) enum DatabaseKind {
     /// A snapshot that the leader sent to this member.
     Received,
     /// A database that the user named without its directory.
-    Single,
+    Standalone,
     /// A snapshot with a checksum.
     Backup { is_intact: bool },
 }
@@ -55,15 +55,14 @@ pub(crate) struct Database {
 /// What the WALs contribute to the verification of a database.
 pub(crate) struct LogEvidence<'a> {
     logs: &'a [Log],
-    /// The members that wrote the WALs.
-    owners: &'a [u64],
+    log_members: &'a [u64],
     /// For each key and value that was put, the raft index of the first entry that put it.
     puts: HashMap<(KeyId, ContentDigest), u64>,
     compactions: Vec<i64>,
 }
 
 impl<'a> LogEvidence<'a> {
-    pub fn new(logs: &'a [Log], owners: &'a [u64]) -> Self {
+    pub fn new(logs: &'a [Log], log_members: &'a [u64]) -> Self {
         let (mut puts, mut compactions) = (HashMap::new(), Vec::new());
         for (index, entry) in logs.iter().flat_map(Log::indexed_entries) {
             for put in entry.request.puts() {
@@ -76,7 +75,7 @@ impl<'a> LogEvidence<'a> {
         }
         Self {
             logs,
-            owners,
+            log_members,
             puts,
             compactions,
         }
@@ -95,15 +94,15 @@ impl Database {
     /// Finds the file's real trees, ranks its bucket lists, and compares its raft indexes with the WALs.
     pub fn verify(&mut self, evidence: &LogEvidence<'_>, keys: &KeyInterner) {
         let records = self.pages.records.iter();
-        let logged_at: Vec<_> = records.map(|r| evidence.first_put_index(r)).collect();
+        let put_indexes: Vec<_> = records.map(|r| evidence.first_put_index(r)).collect();
         // A record that a WAL confirms is real, so any page inside its value is an imitation.
-        let logged_records = (0..logged_at.len()).filter(|position| logged_at[*position] > 0);
+        let logged_records = (0..put_indexes.len()).filter(|position| put_indexes[*position] > 0);
         self.forget_pages(&self.pages_inside_values(logged_records));
-        self.read_lists(evidence.owners);
+        self.read_lists(evidence.log_members);
         let roots = RootVerifier {
             pages: &self.pages,
             lists: &self.bucket_lists,
-            put_indexes: &logged_at,
+            put_indexes: &put_indexes,
             compactions: &evidence.compactions,
             key_count: keys.count(),
             is_sound: self.is_sound,
@@ -123,7 +122,7 @@ impl Database {
         // A list without a meta page or a verified tree is kept only if it names a WAL's member.
         self.bucket_lists.retain(|list| {
             list.trust > Trust::Unlinked
-                || list_has_any_member(list, &self.bolt, evidence.owners) == Some(true)
+                || list_has_any_member(list, &self.bolt, evidence.log_members) == Some(true)
         });
         // Free pages can hold lists from before a restore, whose indexes are higher.
         let end = evidence.logs.iter().map(Log::last_index).max();
@@ -131,7 +130,7 @@ impl Database {
             let is_within_logs = end.is_none_or(|end| list.consistent_index <= end);
             Reverse((list.trust, is_within_logs, list.consistent_index))
         });
-        self.has_comparable_indexes = has_comparable_indexes(self, &logged_at, evidence.logs);
+        self.has_comparable_indexes = has_comparable_indexes(self, &put_indexes, evidence.logs);
     }
 
     /// Returns the pages that begin inside `records` whose value seems to imitate a page (`Flaw::Likely`).
@@ -151,8 +150,7 @@ impl Database {
     }
 
     /// Reads the bucket lists, most trusted first, and clears `is_sound` if the current one is missing.
-    /// `owners` are the members that wrote the WALs.
-    fn read_lists(&mut self, owners: &[u64]) {
+    fn read_lists(&mut self, log_members: &[u64]) {
         let metas = read_metas(&self.bolt.source);
         let trust = |page: u64| match self.bolt.meta {
             Some(meta) if meta.root.root == page => Trust::CurrentMeta,
@@ -165,10 +163,10 @@ impl Database {
         let pages = self.pages.bucket_lists.iter();
         let lists = pages.filter_map(|page| BucketList::read(&self.bolt, *page, trust(*page)));
         self.bucket_lists = lists.take(MAX_LISTS).collect();
-        // If any list names one of `owners`, the lists that name none of them are older or imitated.
-        if self.has_any_member(owners) == Some(true) {
+        // If any list names one of `log_members`, the lists that name none of them are older or imitated.
+        if self.has_any_member(log_members) == Some(true) {
             self.bucket_lists.retain(|list| {
-                list_has_any_member(list, &self.bolt, owners)
+                list_has_any_member(list, &self.bolt, log_members)
                     .unwrap_or(list.trust > Trust::Unlinked)
             });
         }
@@ -184,13 +182,13 @@ impl Database {
             .max()
     }
 
-    /// Returns the bucket lists that may be the last commit's: the current meta page, if readable,
-    /// points to them, and they point to the verified tree unless the store is empty.
+    /// Returns the bucket lists that may be the last commit's. Such a list points to the verified tree,
+    /// unless the store is empty. If a meta page is readable, the newest must also point to the list.
     pub fn last_commit_lists(&self) -> impl Iterator<Item = &BucketList> {
         let tree = &self.verified.tree;
         self.bucket_lists.iter().filter(|list| {
             let is_empty = self.is_sound && self.verified.highest_revision == 1;
-            (is_empty || (tree.has_end && list.key_root == Some(tree.root)))
+            (is_empty || (tree.has_last_record && list.key_root == Some(tree.top_page)))
                 && (list.trust == Trust::CurrentMeta || self.bolt.meta.is_none())
         })
     }

@@ -12,7 +12,7 @@ use crate::anchors::{Anchor, revision_bounds};
 use crate::copies::FoundRecord;
 use crate::keys::{KeyId, KeyInterner, LeaseId};
 use crate::log::Entry;
-use crate::request::{Action, Condition, Request, is_below};
+use crate::request::{Action, Condition, Request, is_before_end};
 
 /// A put in the WAL. `entry` is its entry's position, and `write` is its position within that entry.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -102,7 +102,7 @@ pub(crate) fn guess_key_states(
                 sorted_keys.sort_unstable_by_key(|key| keys.name(*key));
             }
             let first = sorted_keys.partition_point(|key| keys.name(*key) < keys.name(write.key));
-            let in_range = |key: &&KeyId| is_below(keys.name(**key), range_end);
+            let in_range = |key: &&KeyId| is_before_end(keys.name(**key), range_end);
             for key in sorted_keys[first..].iter().take_while(in_range) {
                 guesser.apply(*key, &key_write);
             }

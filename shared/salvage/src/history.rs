@@ -4,9 +4,9 @@
 //!
 //! A record is *linked* if a verified tree, which etcd evidently wrote (see `roots`), leads to it. It is
 //! *confirmed* if it matches a WAL entry, or is linked in a file that does not predate the last compaction or
-//! restore. It is *torn* if its content is taken to be wrong. A tree or leaf *skips* a record if it holds
-//! only the record's neighbors, as after a compaction. An *anchor* ties a WAL entry to a revision. The
-//! history shows up to which revision the data is complete, and which revisions may be lost.
+//! restore. A tree or leaf *skips* a record if it holds only the record's neighbors, as after a compaction.
+//! An *anchor* ties a WAL entry to a revision. The history shows up to which revision the data is complete,
+//! and which revisions may be lost.
 
 use std::ops::RangeInclusive;
 
@@ -14,7 +14,7 @@ use etcd_files::format::Revision;
 
 use crate::anchors::Timeline;
 use crate::copies::{
-    Dispute, FoundRecord, RecordEvidence, SkipEvidence, SourcedRecord, best_copies,
+    CompactionSign, Dispute, FoundRecord, RecordCopy, RecordEvidence, best_copies,
 };
 use crate::database::Database;
 use crate::error::SalvageError;
@@ -99,7 +99,7 @@ impl<'a> History<'a> {
         Ok(history)
     }
 
-    /// Sets `is_torn` where entries outside `log` contradict a value. Such entries exist if damage has split
+    /// Sets `is_damaged` where entries outside `log` contradict a value. Such entries exist if damage split
     /// a WAL into parts, or if another member's WAL begins earlier.
     fn compare_with_other_logs(&mut self, inputs: &Inputs, log: &Log) {
         let others = inputs.logs.iter().filter(|other| {
@@ -110,7 +110,7 @@ impl<'a> History<'a> {
             let linked = anchor_records(inputs, RecordEvidence::Linked);
             let timeline = Timeline::new(&other.entries, &inputs.keys, linked, std::iter::empty());
             for found in &mut self.records {
-                found.is_torn |= timeline.contradicts(found.record);
+                found.is_damaged |= timeline.contradicts(found.record);
             }
         }
     }
@@ -132,7 +132,7 @@ impl<'a> History<'a> {
     fn compare_with_trees(&mut self, databases: impl Iterator<Item = &'a Database>) {
         for database in databases {
             let tree = &database.verified.tree;
-            if let Some(oldest) = tree.first_revision {
+            if let Some(oldest) = tree.root_start {
                 self.mark_skipped_by_tree(0, self.position(oldest));
             }
             for run in &tree.runs {
@@ -155,14 +155,14 @@ impl<'a> History<'a> {
     fn mark_skipped_by_tree(&mut self, first: usize, end: usize) {
         for found in self.records.get_mut(first..end).unwrap_or_default() {
             if found.record.revision.main <= self.compact_revision {
-                found.skip_evidence = SkipEvidence::ByTree;
+                found.compaction_sign = CompactionSign::InTree;
             }
         }
     }
 
     /// Drops the records that cannot be real: unlinked ones after the end of their transaction, and
-    /// unconfirmed ones at a revision that the WAL covers. Sets `is_torn` where the WAL contradicts a value,
-    /// and `ends_revision` where the WAL shows that a record is the last of its transaction.
+    /// unconfirmed ones at a revision that the WAL covers. Sets `is_damaged` if the WAL contradicts a value,
+    /// and `ends_revision` if the WAL shows that a record is the last of its transaction.
     fn compare_with_log(&mut self) {
         let (timeline, mut ended_revision) = (&self.timeline, 0);
         self.records.retain_mut(|found| {
@@ -172,7 +172,7 @@ impl<'a> History<'a> {
             if is_past_transaction_end || (timeline.covers(main) && !found.is_confirmed()) {
                 return false;
             }
-            found.is_torn |= timeline.contradicts(found.record);
+            found.is_damaged |= timeline.contradicts(found.record);
             if let Ok(index) = timeline.anchors.binary_search_by_key(&main, |a| a.revision) {
                 let entry = &timeline.entries[timeline.anchors[index].entry];
                 let writes = entry.request.writes();
@@ -225,14 +225,16 @@ impl<'a> History<'a> {
             if successors[index] > next_linked {
                 successors[index] = index;
             }
-            if found.evidence >= RecordEvidence::Linked && found.skip_evidence == SkipEvidence::No {
+            if found.evidence >= RecordEvidence::Linked
+                && found.compaction_sign == CompactionSign::None
+            {
                 next_linked = index;
             }
         }
         let mut skipped_until = 0;
         for (index, found) in self.records.iter_mut().enumerate() {
             if index < skipped_until && found.record.revision.main <= self.compact_revision {
-                found.skip_evidence = found.skip_evidence.max(SkipEvidence::ByUnlinkedLeaf);
+                found.compaction_sign = found.compaction_sign.max(CompactionSign::InUnlinkedLeaf);
             }
             skipped_until = skipped_until.max(successors[index]);
         }
@@ -273,7 +275,7 @@ impl<'a> History<'a> {
         let later = self.records[start..].iter();
         for found in later.filter(|found| found.is_confirmed()) {
             let is_usable =
-                !found.is_torn && !found.replaces_damaged_copy && found.dispute < Dispute::Value;
+                !found.is_damaged && !found.replaces_damaged_copy && found.dispute < Dispute::Value;
             if !is_usable || is_before(expected, found.record.revision) {
                 break;
             }
@@ -283,13 +285,12 @@ impl<'a> History<'a> {
         (end >= self.compact_revision && !self.primary.has_checksum_mismatch()).then_some(end)
     }
 
-    /// Whether all records of this revision were found.
     pub fn has_whole_revision(&self, revision: i64) -> bool {
         let records = &self.records[self.position(Revision::first_of(revision))..];
         for (sub, found) in (0..).zip(records) {
             let found_revision = found.record.revision;
             let is_next = (found_revision.main, found_revision.sub) == (revision, sub);
-            if !is_next || found.is_torn || !found.is_confirmed() {
+            if !is_next || found.is_damaged || !found.is_confirmed() {
                 return false;
             } else if found.ends_revision {
                 return true;
@@ -317,7 +318,7 @@ impl<'a> History<'a> {
             if is_before(expected, revision) {
                 lost.push((expected.main, revision.main));
             }
-            lost.extend(found.is_torn.then_some((revision.main, revision.main)));
+            lost.extend(found.is_damaged.then_some((revision.main, revision.main)));
             expected = expected.max(found.next_revision());
         }
         lost.retain(|(first, last)| first <= last);
@@ -333,7 +334,7 @@ impl<'a> History<'a> {
     }
 }
 
-/// The records with this evidence that can be matched with WAL entries.
+/// The records with the `wanted` evidence that can be matched with WAL entries.
 fn anchor_records(inputs: &Inputs, wanted: RecordEvidence) -> impl Iterator<Item = &Record> {
     inputs
         .comparable_databases()
@@ -343,7 +344,7 @@ fn anchor_records(inputs: &Inputs, wanted: RecordEvidence) -> impl Iterator<Item
 }
 
 /// Pairs each record with its evidence. Those that a verified tree leads to get the evidence `linked`.
-fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = SourcedRecord<'_>> {
+fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = RecordCopy<'_>> {
     let pages = &database.pages;
     let positions = pages.nodes.values().flat_map(|node| match node {
         Node::Leaf { records, .. } => records.clone(),
@@ -361,7 +362,7 @@ fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = S
 /// lost, so a request in a WAL counts as well.
 fn last_compaction(inputs: &Inputs, timeline: &Timeline<'_>) -> i64 {
     let last_anchored_revision = timeline.anchors.last().map_or(0, |anchor| anchor.revision);
-    let highest = inputs.confirmed_revision().max(last_anchored_revision);
+    let highest = inputs.verified_revision().max(last_anchored_revision);
     let entries = inputs.logs.iter().flat_map(|log| &log.entries);
     let requested = entries.filter_map(|entry| match entry.request {
         Request::Compact { revision } if revision <= highest => Some(revision),

@@ -103,7 +103,7 @@ impl Inputs {
                     is_intact: trailer.matches(),
                 },
                 None if files.snap_dir.is_some() => DatabaseKind::Member,
-                None => DatabaseKind::Single,
+                None => DatabaseKind::Standalone,
             };
             self.add_database(path, report, (kind, voter), memory, watch)?;
         }
@@ -194,8 +194,8 @@ impl Inputs {
         self.databases.iter().filter(|db| db.has_comparable_indexes)
     }
 
-    /// The databases that can decide the result. One whose place in the WALs' history is unknown
-    /// only fills gaps, unless no other has any record.
+    /// The databases that can decide the result: the comparable databases, or all if those have no records.
+    /// Any other database only fills gaps, because its place in the WALs' history is unknown.
     pub fn authoritative_databases(&self) -> impl Iterator<Item = &Database> + Clone {
         let has_comparable = self
             .comparable_databases()
@@ -206,7 +206,7 @@ impl Inputs {
     }
 
     /// The highest revision in a verified bbolt tree, and at least 1, as in an empty etcd.
-    pub fn confirmed_revision(&self) -> i64 {
+    pub fn verified_revision(&self) -> i64 {
         self.authoritative_databases()
             .map(|db| db.verified.highest_revision)
             .fold(1, i64::max)

@@ -43,9 +43,9 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
             !(is_past_known_indexes || should_hold_logged_put)
         }
         DatabaseKind::Member => !(is_past_known_indexes && should_hold_logged_put),
-        // A file from outside a data directory (`Single` is a bare database) needs evidence that it
+        // A file from outside a data directory needs evidence that it
         // belongs to this history. If it is ahead of the WAL, it must hold one of the last puts.
-        DatabaseKind::Single | DatabaseKind::Backup { .. } if is_past_last_entry => {
+        DatabaseKind::Standalone | DatabaseKind::Backup { .. } if is_past_last_entry => {
             let first_recent_put = puts.get(puts.len().saturating_sub(LAST_PUTS));
             let holds_recent_put =
                 first_recent_put.is_some_and(|first| last_held_put_index >= *first);
@@ -53,7 +53,7 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
             holds_recent_put && !may_predate_restore
         }
         // Otherwise the file's newest put must be logged, unless the file is damaged or predates `puts`.
-        DatabaseKind::Single | DatabaseKind::Backup { .. } => {
+        DatabaseKind::Standalone | DatabaseKind::Backup { .. } => {
             let is_put = |record: &usize| !database.pages.records[*record].revision.is_tombstone;
             let newest_put = database.verified.tree.records().rfind(is_put);
             let is_newest_put_logged =

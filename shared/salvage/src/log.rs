@@ -34,8 +34,8 @@ pub(crate) struct Entry {
     pub auth_revision: u64,
     /// Whether the request is a transaction that writes, and also reads at a given revision.
     pub reads_past_revision: bool,
-    /// Whether `request` is one that `--force-new-cluster` removed, perhaps after the database applied it.
-    pub is_overwritten: bool,
+    /// Whether `--force-new-cluster` removed `request`, perhaps after the database applied it.
+    pub is_force_removed: bool,
     /// The position of the entry's file in [`Log::segments`], and its offset there.
     segment: usize,
     offset: u64,
@@ -242,13 +242,13 @@ impl Reader<'_> {
         let (request, auth_revision) = Request::from_entry(entry, self.keys);
         // A transaction fails if it reads a compacted revision.
         let reads_past_revision = request.changes_keys() && reads_past_revision(&entry.data);
-        // The database may have applied a request that `--force-new-cluster` removed. Keep that
-        // request in place of the new one, unless the new one must be replayed.
-        let (mut request, is_overwritten) = match self.force_removed.remove(&entry.index) {
+        // The database may have applied a request that `--force-new-cluster` removed. Keep the removed
+        // request at its index, unless the request of `entry` must be replayed.
+        let (mut request, is_force_removed) = match self.force_removed.remove(&entry.index) {
             Some(removed) if !request.needs_replay() => (removed, true),
             _ => (request, false),
         };
-        if reads_past_revision || is_overwritten {
+        if reads_past_revision || is_force_removed {
             request.mark_possibly_failed();
         }
         let writes = request.writes().len().max(1);
@@ -256,7 +256,7 @@ impl Reader<'_> {
             term: entry.term,
             checksum,
             reads_past_revision,
-            is_overwritten,
+            is_force_removed,
             request,
             auth_revision,
             segment,

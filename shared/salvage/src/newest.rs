@@ -3,13 +3,13 @@
 //! Finds the newest record of each key. An unconfirmed record only fills a gap: it never replaces or
 //! deletes a confirmed one.
 //!
-//! A record is *confirmed* if a verified bbolt tree or the write-ahead log vouches for it, and *torn* if its
-//! content is damaged. It counts as *compacted* if a tree or a leaf holds its neighbors but skips it.
+//! A record is *confirmed* if a verified bbolt tree or the write-ahead log vouches for it. It counts as
+//! *compacted* if a tree or a leaf holds its neighbors but skips it.
 //! `RecordEvidence` is ordered from weak to strong. A `Fragment` is a record outside any leaf.
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::copies::{Dispute, FoundRecord, RecordEvidence, SkipEvidence};
+use crate::copies::{CompactionSign, Dispute, FoundRecord, RecordEvidence};
 use crate::history::History;
 use crate::keys::{KeyId, KeyInterner};
 use crate::overflow::Flaw;
@@ -53,8 +53,9 @@ impl<'a> NewestRecords<'a> {
             // needs an absent one. An empty record only raises the revision.
             let is_later_write =
                 record.revision.main > history.compact_revision && record.bytes > 0;
-            let must_fit = is_complete && is_later_write && found.is_confirmed() && !found.is_torn;
-            if must_fit && record.has_predecessor != newest.exists(record.key) {
+            let is_checkable =
+                is_complete && is_later_write && found.is_confirmed() && !found.is_damaged;
+            if is_checkable && record.has_predecessor != newest.exists(record.key) {
                 lasting_doubts.push((record.key, ReviewReason::BrokenHistory));
             }
             if found.dispute == Dispute::Key && found.is_confirmed() && !found.is_compacted() {
@@ -66,7 +67,7 @@ impl<'a> NewestRecords<'a> {
         for found in newest.records.iter_mut().flatten() {
             let is_put = !found.record.revision.is_tombstone;
             if is_put && found.evidence == RecordEvidence::Complete && found.is_compacted() {
-                found.skip_evidence = SkipEvidence::No;
+                found.compaction_sign = CompactionSign::None;
                 lasting_doubts.push((found.record.key, ReviewReason::Disputed));
             }
         }
@@ -88,11 +89,11 @@ impl<'a> NewestRecords<'a> {
         let key = found.record.key;
         let previous = self.live_record(key).map(|previous| previous.evidence);
         let is_fragment = found.evidence == RecordEvidence::Fragment;
-        if found.is_torn {
+        if found.is_damaged {
             if !found.is_compacted() && !is_fragment {
                 let revision = found.record.revision.main;
                 self.damaged_revisions.insert(key, revision);
-                self.withhold(found, ReviewReason::Torn);
+                self.withhold(found, ReviewReason::Damaged);
             }
         } else if is_fragment && (may_be_live(found) || previous >= Some(RecordEvidence::Backup)) {
             // A fragment can neither supply a value nor remove a record that a tree or the log shows.
@@ -126,7 +127,7 @@ impl<'a> NewestRecords<'a> {
     fn withhold(&mut self, found: FoundRecord<'a>, doubt: ReviewReason) {
         let key = found.record.key;
         self.doubts.insert(key, doubt);
-        let intact_copy = found.alternative.filter(|_| found.is_torn);
+        let intact_copy = found.alternative.filter(|_| found.is_damaged);
         let record = intact_copy.unwrap_or(found.record);
         if record.flaw < Flaw::Certain {
             self.withheld.insert(key, record);
@@ -136,7 +137,7 @@ impl<'a> NewestRecords<'a> {
 
 /// Whether `found` is a put that no verified tree skips.
 fn may_be_live(found: FoundRecord<'_>) -> bool {
-    !found.record.revision.is_tombstone && found.skip_evidence != SkipEvidence::ByTree
+    !found.record.revision.is_tombstone && found.compaction_sign != CompactionSign::InTree
 }
 
 /// A confirmed record yields only to another confirmed one. A record of a tree that is intact up to

@@ -88,8 +88,8 @@ impl Salvage {
         let mut left_out: BTreeMap<&Path, BTreeSet<u64>> = BTreeMap::new();
         for log in &inputs.logs {
             // The result contains no entry of a WAL from another history.
-            let is_in_history = self.is_in_history(log);
-            let applied = if is_in_history { last_index } else { 0 };
+            let shares_history = self.shares_history(log);
+            let applied = if shares_history { last_index } else { 0 };
             let best_log = &inputs.logs[0];
             // A restore starts the indexes again, so low indexes do not prove that this WAL is old.
             if applied == 0 && log.is_restored && log.last_index() < best_log.index_before_first {
@@ -133,7 +133,7 @@ impl Salvage {
     /// Whether the indexes of `log` can be compared with those of the result. They can if `log` shares a
     /// directory or a request with the WAL chosen for replay (`planned_log`). They also can if `log` ends
     /// before `planned_log` begins, as a lagging member's does, and a newer database holds a put from `log`.
-    fn is_in_history(&self, log: &Log) -> bool {
+    fn shares_history(&self, log: &Log) -> bool {
         let planned_log = &self.inputs.logs[self.plan.log_position.unwrap_or(0)];
         let logs = self.inputs.logs.iter();
         let mut planned_parts = logs.filter(|part| part.directory == planned_log.directory);

@@ -49,8 +49,8 @@ pub(crate) enum Node {
     Leaf {
         /// Positions in [`Pages::records`].
         records: Range<usize>,
-        /// Whether the elements after these could not be read.
-        is_cut: bool,
+        /// Whether the leaf may have had more records, which could not be read.
+        lacks_end: bool,
     },
 }
 
@@ -72,12 +72,12 @@ pub(crate) struct Pages {
 }
 
 impl Pages {
-    /// Whether `page` begins at `entry`, the revision that its parent lists for it, and ends before `next`.
-    pub fn fits_parent_range(&self, page: u64, entry: Revision, next: Option<Revision>) -> bool {
+    /// Whether `page` begins at `start`, the revision that its parent lists for it, and ends before `next`.
+    pub fn fits_parent_range(&self, page: u64, start: Revision, next: Option<Revision>) -> bool {
         let node = self.nodes.get(&page);
         let bounds = node.and_then(|node| self.revision_range(node));
         bounds.is_some_and(|(first, last)| {
-            first == entry && next.is_none_or(|next| is_before(last, next))
+            first == start && next.is_none_or(|next| is_before(last, next))
         })
     }
 

@@ -20,7 +20,7 @@ use crate::salvage::Salvage;
 /// The name of both the user and the role that have every permission.
 const ROOT: &[u8] = b"root";
 
-/// `etcdserverpb.InternalRaftRequest`, with only the fields that those checks depend on.
+/// `etcdserverpb.InternalRaftRequest`, with only the fields that the permission checks depend on.
 #[derive(Message)]
 struct SentRequest {
     #[prost(message, optional, tag = "6")]
@@ -127,7 +127,7 @@ impl Salvage {
         });
         for entry in entries {
             if let Request::Auth { enables, .. } = entry.request {
-                // A request to disable authentication can fail, and any other one can revoke a role.
+                // A request to disable authentication can fail, and any other change can revoke a role.
                 is_enabled |= enables == Some(true);
                 administrators.clear();
             } else if is_enabled

@@ -2,7 +2,7 @@
 
 //! Chooses the base of a salvage (the keys at one revision), and the WAL entries to replay on it.
 //!
-//! The planner prefers the last commit of a database with an undamaged tree. Otherwise it rebuilds a base
+//! The planner prefers the last commit of a database with an undamaged tree. Lacking that, it builds a base
 //! from the records on all pages, or replays the WAL from its first entry. A base from the pages ends at an
 //! *anchor*, which is a revision whose WAL entry is known. A *bucket list* is one version of bbolt's root
 //! bucket. A `Log` is a part of a WAL without gaps, and the *best* has the highest last term and index.
@@ -117,7 +117,7 @@ impl Planner<'_> {
 
     /// Whether `entries` can raise `revision` to within [`MAX_DROPPED_REVISIONS`] of the highest in a tree.
     fn reaches_highest_revision(&self, revision: i64, entries: &[Entry]) -> bool {
-        revision + count_writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.confirmed_revision()
+        revision + count_writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.verified_revision()
     }
 
     /// Plans from the last commit of `database`. Returns `None` if that commit cannot be a base.
@@ -146,22 +146,22 @@ impl Planner<'_> {
         let catches_up = |log: &Log| {
             can_replay && self.reaches_highest_revision(revision, log.entries_after(index))
         };
-        if revision < self.inputs.confirmed_revision() && !continuing_log.is_some_and(catches_up) {
+        if revision < self.inputs.verified_revision() && !continuing_log.is_some_and(catches_up) {
             return None;
         }
         let is_complete = history.complete_until() >= Some(revision);
         if let Some(log) = best_log
-            && let IndexFit::ExtraWrites { anchor, entries } = fit_index(history, log, index)?
+            && let IndexCheck::ExtraWrites { anchor, entries } = check_index(history, log, index)?
         {
             // The extra writes either failed or lost their records. A replay from the anchor shows which.
             let mut base = self.base_at_anchor(history, BEST_LOG, anchor);
             let is_replayable = anchor.revision >= history.compact_revision
-                && !entries.iter().any(|entry| entry.is_overwritten);
+                && !entries.iter().any(|entry| entry.is_force_removed);
             if can_replay && is_replayable && base.auth != AuthState::Lost {
                 base.is_complete = is_complete;
                 return Some(base);
             }
-            // Without that replay, assume that they failed, unless the commit is damaged or past the WAL.
+            // Without a replay, assume that the writes failed, unless the commit is damaged or past the WAL.
             let has_damaged_commit = !database.is_sound && database.bolt.meta.is_some();
             if continuing_log.is_none() || has_damaged_commit {
                 return None;
@@ -208,9 +208,9 @@ impl Planner<'_> {
         }
     }
 
-    /// Plans a replay from the WAL's first entry, or returns `None` if no WAL allows one. The base
-    /// is empty, unless the WAL begins with a restore. Then the newest backup is assumed to be the
-    /// restored one. That guess is not made if the pages already give a base (`pages_match_log`).
+    /// Plans a replay from the WAL's first entry, or returns `None` if no WAL allows that. The base is empty,
+    /// unless the WAL begins with a restore, which is assumed to have used the newest backup. No backup is
+    /// assumed if the pages already give a base (`pages_match_log`).
     fn plan_from_whole_log(&self, pages_match_log: bool) -> Result<Option<Plan>, SalvageError> {
         let whole_log = self
             .best_logs()
@@ -234,7 +234,7 @@ impl Planner<'_> {
                 self.add_evidence(&history, &mut base);
             }
             let is_long_enough = self.reaches_highest_revision(1, &log.entries);
-            return Ok(is_long_enough.then(|| self.flag_overwritten_writes(base)));
+            return Ok(is_long_enough.then(|| self.flag_force_removed_writes(base)));
         }
         // The restored backup predates the restore, so its raft indexes are not those of the WAL.
         let backups = self.inputs.databases.iter().enumerate();
@@ -254,6 +254,7 @@ impl Planner<'_> {
         };
         let history = History::build(self.inputs, Some(database), Some(log))?;
         let mut plan = self.add_keys_and_leases(&history, base);
+        // The backup's keys were selected as complete, but another backup may have been restored.
         plan.is_complete = false;
         Ok(Some(plan))
     }
@@ -332,14 +333,14 @@ impl Planner<'_> {
         let last = in_leaves
             .rfind(|found| !found.record.revision.is_tombstone)
             .ok_or(SalvageError::NoRecords)?;
-        let confirmed = self.inputs.confirmed_revision();
+        let verified = self.inputs.verified_revision();
         // Without a list of buckets, the compact revision is unknown, and any gap can be normal.
         let mut databases = self.inputs.authoritative_databases();
         let lacks_list =
             databases.any(|db| db.bucket_lists.is_empty() && !db.pages.nodes.is_empty());
         let known_revision = match lacks_list {
-            true => confirmed.max(last.record.revision.main),
-            false => confirmed,
+            true => verified.max(last.record.revision.main),
+            false => verified,
         };
         let has_reliable_index = |db: &Database| {
             let is_current = db.bucket_lists[0].trust == Trust::CurrentMeta && !db.is_backup();
@@ -401,19 +402,19 @@ impl Planner<'_> {
         plan.compact_revision = history.compact_revision;
         plan.leases = base_leases(&key_inputs, &plan.keys.records);
         self.add_evidence(history, &mut plan);
-        self.flag_overwritten_writes(plan)
+        self.flag_force_removed_writes(plan)
     }
 
-    /// Marks the plan incomplete if `--force-new-cluster` overwrote writes after the base, and lists their
+    /// Marks the plan incomplete if `--force-new-cluster` removed writes after the base, and lists their
     /// keys for review. The WAL cannot show whether etcd had applied those writes.
-    fn flag_overwritten_writes(&self, mut plan: Plan) -> Plan {
+    fn flag_force_removed_writes(&self, mut plan: Plan) -> Plan {
         let log = plan.log_position.map(|log| &self.inputs.logs[log]);
         let entries = log.map_or(&[][..], |log| log.entries_after(plan.applied_index));
-        for entry in entries.iter().filter(|entry| entry.is_overwritten) {
+        for entry in entries.iter().filter(|entry| entry.is_force_removed) {
             plan.is_complete = false;
             for write in entry.request.writes() {
                 let doubts = &mut plan.keys.doubts;
-                doubts.insert(write.key, ReviewReason::Overwritten);
+                doubts.insert(write.key, ReviewReason::ForceRemoved);
             }
         }
         plan
@@ -424,13 +425,14 @@ impl Planner<'_> {
         let later =
             history.records[history.position(Revision::first_of(plan.revision + 1))..].iter();
         // Only keys are compared, so skip a record if it is damaged or its copies name different keys.
-        let later = later
-            .filter(|found| found.is_confirmed() && !found.is_torn && found.dispute < Dispute::Key);
+        let later = later.filter(|found| {
+            found.is_confirmed() && !found.is_damaged && found.dispute < Dispute::Key
+        });
         plan.later_records = later
             .map(|found| (found.record.revision, found.record.key))
             .collect();
         plan.last_plausible_record = history
-            .last_plausible_record(self.inputs.confirmed_revision())
+            .last_plausible_record(self.inputs.verified_revision())
             .map(|found| *found.record);
         let log = self.inputs.logs.get(plan.log_position.unwrap_or(BEST_LOG));
         plan.auth_off_index = log.map_or(0, |log| {
@@ -440,7 +442,7 @@ impl Planner<'_> {
 }
 
 /// How the WAL's entries up to a commit's consistent index compare with the commit's records.
-enum IndexFit<'a> {
+enum IndexCheck<'a> {
     /// The WAL gives no reason to doubt the index.
     Plausible,
     /// The `entries` between `anchor` and the index have more writes than the commit has revisions for.
@@ -452,7 +454,7 @@ enum IndexFit<'a> {
 
 /// Checks a commit's consistent `index` against the anchors on both sides of its revision. Returns `None` if
 /// the WAL contradicts the index or begins after it.
-fn fit_index<'a>(history: &History<'_>, log: &'a Log, index: u64) -> Option<IndexFit<'a>> {
+fn check_index<'a>(history: &History<'_>, log: &'a Log, index: u64) -> Option<IndexCheck<'a>> {
     let (anchors, revision) = (&history.timeline.anchors, history.primary.revision());
     let applied = log.count_until(index.min(log.last_index()))?;
     let (before, after) = anchors.split_at(anchors.partition_point(|a| a.revision <= revision));
@@ -460,17 +462,17 @@ fn fit_index<'a>(history: &History<'_>, log: &'a Log, index: u64) -> Option<Inde
         return None;
     }
     let Some(&anchor) = before.last() else {
-        return Some(IndexFit::Plausible);
+        return Some(IndexCheck::Plausible);
     };
     let entries = log.entries.get(anchor.entry + 1..applied)?;
     let (logged_writes, stored_revisions) = (count_writes(entries), revision - anchor.revision);
     if logged_writes < stored_revisions || has_unlogged_put(history, &anchor, revision) {
         // Only a database that is ahead of the WAL can have records that the WAL lacks.
-        (index > log.last_index()).then_some(IndexFit::Plausible)
+        (index > log.last_index()).then_some(IndexCheck::Plausible)
     } else if logged_writes > stored_revisions {
-        Some(IndexFit::ExtraWrites { anchor, entries })
+        Some(IndexCheck::ExtraWrites { anchor, entries })
     } else {
-        Some(IndexFit::Plausible)
+        Some(IndexCheck::Plausible)
     }
 }
 

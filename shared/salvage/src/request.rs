@@ -118,8 +118,7 @@ impl Request {
         (request, envelope.header.unwrap_or_default().auth_revision)
     }
 
-    /// Decodes a compaction, or a change to keys, leases, alarms or authentication. Returns `Other`
-    /// for any other request.
+    /// Decodes a compaction, or a change to keys, leases, alarms or authentication. The rest is `Other`.
     fn decode_change(entry: &FullEntry, keys: &mut KeyInterner) -> Self {
         let Some(request) = decode(entry) else {
             return Self::Other;
@@ -217,14 +216,15 @@ impl Request {
     }
 }
 
-/// Whether `key` lies before the end of a range. A range that ends at `[0]` has no upper limit.
-pub(crate) fn is_below(key: &[u8], range_end: &[u8]) -> bool {
+/// A range that ends at `[0]` has no upper limit.
+pub(crate) fn is_before_end(key: &[u8], range_end: &[u8]) -> bool {
     *range_end == [0] || key < range_end
 }
 
 /// The value that the write at `position` of an entry puts.
 pub(crate) fn put_value(entry: &FullEntry, position: usize) -> Option<Vec<u8>> {
-    match changes(decode(entry)?).into_iter().nth(position)?.0 {
+    let (change, _) = changes(decode(entry)?).into_iter().nth(position)?;
+    match change {
         Change::Put(put) => Some(put.value),
         Change::Delete(_) => None,
     }

@@ -33,10 +33,10 @@ pub(crate) enum ReviewReason {
     OtherCopy,
     Unlinked,
     Disputed,
-    Torn,
+    Damaged,
     Withheld,
     BrokenHistory,
-    Overwritten,
+    ForceRemoved,
     FromLog,
     DeletedInLog,
     DiffersFromReplay,
@@ -51,14 +51,14 @@ impl ReviewReason {
                 "comes from an unlinked page or an old backup, and may be outdated, deleted or forged"
             }
             Self::Disputed => "has copies that differ, and may be garbled",
-            Self::Torn => "has a damaged newest record, and may be outdated or missing",
+            Self::Damaged => "has a damaged newest record, and may be outdated or missing",
             Self::Withheld => {
                 "has an unconfirmed record that was not used, and may be outdated, deleted or missing"
             }
             Self::BrokenHistory => {
                 "has writes that do not follow from each other, so a record may be lost or have a wrong name"
             }
-            Self::Overwritten => {
+            Self::ForceRemoved => {
                 "has a write that `--force-new-cluster` removed from the log, and may be outdated or missing"
             }
             Self::FromLog => "was taken from a request in the log",

@@ -98,7 +98,7 @@ impl RootVerifier<'_> {
             .fold(proven_compaction, i64::max);
 
         // Walk each tree. A lost page may be replaced by a version whose puts the WAL confirms.
-        let (live_puts, false_roots) = (self.oldest_live_puts(), self.false_roots());
+        let (live_puts, inner_pages) = (self.oldest_live_puts(), self.listed_inner_pages());
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
             Some(Node::Leaf { records, .. }) => self.are_all_puts_logged(records.clone()),
             _ => evidence_by_page
@@ -107,8 +107,8 @@ impl RootVerifier<'_> {
         };
         let trees = roots.iter().map(|&(page, evidence)| {
             let mut tree = Tree::walk(self.pages, page, compaction);
-            if !false_roots.contains(&page) {
-                tree.first_revision = self.first_revision_if_root(&tree, evidence, &live_puts);
+            if !inner_pages.contains(&page) {
+                tree.root_start = self.first_revision_if_root(&tree, evidence, &live_puts);
             }
             self.extend_last_run(&mut tree, stored_compaction);
             let tree = tree.repair_from_other_versions(self.pages, compaction, is_confirmed);
@@ -117,13 +117,13 @@ impl RootVerifier<'_> {
 
         // Choose the most complete tree, then the newest. The other trees can still add records.
         let best = trees.clone().max_by_key(|(tree, evidence)| {
-            let lists = self.lists_with_root(tree.root);
+            let lists = self.lists_with_root(tree.top_page);
             let list_rank = lists.map(|list| (list.trust, list.consistent_index)).max();
             let is_current =
                 tree.is_whole() && list_rank.is_some_and(|(trust, _)| trust == Trust::CurrentMeta);
             (
                 tree.coverage(compaction),
-                tree.first_revision.is_some(),
+                tree.root_start.is_some(),
                 evidence.last_put_index,
                 is_current,
                 tree.intact_until(),
@@ -140,7 +140,7 @@ impl RootVerifier<'_> {
         };
         for (tree, _) in trees {
             self.mark_linked_records(&mut verified, &tree, compaction);
-            if tree.root != verified.tree.root {
+            if tree.top_page != verified.tree.top_page {
                 self.mark_ambiguous_keys(&mut verified, &tree, compaction);
             }
         }
@@ -160,15 +160,15 @@ impl RootVerifier<'_> {
     }
 
     /// Widens the revisions that the tree's last run (consecutive readable records of a leaf) covers. This
-    /// applies only if a list names the root, and the run ends the rightmost leaf (`has_end`). It adds:
+    /// applies only if a list names the root, and the run ends the rightmost leaf. It adds:
     /// - The rest of the last revision, because a commit holds only whole transactions.
     /// - All revisions up to the list's compact revision, because a compaction can remove the newest records.
     ///   A list that may be outdated adds none.
     fn extend_last_run(&self, tree: &mut Tree, stored_compaction: i64) {
-        let lists = self.lists_with_root(tree.root);
+        let lists = self.lists_with_root(tree.top_page);
         let listed_compaction = lists.map(|list| list.compact_revision).max();
         let may_be_outdated = self.has_meta && !self.is_sound;
-        if tree.has_end
+        if tree.has_last_record
             && let Some((last, listed)) = tree.runs.last_mut().zip(listed_compaction)
         {
             let compacted_until = match may_be_outdated {
@@ -179,11 +179,11 @@ impl RootVerifier<'_> {
         }
     }
 
-    /// Sets `is_linked` for all records of the best tree, or for those of another `tree` that can fill
-    /// the best one's gaps. Also extends `highest_revision` over consecutive revisions.
+    /// Sets `is_linked` for the records of `tree`: all if it is the best tree, or else those that can fill
+    /// the best tree's gaps. Also extends `highest_revision` over consecutive revisions.
     fn mark_linked_records(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
         let (records, best) = (&self.pages.records, &verified.tree);
-        let (is_best, best_intact_until) = (tree.root == best.root, best.intact_until());
+        let (is_best, best_intact_until) = (tree.top_page == best.top_page, best.intact_until());
         for position in tree.records() {
             let revision = records[position].revision;
             // No record above the compact revision was ever removed, so every version of the tree is
@@ -241,7 +241,7 @@ impl RootVerifier<'_> {
             .map(|page| (page, self.subtree_evidence(page, evidence_by_page, 0)))
             .collect();
         let max_over_roots = |metric: fn(&SubtreeEvidence) -> u64| {
-            roots.iter().map(|root| metric(&root.1)).fold(0, u64::max)
+            roots.iter().map(|(_, it)| metric(it)).fold(0, u64::max)
         };
         let most_leaves = max_over_roots(|evidence| evidence.leaves as u64);
         let most_logged = max_over_roots(|evidence| evidence.logged_puts as u64);
@@ -327,9 +327,9 @@ impl RootVerifier<'_> {
         positions.clone().all(|r| is_logged(r) || is_deletion(r)) && positions.any(is_logged)
     }
 
-    /// Returns the highest compact revision in a credible list: one that a meta page leads to or, in a
-    /// damaged file, one that names a page in `roots`. The latter counts only if the records below that
-    /// page reach its compact revision, or a WAL requests that compaction.
+    /// Returns the highest compact revision in a credible list. A list is credible if a meta page leads to
+    /// it. In a damaged file, so is a list that names a page in `roots`, provided that its compact revision
+    /// is requested in a WAL or reached by the records below that page.
     fn stored_compaction(&self, roots: &[(u64, SubtreeEvidence)]) -> i64 {
         let lists = self.lists.iter();
         let meta_lists = lists.filter(|list| list.trust >= Trust::PreviousMeta);
@@ -350,7 +350,7 @@ impl RootVerifier<'_> {
     /// can name an inner page, so a list is no proof. `live_puts` has each leaf's oldest put that is not
     /// known to be replaced or deleted. The top page counts as a root in any of these cases:
     /// - A list names it, and it is a branch with too few `live_puts` before it to have a left sibling.
-    /// - A list of the same commit names it, and everything below it is readable (`!has_gap`).
+    /// - A list of the same commit names it, and everything below it is readable.
     /// - No live put comes before it, and no branch starts earlier.
     fn first_revision_if_root(
         &self,
@@ -358,11 +358,12 @@ impl RootVerifier<'_> {
         evidence: SubtreeEvidence,
         live_puts: &[Revision],
     ) -> Option<Revision> {
-        let node = self.pages.nodes.get(&tree.root)?;
+        let node = self.pages.nodes.get(&tree.top_page)?;
         let (first, _) = self.pages.revision_range(node)?;
         let earlier_leaves = live_puts.partition_point(|revision| *revision < first);
         let is_leftmost_branch = node.is_branch() && earlier_leaves < MIN_SIBLING_LEAVES;
-        let is_listed_as_root = self.lists_with_root(tree.root).take(MAX_ROOTS).any(|list| {
+        let lists = self.lists_with_root(tree.top_page);
+        let is_listed_as_root = lists.take(MAX_ROOTS).any(|list| {
             is_leftmost_branch || (!tree.has_gap && self.is_same_commit(list, evidence))
         });
         let no_branch_starts_earlier = || {
@@ -407,7 +408,7 @@ impl RootVerifier<'_> {
     }
 
     /// The pages that a list names as the root, but that have a left sibling and so are inner pages.
-    fn false_roots(&self) -> HashSet<u64> {
+    fn listed_inner_pages(&self) -> HashSet<u64> {
         let listed_roots: HashSet<_> = self.lists.iter().filter_map(|list| list.key_root).collect();
         let children = self.pages.nodes.values().flat_map(|node| match node {
             Node::Branch(children) => &children[1..],

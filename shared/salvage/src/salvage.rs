@@ -43,7 +43,7 @@ pub struct Salvage {
     pub(crate) inputs: Inputs,
     pub(crate) plan: Plan,
     options: Options,
-    gains_from_etcd: bool,
+    gains_from_replay: bool,
 }
 
 impl Salvage {
@@ -60,7 +60,7 @@ impl Salvage {
             inputs: Inputs::read(paths, watch)?,
             plan: Plan::default(),
             options,
-            gains_from_etcd: false,
+            gains_from_replay: false,
         };
         let planned = salvage.make_plan();
         if options.replay == Replay::Impossible
@@ -69,8 +69,8 @@ impl Salvage {
             // Plan again as if etcd were available, only to tell the user whether it would help.
             let plan = std::mem::take(&mut salvage.plan);
             salvage.options.replay = Replay::Possible;
-            salvage.gains_from_etcd = salvage.make_plan().is_ok() && salvage.needs_replay();
-            if planned.is_err() && salvage.gains_from_etcd {
+            salvage.gains_from_replay = salvage.make_plan().is_ok() && salvage.needs_replay();
+            if planned.is_err() && salvage.gains_from_replay {
                 return Err(SalvageError::NeedsEtcd {
                     version: salvage.cluster_version(),
                 });
@@ -96,8 +96,7 @@ impl Salvage {
     /// a WAL entry. Returns `false` and keeps the old plan if planning fails, or if the new plan would change
     /// nothing, fail the authentication check or need a newer etcd.
     pub fn retry(&mut self) -> bool {
-        let is_retry = true;
-        let mut plan = match self.planner().plan_from_pages(is_retry) {
+        let mut plan = match self.planner().plan_from_pages(/* is_retry */ true) {
             Ok(plan) if plan.revision > self.plan.revision || self.plan.is_complete => plan,
             _ => return false,
         };
@@ -137,7 +136,7 @@ impl Salvage {
 
     /// Whether there is no etcd, and a replay would recover more.
     pub fn would_gain_from_replay(&self) -> bool {
-        self.gains_from_etcd
+        self.gains_from_replay
     }
 
     pub fn cluster_version(&self) -> Option<MinorVersion> {
@@ -171,8 +170,8 @@ impl Salvage {
     pub(crate) fn highest_revision(&self) -> i64 {
         let last_record = self.plan.last_plausible_record;
         let plausible_revision = last_record.map_or(0, |record| record.revision.main);
-        let confirmed = self.inputs.confirmed_revision();
-        confirmed.max(plausible_revision).max(self.plan.revision)
+        let verified = self.inputs.verified_revision();
+        verified.max(plausible_revision).max(self.plan.revision)
     }
 
     pub(crate) fn replayed_requests(&self) -> impl Iterator<Item = &Request> {

@@ -43,8 +43,7 @@ struct Scan<'a> {
     overlap_bytes_left: u64,
 }
 
-/// Collects the records, tree nodes and bucket lists on all pages. `database` is the file's
-/// position among the inputs.
+/// Scans all pages. `database` is the position of the file among the inputs.
 pub(crate) fn scan_pages(
     bolt: &BoltFile,
     database: u16,
@@ -166,7 +165,7 @@ impl Scan<'_> {
         });
         let children: Vec<_> = children.collect::<Option<_>>()?;
         if misplaced_element(bytes.get(..self.page_bytes)?, count).is_none()
-            && children.is_sorted_by(|a, b| is_before(a.0, b.0))
+            && children.is_sorted_by(|(a, _), (b, _)| is_before(*a, *b))
         {
             self.pages.nodes.insert(page, Node::Branch(children));
         }
@@ -229,11 +228,9 @@ impl Scan<'_> {
         }
         let records = first..self.pages.records.len();
         if !records.is_empty() {
-            // `is_cut` means that the leaf may have had more records after the last one that was read.
-            let is_cut = last_was_unreadable || packed_end(bytes, count).is_err();
-            self.pages
-                .nodes
-                .insert(page, Node::Leaf { records, is_cut });
+            let lacks_end = last_was_unreadable || packed_end(bytes, count).is_err();
+            let leaf = Node::Leaf { records, lacks_end };
+            self.pages.nodes.insert(page, leaf);
         }
         Some(())
     }
@@ -331,10 +328,10 @@ fn repair_pointers(pages: &mut Pages) {
             continue;
         };
         for (position, &(first_revision, child)) in children.iter().enumerate() {
-            let next = children.get(position + 1).map(|next| next.0);
+            let next = children.get(position + 1).map(|&(start, _)| start);
             if repairs.len() < MAX_REPAIRS
                 && !pages.fits_parent_range(child, first_revision, next)
-                && children.iter().filter(|other| other.1 == child).count() > 1
+                && children.iter().filter(|(_, page)| *page == child).count() > 1
             {
                 let child_is_branch = pages.nodes.get(&child).map(Node::is_branch);
                 let mut fitting = pages.nodes.iter().filter(|(page, node)| {
@@ -349,7 +346,8 @@ fn repair_pointers(pages: &mut Pages) {
     }
     for (parent, position, child) in repairs {
         if let Some(Node::Branch(children)) = pages.nodes.get_mut(&parent) {
-            children[position].1 = child;
+            let (_, page) = &mut children[position];
+            *page = child;
         }
     }
 }

@@ -260,7 +260,7 @@ impl Salvage {
                     compact_revision = compact_revision.max(revision);
                 }
                 let is_in_base = index <= self.plan.applied_index;
-                if is_in_base || !entry.request.needs_replay() || entry.is_overwritten {
+                if is_in_base || !entry.request.needs_replay() || entry.is_force_removed {
                     return None;
                 }
                 reachable += i64::from(entry.request.changes_keys());

@@ -141,7 +141,7 @@ fn a_value_with_a_page_of_another_leaf_is_not_served() {
         let damaged = with_page(damaged, LEAF + 4, &[], 0);
         let result = salvage(&[&damaged]);
         assert!(result.values.contains_key("small") && !result.values.contains_key("large"));
-        assert_eq!(result.doubts["large"], ReviewReason::Torn);
+        assert_eq!(result.doubts["large"], ReviewReason::Damaged);
         assert!(!result.is_complete);
 
         let intact = database(&LARGE);

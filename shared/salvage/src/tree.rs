@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Walks one version of the B+tree of the bucket `key`, to learn which revisions it still covers. A child
-//! that does not fit its parent is a *gap*. Gaps up to the compact revision matter most, because there only
-//! the tree shows which records must exist. Later revisions are consecutive.
+//! Walks one version of the B+tree of the bucket `key`, to learn which revisions it still covers. A *gap* is
+//! an unreadable page or record, or a child whose revisions differ from the range that its parent lists.
+//! Up to the compact revision, nothing but the tree shows which records must exist, so those gaps matter
+//! most. Later revisions are consecutive, so a missing revision is evident without a tree.
 
 use std::ops::Range;
 
@@ -15,7 +16,7 @@ pub(crate) const MAX_DEPTH: usize = 16;
 /// The most versions of a lost page that [`Tree::repair_from_other_versions`] tries.
 const MAX_VERSIONS: usize = 8;
 
-/// Consecutive records of one leaf. The run *covers* `first..until`: the tree had no other record there.
+/// Consecutive records of one leaf. The run *covers* `first..until`: the tree had no others in between.
 #[derive(Clone)]
 pub(crate) struct RecordRun {
     /// Positions in [`Pages::records`].
@@ -26,25 +27,23 @@ pub(crate) struct RecordRun {
 
 #[derive(Clone, Default)]
 pub(crate) struct Tree {
-    pub root: u64,
+    pub top_page: u64,
     pub runs: Vec<RecordRun>,
-    /// The first revision of each page on the way from the root to the compact revision.
+    /// The first revision of each page on the way from `top_page` to the compact revision.
     path_to_compaction: Vec<Revision>,
-    /// The first revision in the page `root`. `None` if that may be an inner page of a larger tree.
-    pub first_revision: Option<Revision>,
-    /// Whether the last run is the end of the last leaf.
-    pub has_end: bool,
-    /// Whether a page or a record is unreadable.
+    /// The first revision in `top_page`. `RootVerifier::verify` sets it only if that page is a real root.
+    pub root_start: Option<Revision>,
+    pub has_last_record: bool,
     pub has_gap: bool,
 }
 
 impl Tree {
-    pub fn walk(pages: &Pages, root: u64, compact_revision: i64) -> Self {
+    pub fn walk(pages: &Pages, top_page: u64, compact_revision: i64) -> Self {
         let mut tree = Self {
-            root,
+            top_page,
             ..Self::default()
         };
-        tree.descend(pages, root, None, compact_revision, 0);
+        tree.descend(pages, top_page, None, compact_revision, 0);
         tree
     }
 
@@ -59,11 +58,11 @@ impl Tree {
     ) {
         match pages.nodes.get(&page).filter(|_| depth < MAX_DEPTH) {
             None => self.has_gap = true,
-            Some(Node::Leaf { records, is_cut }) => {
+            Some(Node::Leaf { records, lacks_end }) => {
                 let mut start = records.start;
                 for run in pages.records[records.clone()].chunk_by(|_, b| !b.follows_gap) {
                     let end = start + run.len();
-                    let ends_leaf = end == records.end && !is_cut;
+                    let ends_leaf = end == records.end && !lacks_end;
                     let until = next
                         .filter(|_| ends_leaf)
                         .unwrap_or(next_sub_revision(run[run.len() - 1].revision));
@@ -72,14 +71,14 @@ impl Tree {
                         first: run[0].revision,
                         until,
                     });
-                    self.has_end = next.is_none() && ends_leaf;
+                    self.has_last_record = next.is_none() && ends_leaf;
                     self.has_gap |= !ends_leaf || run[0].follows_gap;
                     start = end;
                 }
             }
             Some(Node::Branch(children)) => {
                 for (position, &(child_start, child)) in children.iter().enumerate() {
-                    let next = children.get(position + 1).map(|child| child.0).or(next);
+                    let next = children.get(position + 1).map(|&(start, _)| start).or(next);
                     let ends_after_compaction =
                         next.is_none_or(|next| next.main > compact_revision);
                     if child_start.main <= compact_revision && ends_after_compaction {
@@ -99,18 +98,17 @@ impl Tree {
         self.runs.iter().flat_map(|run| run.records.clone())
     }
 
-    /// Whether the top page is known to be a root and all pages are readable.
     pub fn is_whole(&self) -> bool {
-        self.first_revision.is_some() && !self.has_gap
+        self.root_start.is_some() && !self.has_gap
     }
 
-    /// Returns a rank for the tree: whether it is intact up to the compact revision, and then how
-    /// many revisions it covers up to there. Those before a root's first revision count as covered.
+    /// Ranks the tree's part up to the compact revision: by whether it is intact, then by how many revisions
+    /// it covers. The revisions before `root_start` count as covered.
     pub fn coverage(&self, compact_revision: i64) -> (bool, i64) {
         let end = compact_revision + 1;
         let runs = self.runs.iter();
         let covered = runs.map(|run| run.until.main.min(end) - run.first.main.min(end));
-        let before_root = self.first_revision.map_or(0, |oldest| oldest.main.min(end));
+        let before_root = self.root_start.map_or(0, |oldest| oldest.main.min(end));
         let is_intact = self.intact_until().main >= end;
         (is_intact, before_root + covered.sum::<i64>())
     }
@@ -118,7 +116,7 @@ impl Tree {
     /// The first revision from which records may be lost. An empty store is at revision 1.
     pub fn intact_until(&self) -> Revision {
         let start = Revision::first_of(2);
-        (self.first_revision).map_or(start, |oldest| self.contiguous_until(oldest).max(start))
+        (self.root_start).map_or(start, |oldest| self.contiguous_until(oldest).max(start))
     }
 
     /// Advances `until` over consecutive runs, and returns the revision at which the first gap begins.
@@ -142,14 +140,17 @@ impl Tree {
         is_confirmed: impl Fn(u64) -> bool,
     ) -> Self {
         let gap_start = self.intact_until();
-        if self.first_revision.is_none() || gap_start.main > compact_revision {
+        if self.root_start.is_none() || gap_start.main > compact_revision {
             return self;
         }
+        // Try the subtrees that span both the gap and the compact revision, the smallest first. A page that
+        // starts at the same revision as a subtree counts as a version of it.
         let deepest_first = self.path_to_compaction.iter().rev();
         for &first in deepest_first.filter(|revision| !is_before(gap_start, **revision)) {
             let nodes = pages.nodes.iter();
             let versions = nodes.filter(|(page, node)| {
-                pages.revision_range(node).is_some_and(|b| b.0 == first) && is_confirmed(**page)
+                let range = pages.revision_range(node);
+                range.is_some_and(|(start, _)| start == first) && is_confirmed(**page)
             });
             let mut versions = (versions.take(MAX_VERSIONS))
                 .map(|(page, _)| Self::walk(pages, *page, compact_revision));
@@ -158,7 +159,8 @@ impl Tree {
             {
                 self.runs.retain(|run| run.first < first);
                 self.runs.extend(other.runs);
-                (self.has_end, self.has_gap) = (false, true);
+                // The tree now mixes two commits and drops its own later runs, so it must not pass as whole.
+                (self.has_last_record, self.has_gap) = (false, true);
                 break;
             }
         }

@@ -106,8 +106,6 @@ impl Report {
         (rewritten.unwrap_or(0.0) * HISTORY_SECONDS) as u64
     }
 
-    /// Whether a resource takes a quarter of the quota, is large and holds half of all current bytes, or
-    /// grows fast enough to fill the quota within [`FORECAST_SECONDS`].
     fn is_accumulating(&self, group: &KeyGroupUsage) -> bool {
         let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
         let Some(bytes) = group.current_bytes else {
@@ -131,9 +129,8 @@ impl Report {
             group.current_bytes.unwrap_or(0).saturating_add(growth)
         };
         let resources = self.resources.iter();
-        let culprits = resources.filter(|resource| self.is_accumulating(&resource.total));
-        let Some(resource) =
-            culprits.max_by_key(|culprit| (weight(&culprit.total), culprit.total.objects))
+        let accumulating = resources.filter(|resource| self.is_accumulating(&resource.total));
+        let Some(resource) = accumulating.max_by_key(|it| (weight(&it.total), it.total.objects))
         else {
             let text = format!(
                 "Current values take {}, but no single resource stands out. The cluster may need a larger quota.",
@@ -178,8 +175,7 @@ impl Report {
         Some((weight(&resource.total), result))
     }
 
-    /// Finds one object whose sampled writes predict a history of 100 MiB or a tenth of the quota, or else
-    /// one whose stored history reaches both `notable_bytes` and a quarter of the used space.
+    /// Finds an object whose sampled writes predict a large history, or else whose stored history is large.
     fn rewritten_object(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
         let min_expected = (self.quota() / 10).clamp(1, 100 << 20);
         let rewritten_in_sample = self.most_written.iter().find(|candidate| {
@@ -223,7 +219,7 @@ impl Report {
         let bytes = weight(&resource.total);
         let dominates_database =
             bytes >= self.notable_bytes() && resource.total.history_bytes? >= self.used_bytes() / 2;
-        // A smaller history counts only if it reaches a tenth of the quota and the resource's current size.
+        // A history that does not dominate must reach a tenth of the quota and the resource's current size.
         if !dominates_database && bytes < (self.quota() / 10).max(resource.total.current_bytes?) {
             return None;
         }

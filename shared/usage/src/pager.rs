@@ -111,7 +111,7 @@ impl Pager {
             let max_limit = self.limits.keys.min(page.limit * GROWTH_FACTOR);
             next.limit = (self.limits.bytes / expected_key_bytes(keys)).clamp(1, max_limit);
             // The sizes in one resource say nothing about the next.
-            let is_one_resource = keys.first().is_some_and(|it| it.0.starts_with(resource));
+            let is_one_resource = matches!(keys, [(first, _), ..] if first.starts_with(resource));
             if !is_one_resource || !next.start.starts_with(resource) {
                 next.limit = next.limit.min(INITIAL_LIMIT);
             } else if let Some(path) = resource.strip_suffix(b"/") {

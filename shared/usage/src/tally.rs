@@ -97,8 +97,8 @@ impl Tally {
         self.add_lazily(key, key_usage, &|| Metadata::from_stored_value(value));
     }
 
-    /// Like [`Self::add`], for a value that is not in memory. Calls `decode` only for a sample of
-    /// the keys, and for those that may be listed.
+    /// Like [`Self::add`], for a value that is not in memory. Calls `decode` only for the keys that
+    /// `Sums::add` picks, and for those that enter a ranking.
     pub(crate) fn add_lazily(
         &mut self,
         key: &[u8],
@@ -326,7 +326,7 @@ impl Writes {
 
 impl Ranking {
     fn offer(&mut self, score: u64, object: &dyn Fn() -> Object) {
-        if score > self.0.get(LISTED_OBJECTS - 1).map_or(0, |last| last.0) {
+        if score > self.0.get(LISTED_OBJECTS - 1).map_or(0, |(last, _)| *last) {
             let position = self.0.partition_point(|(other, _)| *other >= score);
             self.0.insert(position, (score, object()));
             self.0.truncate(LISTED_OBJECTS);

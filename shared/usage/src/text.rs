@@ -101,7 +101,7 @@ impl Screen<'_> {
             let rest = groups.split_off(RESOURCE_ROWS);
             let sum = |part: fn(&KeyGroupUsage) -> Option<u64>| {
                 rest.iter()
-                    .filter_map(|it| part(&it.1))
+                    .filter_map(|(_, group)| part(group))
                     .reduce(u64::saturating_add)
             };
             let group = KeyGroupUsage {

@@ -85,7 +85,7 @@ impl BoltFile {
                 let inline = bucket.get(BucketHeader::BYTES..).unwrap_or_default();
                 visit_leaf(/* page */ 0, inline, &mut walk.last_key, walk.visit)
             }
-            root => walk.page(root, /* depth */ 0),
+            root => walk.visit_page(root, /* depth */ 0),
         }
     }
 }
@@ -123,7 +123,7 @@ struct Walk<'a> {
 
 impl Walk<'_> {
     /// Visits the records below `page`, which lies `depth` levels under the bucket's root.
-    fn page(&mut self, page: u64, depth: usize) -> io::Result<()> {
+    fn visit_page(&mut self, page: u64, depth: usize) -> io::Result<()> {
         let offset = page.saturating_mul(self.page_bytes);
         let header = PageHeader::parse(self.window.read(offset, self.page_bytes as usize)?);
         let header = header.filter(|header| header.id == page && depth < MAX_DEPTH);
@@ -143,7 +143,7 @@ impl Walk<'_> {
         let children = (0..header.count).map(|index| BranchElement::parse(node, index));
         let children: Option<Vec<_>> = children.collect();
         for element in children.ok_or_else(|| damaged_page_error(page))? {
-            self.page(element.child, depth + 1)?;
+            self.visit_page(element.child, depth + 1)?;
         }
         Ok(())
     }

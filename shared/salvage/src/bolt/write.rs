@@ -84,8 +84,7 @@ impl<'a> BoltWriter<'a> {
     /// Writes the list of buckets and the meta pages. Like etcd, it stores no free list.
     pub fn finish(mut self) -> io::Result<()> {
         let buckets = std::mem::take(&mut self.buckets);
-        let holds_buckets = true;
-        let mut list = BucketWriter::new(&mut self, holds_buckets);
+        let mut list = BucketWriter::new(&mut self, /* holds_buckets */ true);
         list.put_all(&buckets)?;
         let root = list.finish_tree()?;
         self.out.seek(SeekFrom::Start(0))?;
