@@ -107,7 +107,7 @@ pub fn check_source(
     report.faults = faults.into_faults();
     if let Some(walk) = newest_walk {
         // Predict etcd's error message for each fault. Some depend on knowing all used pages.
-        walk.complete_messages(&mut report.faults);
+        walk.add_old_bbolt_messages(&mut report.faults);
     }
     report.update_verdict();
     report

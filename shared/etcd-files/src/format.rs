@@ -12,11 +12,11 @@ pub use crate::layout::{
 };
 pub use crate::meta_pages::{DEFAULT_PAGE_BYTES, read_metas};
 pub use crate::mvcc::resource_of;
+pub use crate::read_ahead::ReadAheadBuffer;
 pub use crate::wal::{
     ConfChange, ENTRY_CONF_CHANGE, Frame, FullEntry, Metadata, RecordKind, SnapshotRecord, State,
     encode_frame, frame_at, messages,
 };
-pub use crate::window::ReadAheadBuffer;
 
 /// Returns a hash for comparing values within this process. The hash function is seeded randomly, because an
 /// etcd client could choose different values that collide under a fixed checksum.

@@ -25,6 +25,7 @@ mod meta_pages;
 mod mvcc;
 mod progress;
 mod raft_snapshot;
+mod read_ahead;
 mod report;
 mod snapshot;
 mod source;
@@ -32,7 +33,6 @@ mod state;
 mod summary;
 mod v2;
 mod wal;
-mod window;
 
 pub use database::{CheckOptions, check_source};
 pub use error::DbError;

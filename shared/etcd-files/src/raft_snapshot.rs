@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use super::fault::{FileFault, FileFaultKind};
 use super::identity::ConfState;
+use super::read_ahead::ReadAheadBuffer;
 use super::source::Source;
-use super::window::ReadAheadBuffer;
 
 const HASH_CHUNK_BYTES: u64 = 1024 * 1024;
 /// A message with more fields than this is invalid. Real ones have two.
@@ -123,11 +123,11 @@ enum ReadOutcome {
 
 /// Verifies the CRC in the outer `snappb.Snapshot`, and decodes the inner message's metadata.
 fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
-    let mut window = ReadAheadBuffer::new(source);
+    let mut reader = ReadAheadBuffer::new(source);
     if source.is_empty() {
         return Ok(ReadOutcome::Broken("it is empty"));
     }
-    let Some(outer) = fields(&mut window, 0, source.len())? else {
+    let Some(outer) = fields(&mut reader, 0, source.len())? else {
         return Ok(ReadOutcome::Broken("it is not a protobuf message"));
     };
     let mut stored = None;
@@ -146,14 +146,14 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
     let mut hashed_bytes = 0;
     while hashed_bytes < bytes {
         let chunk = (bytes - hashed_bytes).min(HASH_CHUNK_BYTES);
-        let part = window.read(offset + hashed_bytes, usize::try_from(chunk).unwrap_or(0))?;
+        let part = reader.read(offset + hashed_bytes, usize::try_from(chunk).unwrap_or(0))?;
         computed = crc32c::crc32c_append(computed, part);
         hashed_bytes += chunk;
     }
     if computed != stored {
         return Ok(ReadOutcome::CrcMismatch { stored, computed });
     }
-    let Some(inner) = fields(&mut window, offset, offset + bytes)? else {
+    let Some(inner) = fields(&mut reader, offset, offset + bytes)? else {
         return Ok(ReadOutcome::Broken("its content is not a protobuf message"));
     };
     for (number, field) in inner {
@@ -161,7 +161,7 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
         if let (2, Field::Bytes { offset, bytes }) = (number, field)
             && bytes <= MAX_METADATA_BYTES
         {
-            let part = window.read(offset, usize::try_from(bytes).unwrap_or(0))?;
+            let part = reader.read(offset, usize::try_from(bytes).unwrap_or(0))?;
             return Ok(Metadata::decode(part).map_or(
                 ReadOutcome::Broken("its metadata cannot be decoded"),
                 ReadOutcome::Sound,
@@ -173,9 +173,9 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
 
 /// The serialized v2 store inside a raft snapshot, unless it is missing or larger than `limit`.
 pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> {
-    let mut window = ReadAheadBuffer::new(source);
+    let mut reader = ReadAheadBuffer::new(source);
     let mut find_bytes_field = |wanted: u64, from: u64, to: u64| {
-        let fields = fields(&mut window, from, to).ok()??;
+        let fields = fields(&mut reader, from, to).ok()??;
         fields.into_iter().find_map(|(number, field)| match field {
             Field::Bytes { offset, bytes } if number == wanted => Some((offset, bytes)),
             _ => None,
@@ -194,17 +194,17 @@ pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> 
 
 /// Returns the fields of the message in `from..to` with their field numbers, or `None` if it is invalid.
 fn fields(
-    window: &mut ReadAheadBuffer<'_>,
+    reader: &mut ReadAheadBuffer<'_>,
     from: u64,
     to: u64,
 ) -> io::Result<Option<Vec<(u64, Field)>>> {
     let mut fields = Vec::new();
     let mut offset = from;
     while offset < to {
-        let Some((tag, next)) = varint(window, offset, to)? else {
+        let Some((tag, next)) = varint(reader, offset, to)? else {
             return Ok(None);
         };
-        let Some((value, next)) = varint(window, next, to)? else {
+        let Some((value, next)) = varint(reader, next, to)? else {
             return Ok(None);
         };
         // Wire type 0 is a number. Type 2 is a byte string, and `value` is then its length.
@@ -233,11 +233,11 @@ fn fields(
 
 /// Reads a varint, which has at most 10 bytes. Returns its value and the offset after it.
 fn varint(
-    window: &mut ReadAheadBuffer<'_>,
+    reader: &mut ReadAheadBuffer<'_>,
     offset: u64,
     to: u64,
 ) -> io::Result<Option<(u64, u64)>> {
-    let bytes = window.read(offset, usize::try_from((to - offset).min(10)).unwrap_or(0))?;
+    let bytes = reader.read(offset, usize::try_from((to - offset).min(10)).unwrap_or(0))?;
     let mut number = 0u64;
     for (byte_index, byte) in (0u64..).zip(bytes) {
         number |= u64::from(byte & 0x7f) << (byte_index * 7).min(63);

@@ -3,13 +3,13 @@
 //! Walks all buckets under one meta page, and collects the database's state and faults.
 //!
 //! A fault carries the panic text that etcd is predicted to print for it (`etcd_says`). A *lost* range holds
-//! the keys below a damaged page. A `UnitTally` totals one subtree, which here is a whole bucket.
+//! the keys below a damaged page.
 
 use std::collections::BTreeMap;
 use std::iter::zip;
 
 use super::check::{
-    BucketTree, DiscardSink, LostRange, Mode, RootBucket, UnitTally, WalkContext, Walker,
+    BucketTree, DiscardSink, LostRange, Mode, RootBucket, SubtreeTally, WalkContext, Walker,
     append_crc, check_freelist, fault_location, format_key, walk_root_bucket,
 };
 use super::fault::{BboltVersions, EtcdMessage, Fault, FaultKind, FaultLog, panic_messages};
@@ -17,9 +17,9 @@ use super::identity::{Identity, SmallBucket, SmallBucketSink, read_identity};
 use super::layout::{Meta, PAGE_HEADER_BYTES, PageHeader};
 use super::mvcc::{Compaction, HashOptions, HashOutcome, KeyContent, scan_keys};
 use super::progress::{CheckPhase, Progress};
+use super::read_ahead::ReadAheadBuffer;
 use super::report::{BucketUse, DbState, Sizes};
 use super::source::Source;
-use super::window::ReadAheadBuffer;
 
 /// The buckets whose records are kept in memory, each as a `SmallBucket`, and decoded.
 const METADATA_BUCKETS: [&str; 6] = [
@@ -81,7 +81,7 @@ fn walk_once<'a>(
         faults.push(truncation_fault(&context));
     }
 
-    let mut tallies = vec![UnitTally::default(); buckets.len()];
+    let mut tallies = vec![SubtreeTally::default(); buckets.len()];
     // The parent and the name of each nested bucket.
     let mut nested = Vec::new();
     let mut walker = Walker::new(&context, Mode::Verify);
@@ -137,7 +137,7 @@ fn walk_once<'a>(
 fn walk_buckets_except_key<'b>(
     walker: &mut Walker<'_, '_>,
     buckets: &'b [BucketTree],
-    tallies: &mut [UnitTally],
+    tallies: &mut [SubtreeTally],
     nested: &mut Vec<(&'b BucketTree, Vec<u8>)>,
 ) -> (Identity, Compaction) {
     let mut metadata_buckets: BTreeMap<&str, SmallBucket> = BTreeMap::new();
@@ -169,14 +169,14 @@ fn report_missing_buckets(buckets: &[BucketTree], lost: &[LostRange], faults: &m
 }
 
 /// Computes the hash of `etcdutl snapshot status`: each bucket's name, then its records.
-fn snapshot_status_hash(buckets: &[BucketTree], tallies: &[UnitTally]) -> u32 {
+fn snapshot_status_hash(buckets: &[BucketTree], tallies: &[SubtreeTally]) -> u32 {
     zip(buckets, tallies).fold(0, |hash, (bucket, tally)| {
         let hash = crc32c::crc32c_append(hash, &bucket.raw_name);
         append_crc(hash, tally.crc, tally.key_bytes + tally.value_bytes)
     })
 }
 
-fn bucket_use((bucket, tally): (&BucketTree, &UnitTally)) -> BucketUse {
+fn bucket_use((bucket, tally): (&BucketTree, &SubtreeTally)) -> BucketUse {
     BucketUse {
         name: bucket.name.clone(),
         records: tally.records,
@@ -185,7 +185,7 @@ fn bucket_use((bucket, tally): (&BucketTree, &UnitTally)) -> BucketUse {
         branch_pages: tally.branch_pages,
         leaf_pages: tally.leaf_pages,
         overflow_pages: tally.overflow_pages,
-        is_inline: bucket.root == 0,
+        is_inline: bucket.is_inline(),
     }
 }
 
@@ -228,8 +228,8 @@ fn sizes(context: &WalkContext<'_>) -> Sizes {
 impl Walk<'_> {
     /// Adds the predicted etcd messages that depend on knowing all used pages. bbolt before 1.3.7 counts the
     /// id in a misplaced page's header as used, and then fails at the page that really has that id.
-    pub(crate) fn complete_messages(&self, faults: &mut [Fault]) {
-        let mut window = ReadAheadBuffer::new(self.context.source);
+    pub(crate) fn add_old_bbolt_messages(&self, faults: &mut [Fault]) {
+        let mut reader = ReadAheadBuffer::new(self.context.source);
         for fault in faults {
             let FaultKind::WrongPageId { found } = fault.kind else {
                 continue;
@@ -240,7 +240,7 @@ impl Walk<'_> {
             if has_old_bbolt_message || !self.context.visited.get(found) {
                 continue;
             }
-            let bytes = window.read(fault.offset, PAGE_HEADER_BYTES).ok();
+            let bytes = reader.read(fault.offset, PAGE_HEADER_BYTES).ok();
             let header = bytes.and_then(PageHeader::parse);
             let Some(header) = header else { continue };
             let (high_water, is_id_in_use) = (self.context.high_water, true);

@@ -14,8 +14,8 @@ use thiserror::Error;
 
 use crate::files::find_files;
 use crate::raft_snapshot::read_v2_store;
+use crate::read_ahead::ReadAheadBuffer;
 use crate::wal::{ENTRY_CONF_CHANGE, Frame, FullEntry, RecordKind, frame_at};
-use crate::window::ReadAheadBuffer;
 use crate::{DbError, FileSource, FilesReport, Identity};
 
 /// A store without user keys has a few hundred kilobytes.
@@ -89,10 +89,10 @@ pub fn read_v2_content(
     let mut changes: Vec<(u64, Change)> = Vec::new();
     for segment in &wal.segments {
         let file = open(&wal_dir.join(&segment.name))?;
-        let mut window = ReadAheadBuffer::new(&file);
+        let mut reader = ReadAheadBuffer::new(&file);
         let mut offset = 0;
         while offset < segment.used_bytes {
-            let Frame::Record(record, next) = frame_at(&mut window, offset) else {
+            let Frame::Record(record, next) = frame_at(&mut reader, offset) else {
                 return Err(V2Error::DamagedWal);
             };
             offset = next;
@@ -149,6 +149,7 @@ impl Node {
             .filter(|(name, _)| !name.starts_with('_'))
     }
 
+    /// Counts the keys and empty directories below this node.
     fn count_leaves(&self) -> u64 {
         self.visible_children()
             .map(|(_, child)| child.count_leaves().max(1))

@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Lists the top-level buckets, and splits each into units: subtrees that one thread walks.
+//! Lists the top-level buckets, and splits each into subtrees for threads to walk in parallel.
 
 use super::context::{LostRange, WalkContext, fault_location, format_key};
 use super::leaf::Sink;
-use super::unit::{Unit, UnitTally};
+use super::subtree::{Subtree, SubtreeTally};
 use super::walker::{Mode, Walker};
 use crate::fault::{Fault, FaultKind, FaultLog, TreePathStep};
 use crate::layout::{BranchElement, BucketHeader, Meta, PAGE_HEADER_BYTES, PageHeader, PageKind};
-use crate::window::ReadAheadBuffer;
+use crate::read_ahead::ReadAheadBuffer;
 
-/// Limits the memory used by a bucket's list of units.
-const MAX_UNITS: usize = 100_000;
-/// Limits the total size of the units' boundary keys. Each unit stores two.
-const MAX_UNIT_KEY_BYTES: u64 = 8 * 1024 * 1024;
-/// This many units keep any number of threads busy.
-const ENOUGH_UNITS: usize = 256;
-const ENOUGH_UNITS_ABOVE_LEAVES: usize = 8;
+/// Limits the memory used by a bucket's list of subtrees.
+const MAX_SUBTREES: usize = 100_000;
+/// Limits the total size of the subtrees' boundary keys. Each subtree stores two.
+const MAX_SUBTREE_KEY_BYTES: u64 = 8 * 1024 * 1024;
+/// This many subtrees keep any number of threads busy.
+const ENOUGH_SUBTREES: usize = 256;
+const ENOUGH_SUBTREES_ABOVE_LEAVES: usize = 8;
 const MAX_SPLIT_DEPTH: usize = 8;
 
 #[derive(Clone, Debug)]
@@ -56,12 +56,12 @@ impl Sink for OnlyBuckets {
 /// is cut short is recorded as lost.
 pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBucket {
     let mut walker = Walker::new(context, Mode::Verify);
-    let root = Unit {
-        page: meta.root.root,
+    let root = Subtree {
+        root: meta.root.root,
         from: None,
         to: None,
         path: Box::new([]),
-        root_steps: 0,
+        root_bucket_steps: 0,
     };
     // The root bucket has no name, and its order of 0 puts it before all others.
     walker.walk("", 0, &root, &mut OnlyBuckets);
@@ -104,68 +104,71 @@ pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBu
 }
 
 impl BucketTree {
-    /// The whole bucket as one unit.
-    pub(crate) fn root_unit(&self) -> Unit {
-        Unit {
-            page: self.root,
+    pub(crate) fn is_inline(&self) -> bool {
+        self.root == 0
+    }
+
+    pub(crate) fn as_subtree(&self) -> Subtree {
+        Subtree {
+            root: self.root,
             from: None,
             to: None,
             path: self.path.as_slice().into(),
-            root_steps: self.path.len(),
+            root_bucket_steps: self.path.len(),
         }
     }
 
     /// Walks the whole bucket on this thread.
-    pub(crate) fn walk(&self, walker: &mut Walker<'_, '_>, sink: &mut dyn Sink) -> UnitTally {
-        if self.root == 0 {
+    pub(crate) fn walk(&self, walker: &mut Walker<'_, '_>, sink: &mut dyn Sink) -> SubtreeTally {
+        if self.is_inline() {
             walker.walk_inline(&self.name, self.order, &self.path, &self.inline_page, sink)
         } else {
-            walker.walk(&self.name, self.order, &self.root_unit(), sink)
+            walker.walk(&self.name, self.order, &self.as_subtree(), sink)
         }
     }
 
-    /// Splits the bucket into units, and also returns the totals of the pages above them. With one
+    /// Splits the bucket into subtrees, and also returns the totals of the pages above them. With one
     /// thread, the bucket stays whole, so that pages are visited in the same order as by etcd.
     pub(crate) fn split(
         &self,
         walker: &mut Walker<'_, '_>,
         threads: usize,
-    ) -> (Vec<Unit>, UnitTally) {
+    ) -> (Vec<Subtree>, SubtreeTally) {
         let depth = match threads {
             0 | 1 => 0,
             _ => self.split_depth(walker.context),
         };
-        walker.split_into_units(&self.name, self.order, &self.root_unit(), depth)
+        walker.split_into_subtrees(&self.name, self.order, &self.as_subtree(), depth)
     }
 
-    /// Chooses the depth whose pages become the units. Descends until a level has enough pages, or
+    /// Chooses the depth whose pages are the subtree roots. Descends until a level has enough pages, or
     /// the next level would use too much memory.
     pub(crate) fn split_depth(&self, context: &WalkContext<'_>) -> usize {
-        let mut window = ReadAheadBuffer::new(context.source);
+        let mut reader = ReadAheadBuffer::new(context.source);
         let mut level = vec![self.root];
         for depth in 0..MAX_SPLIT_DEPTH {
-            if level.len() >= ENOUGH_UNITS {
+            if level.len() >= ENOUGH_SUBTREES {
                 return depth;
             }
             let mut next_level = Vec::new();
             let mut key_bytes = 0;
             for &page in &level {
-                let Some(children) = children(context, &mut window, page) else {
+                let Some(children) = children(context, &mut reader, page) else {
                     // This level has a leaf or a damaged page.
                     return depth;
                 };
                 key_bytes += children.iter().map(|child| child.key_bytes).sum::<u64>();
                 next_level.extend(children.into_iter().map(|child| child.page));
-                if next_level.len() > MAX_UNITS || key_bytes > MAX_UNIT_KEY_BYTES {
+                if next_level.len() > MAX_SUBTREES || key_bytes > MAX_SUBTREE_KEY_BYTES {
                     return depth;
                 }
             }
             let Some(&first) = next_level.first() else {
                 return depth;
             };
-            // Avoid units of one leaf: the overhead of a unit exceeds the cost of walking a leaf.
-            let are_leaves = children(context, &mut window, first).is_none();
-            if are_leaves && level.len() >= ENOUGH_UNITS_ABOVE_LEAVES {
+            // Avoid subtrees of one leaf: the overhead of a subtree exceeds the cost of walking a leaf.
+            let are_leaves = children(context, &mut reader, first).is_none();
+            if are_leaves && level.len() >= ENOUGH_SUBTREES_ABOVE_LEAVES {
                 return depth;
             }
             level = next_level;
@@ -182,7 +185,7 @@ struct Child {
 /// Returns `None` unless `page` is a readable branch page without overflow pages.
 fn children(
     context: &WalkContext<'_>,
-    window: &mut ReadAheadBuffer<'_>,
+    reader: &mut ReadAheadBuffer<'_>,
     page: u64,
 ) -> Option<Vec<Child>> {
     if page >= context.page_limit() {
@@ -190,11 +193,11 @@ fn children(
     }
     let bytes = usize::try_from(context.page_bytes).ok()?;
     let offset = context.page_offset(page);
-    let header = PageHeader::parse(window.read(offset, PAGE_HEADER_BYTES).ok()?)?;
+    let header = PageHeader::parse(reader.read(offset, PAGE_HEADER_BYTES).ok()?)?;
     if header.kind() != PageKind::Branch || header.overflow != 0 {
         return None;
     }
-    let page = window.read(offset, bytes).ok()?;
+    let page = reader.read(offset, bytes).ok()?;
     let elements = (0..header.count).map_while(|index| BranchElement::parse(page, index));
     let children = elements.map(|element| Child {
         key_bytes: u64::from(element.key_bytes),

@@ -6,7 +6,7 @@
 use super::context::WalkContext;
 use crate::fault::{EtcdMessage, FaultKind, panic_messages};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind, is_all_zeros};
-use crate::window::ReadAheadBuffer;
+use crate::read_ahead::ReadAheadBuffer;
 
 /// Limits the search for a claimed page when a header gives too many overflow pages (1 GB at 4 KB).
 const MAX_SCANNED_PAGES: u64 = 262_144;
@@ -33,7 +33,7 @@ pub(crate) struct PageFault {
 /// one, and is called only for a fault.
 pub(crate) fn claim_page(
     context: &WalkContext<'_>,
-    window: &mut ReadAheadBuffer<'_>,
+    reader: &mut ReadAheadBuffer<'_>,
     id: u64,
     stack: &impl Fn() -> Vec<u64>,
     faults: &mut Vec<PageFault>,
@@ -53,7 +53,7 @@ pub(crate) fn claim_page(
     if id >= context.page_limit() {
         let messages = if id >= file_pages {
             EtcdMessage::page_beyond_file(id, context.page_bytes)
-        } else if let Some(header) = read_header(window, offset) {
+        } else if let Some(header) = read_header(reader, offset) {
             let is_id_in_use = context.visited.get(header.id);
             panic_messages::for_page_header(id, header, high_water, is_id_in_use, &stack())
         } else {
@@ -67,7 +67,7 @@ pub(crate) fn claim_page(
 
     // Read the whole page, because the caller needs it next.
     let page_bytes = usize::try_from(context.page_bytes).unwrap_or(PAGE_HEADER_BYTES);
-    let header = match window.read(offset, page_bytes) {
+    let header = match reader.read(offset, page_bytes) {
         Ok(bytes) => PageHeader::parse(bytes)?,
         Err(error) => {
             context.visited.set(id);
@@ -94,7 +94,7 @@ pub(crate) fn claim_page(
         return fail(FaultKind::MultipleReferences { cycle }, messages);
     }
     if header.id != id {
-        let kind = if window.read(offset, page_bytes).is_ok_and(is_all_zeros) {
+        let kind = if reader.read(offset, page_bytes).is_ok_and(is_all_zeros) {
             FaultKind::ZeroedPage
         } else {
             FaultKind::WrongPageId { found: header.id }
@@ -109,11 +109,11 @@ pub(crate) fn claim_page(
     // Claim the overflow pages.
     let end = id + u64::from(header.overflow) + 1;
     if end > context.page_limit() {
-        // bbolt marks overflow pages without a bounds check, so it reports a page as referenced twice. The
-        // message can name that page only if the walk has already claimed it. Otherwise bbolt fails later.
+        // bbolt marks overflow pages without a bounds check, so it reports a page as referenced twice. If the
+        // walk has claimed none of them yet, bbolt fails later, at a page that cannot be predicted here.
         let scan_end = end.min(id + MAX_SCANNED_PAGES);
-        let claimed_page = context.visited.first_set(id + 1, scan_end);
-        let messages = claimed_page.map_or_else(
+        let shared_page = context.visited.first_set(id + 1, scan_end);
+        let messages = shared_page.map_or_else(
             || EtcdMessage::for_all_versions("multiple references"),
             |page| panic_messages::multiple_references(page, &stack()),
         );
@@ -125,9 +125,9 @@ pub(crate) fn claim_page(
     }
     // Like bbolt, stop at the first page that is already claimed. Continuing would read the same
     // pages again for every header that covers them.
-    let claimed_page =
+    let shared_page =
         (id + 1..end).find(|&page| context.is_reserved(page) || !context.visited.set(page));
-    if let Some(page) = claimed_page {
+    if let Some(page) = shared_page {
         faults.push(PageFault {
             kind: FaultKind::MultipleReferences { cycle: false },
             page,
@@ -137,7 +137,7 @@ pub(crate) fn claim_page(
     Some(OpenPage {
         header,
         offset,
-        bytes: (claimed_page.unwrap_or(end) - id) * context.page_bytes,
+        bytes: (shared_page.unwrap_or(end) - id) * context.page_bytes,
     })
 }
 
@@ -145,12 +145,12 @@ pub(crate) fn claim_page(
 /// is invalid, or if this walk has opened it before, as happens in a tree with a cycle.
 pub(crate) fn reopen_page(
     context: &WalkContext<'_>,
-    window: &mut ReadAheadBuffer<'_>,
+    reader: &mut ReadAheadBuffer<'_>,
     id: u64,
 ) -> Option<OpenPage> {
     let offset = context.page_offset(id);
     let page_bytes = usize::try_from(context.page_bytes).ok()?;
-    let header = PageHeader::parse(window.read(offset, page_bytes).ok()?)?;
+    let header = PageHeader::parse(reader.read(offset, page_bytes).ok()?)?;
     let end = id.checked_add(u64::from(header.overflow) + 1)?;
     let is_valid = header.id == id
         && matches!(header.kind(), PageKind::Branch | PageKind::Leaf)
@@ -159,14 +159,14 @@ pub(crate) fn reopen_page(
     if !is_valid {
         return None;
     }
-    let claimed_page = (id + 1..end).find(|&page| !context.revisited.set(page));
+    let shared_page = (id + 1..end).find(|&page| !context.revisited.set(page));
     Some(OpenPage {
         header,
         offset,
-        bytes: (claimed_page.unwrap_or(end) - id) * context.page_bytes,
+        bytes: (shared_page.unwrap_or(end) - id) * context.page_bytes,
     })
 }
 
-fn read_header(window: &mut ReadAheadBuffer<'_>, offset: u64) -> Option<PageHeader> {
-    PageHeader::parse(window.read(offset, PAGE_HEADER_BYTES).ok()?)
+fn read_header(reader: &mut ReadAheadBuffer<'_>, offset: u64) -> Option<PageHeader> {
+    PageHeader::parse(reader.read(offset, PAGE_HEADER_BYTES).ok()?)
 }

@@ -6,7 +6,7 @@ use super::bitmap::Bitmap;
 use super::context::WalkContext;
 use crate::fault::{EtcdMessage, Fault, FaultKind, FaultLog};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind, page_type_name, u64_at};
-use crate::window::ReadAheadBuffer;
+use crate::read_ahead::ReadAheadBuffer;
 
 /// This header count means that the first entry holds the real count.
 const COUNT_FOLLOWS: u16 = 0xFFFF;
@@ -25,12 +25,12 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         faults.push(fault.with_messages(messages));
         None
     };
-    let mut window = ReadAheadBuffer::new(context.source);
+    let mut reader = ReadAheadBuffer::new(context.source);
     if page < META_PAGES || page >= context.page_limit() {
         let why = "its page lies outside the file".to_owned();
         return report_broken(why, EtcdMessage::beyond_file());
     }
-    let header = match window.read(offset, PAGE_HEADER_BYTES) {
+    let header = match reader.read(offset, PAGE_HEADER_BYTES) {
         Ok(bytes) => PageHeader::parse(bytes)?,
         Err(error) => return report_broken(error.to_string(), EtcdMessage::beyond_file()),
     };
@@ -45,7 +45,7 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         .saturating_mul(context.page_bytes)
         .saturating_sub(PAGE_HEADER_BYTES as u64);
     let (first_entry, count) = if header.count == COUNT_FOLLOWS {
-        let entry = window.read(offset + PAGE_HEADER_BYTES as u64, ENTRY_BYTES as usize);
+        let entry = reader.read(offset + PAGE_HEADER_BYTES as u64, ENTRY_BYTES as usize);
         let stored_count = entry.ok().and_then(|bytes| u64_at(bytes, 0));
         // The ids start after the count. An unreadable count fails the capacity check below.
         (1, stored_count.unwrap_or(u64::MAX))
@@ -65,14 +65,14 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         }
     }
     let entry_offset = offset + PAGE_HEADER_BYTES as u64 + first_entry * ENTRY_BYTES;
-    check_entries(context, &mut window, entry_offset, count, faults);
+    check_entries(context, &mut reader, entry_offset, count, faults);
     Some(count)
 }
 
 /// Checks that each page is either in use or listed once.
 fn check_entries(
     context: &WalkContext<'_>,
-    window: &mut ReadAheadBuffer<'_>,
+    reader: &mut ReadAheadBuffer<'_>,
     mut entry_offset: u64,
     mut entries_left: u64,
     faults: &mut FaultLog,
@@ -81,7 +81,7 @@ fn check_entries(
     while entries_left > 0 {
         let batch = entries_left.min(BATCH_ENTRIES);
         let batch_bytes = usize::try_from(batch * ENTRY_BYTES).unwrap_or(0);
-        let Ok(bytes) = window.read(entry_offset, batch_bytes) else {
+        let Ok(bytes) = reader.read(entry_offset, batch_bytes) else {
             break;
         };
         for entry in bytes.chunks_exact(ENTRY_BYTES as usize) {
@@ -109,7 +109,7 @@ fn check_entries(
 /// Records a fault of `page`, or only counts it once `faults` is full, because every page may be faulty.
 fn report_page(context: &WalkContext<'_>, faults: &mut FaultLog, page: u64, kind: FaultKind) {
     match faults.is_full() {
-        true => faults.count(&kind),
+        true => faults.count_only(&kind),
         false => faults.push(Fault::new(kind, Some(page), context.page_offset(page))),
     }
 }

@@ -2,7 +2,7 @@
 
 //! Checks the elements of a bbolt leaf page, and passes its records to a [`Sink`].
 
-use super::unit::UnitTally;
+use super::subtree::SubtreeTally;
 use crate::fault::{EtcdMessage, FaultKind, MAX_LISTED, panic_messages};
 use crate::layout::{LeafElement, PAGE_HEADER_BYTES, PageKind, misplaced_element};
 
@@ -19,8 +19,7 @@ pub(crate) const MAX_BUCKETS: usize = 1000;
 
 /// Receives a bucket's keys and values in order.
 pub(crate) trait Sink: Send {
-    /// Called at the start of each unit, which is a subtree that one thread walks.
-    fn begin_unit(&mut self, _index: usize) {}
+    fn begin_subtree(&mut self, _index: usize) {}
 
     /// Receives a record, and returns its fault if it has one. For a very large value, `head` is
     /// only the start, and [`Sink::continue_value`] receives the remainder.
@@ -29,7 +28,7 @@ pub(crate) trait Sink: Send {
     /// Receives the next piece of the current value.
     fn continue_value(&mut self, _piece: &[u8]) {}
 
-    /// Called after each record, with the unit's running CRC-32C and byte count.
+    /// Called after each record, with the subtree's running CRC-32C and byte count.
     fn end_record(&mut self, _crc: u32, _bytes: u64) {}
 }
 
@@ -63,7 +62,6 @@ pub(crate) fn order_fault(
     }
 }
 
-/// The faults and nested buckets in one leaf.
 #[derive(Default)]
 pub(crate) struct LeafFindings {
     /// The element index, the fault, and the messages that etcd is predicted to print for it.
@@ -89,15 +87,15 @@ impl LeafFindings {
     }
 }
 
-/// Passes the first `count` records of the leaf `page` to `sink`, and adds them to `tally`. With `verify`, it
-/// checks the layout and that the keys are sorted and in `from..to`, updates the CRC, and collects nested
-/// buckets. A leaf is a header, a table of *elements*, and the *records* (key and value) they point to.
+/// Passes the first `count` records of the leaf `page` to `sink`, and adds them to `tally`. A leaf is a
+/// header, a table of *elements*, and the *records* (key and value) that they point to.
+/// Only with `verify` does it check the layout and the key order, update the CRC, and collect nested buckets.
 pub(crate) fn visit_leaf_records(
     (page_id, page): (u64, &[u8]),
     count: u16,
     (from, to): (Option<&[u8]>, Option<&[u8]>),
     verify: bool,
-    tally: &mut UnitTally,
+    tally: &mut SubtreeTally,
     sink: &mut dyn Sink,
 ) -> LeafFindings {
     let mut findings = LeafFindings::default();

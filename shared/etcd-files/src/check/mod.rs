@@ -2,9 +2,9 @@
 
 //! Walks and checks every reachable page of a bbolt file.
 //!
-//! Buckets are split into subtrees, called units, that threads walk in parallel. Faults are sorted
+//! Buckets are split into subtrees that threads walk in parallel. Faults are sorted
 //! in the order of etcd's own walk, so the report does not depend on the threads. A walk needs one
-//! bit per page, a small record per unit and a capped list of faults.
+//! bit per page, a small record per subtree and a capped list of faults.
 
 mod bitmap;
 mod branch;
@@ -15,8 +15,8 @@ mod crc;
 mod freelist;
 mod leaf;
 mod parallel;
+mod subtree;
 mod truncated_page;
-mod unit;
 mod walker;
 
 pub(crate) use bucket::{BucketTree, RootBucket, walk_root_bucket};
@@ -24,6 +24,6 @@ pub(crate) use context::{LostRange, WalkContext, fault_location, format_key};
 pub(crate) use crc::append_crc;
 pub(crate) use freelist::check_freelist;
 pub(crate) use leaf::{DiscardSink, Sink};
-pub(crate) use parallel::walk_units;
-pub(crate) use unit::{Unit, UnitTally};
+pub(crate) use parallel::walk_subtrees;
+pub(crate) use subtree::{Subtree, SubtreeTally};
 pub(crate) use walker::{Mode, Walker};

@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Distributes the subtrees of a bucket, called units, among threads and merges their results.
+//! Distributes the subtrees of a bucket among threads and merges their results.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::Builder;
 
 use super::context::{LostRange, WalkContext};
 use super::leaf::Sink;
-use super::unit::{Unit, UnitTally};
+use super::subtree::{Subtree, SubtreeTally};
 use super::walker::{Mode, Walker};
 use crate::fault::FaultLog;
 
-/// Each thread takes about this many batches of units, so that all finish at a similar time.
+/// Each thread takes about this many batches of subtrees, so that all finish at a similar time.
 const BATCHES_PER_THREAD: usize = 16;
 
 pub(crate) struct WalkResults<K> {
-    /// One per unit, in key order.
-    pub(crate) tallies: Vec<UnitTally>,
+    /// One per subtree, in key order.
+    pub(crate) tallies: Vec<SubtreeTally>,
     pub(crate) faults: FaultLog,
     pub(crate) lost: Vec<LostRange>,
     /// The names of nested buckets, which etcd never creates.
@@ -24,13 +24,13 @@ pub(crate) struct WalkResults<K> {
     pub(crate) sinks: Vec<K>,
 }
 
-/// Walks the units that `is_wanted` selects by index. `name` and `order` are the bucket's name and position.
+/// Walks the subtrees that `is_wanted` selects by index. `name` and `order` are those of their bucket.
 /// Each thread passes its records to its own sink from `make_sink`.
-pub(crate) fn walk_units<K: Sink>(
+pub(crate) fn walk_subtrees<K: Sink>(
     context: &WalkContext<'_>,
     mode: Mode,
     (name, order): (&str, u32),
-    units: &[Unit],
+    subtrees: &[Subtree],
     threads: usize,
     is_wanted: impl Fn(usize) -> bool + Sync,
     make_sink: impl Fn() -> K + Sync,
@@ -38,8 +38,8 @@ pub(crate) fn walk_units<K: Sink>(
     if mode == Mode::Reread {
         context.revisited.clear();
     }
-    // Batch adjacent units, so that one thread's read-ahead is not read again by another.
-    let batch_size = (units.len() / (threads.max(1) * BATCHES_PER_THREAD)).max(1);
+    // Batch adjacent subtrees, so that one thread's read-ahead is not read again by another.
+    let batch_size = (subtrees.len() / (threads.max(1) * BATCHES_PER_THREAD)).max(1);
     let next = AtomicUsize::new(0);
     let work = || {
         let mut walker = Walker::new(context, mode);
@@ -47,13 +47,13 @@ pub(crate) fn walk_units<K: Sink>(
         let mut tallies = Vec::new();
         loop {
             let first = next.fetch_add(batch_size, Ordering::Relaxed);
-            if first >= units.len() {
+            if first >= subtrees.len() {
                 break;
             }
-            for (index, unit) in units.iter().enumerate().skip(first).take(batch_size) {
+            for (index, subtree) in subtrees.iter().enumerate().skip(first).take(batch_size) {
                 if is_wanted(index) {
-                    sink.begin_unit(index);
-                    tallies.push((index, walker.walk(name, order, unit, &mut sink)));
+                    sink.begin_subtree(index);
+                    tallies.push((index, walker.walk(name, order, subtree, &mut sink)));
                 }
             }
         }
@@ -74,7 +74,7 @@ pub(crate) fn walk_units<K: Sink>(
         results
     });
     let mut merged = WalkResults {
-        tallies: vec![UnitTally::default(); units.len()],
+        tallies: vec![SubtreeTally::default(); subtrees.len()],
         faults: FaultLog::default(),
         lost: Vec::new(),
         nested: Vec::new(),

@@ -4,7 +4,7 @@
 
 use super::context::WalkContext;
 use super::leaf::{DiscardSink, order_fault, visit_leaf_records};
-use super::unit::UnitTally;
+use super::subtree::SubtreeTally;
 use crate::fault::{EtcdMessage, panic_messages};
 use crate::layout::{BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind};
 
@@ -39,7 +39,7 @@ pub(crate) fn truncated_page_messages(
     match header.kind() {
         PageKind::Leaf => {
             let count = elements_that_fit(&page, header.count, LeafElement::BYTES);
-            let mut tally = UnitTally::default();
+            let mut tally = SubtreeTally::default();
             let (verify, sink) = (true, &mut DiscardSink);
             let findings =
                 visit_leaf_records((id, &page), count, (from, to), verify, &mut tally, sink);

@@ -4,7 +4,7 @@
 //!
 //! Damage does not end a walk. The walker records the fault and the key range that became
 //! unreachable, and continues with the next page.
-//! A *unit* is a subtree that one thread walks. `messages` predict what etcd logs for a fault.
+//! Throughout, `messages` are what etcd is predicted to log for a fault.
 
 use std::io;
 
@@ -15,15 +15,15 @@ use super::leaf::{
     DiscardSink, HEAD_BYTES, MAX_BUCKETS, MAX_BUFFERED_BYTES, MAX_KEY_BYTES, PIECE_BYTES, Sink,
     element_messages, order_fault, out_of_bounds, visit_leaf_records,
 };
+use super::subtree::{Subtree, SubtreeTally};
 use super::truncated_page::truncated_page_messages;
-use super::unit::{Unit, UnitTally};
 use crate::Progress;
 use crate::fault::{EtcdMessage, Fault, FaultKind, FaultLog, TreePathStep, panic_messages};
 use crate::layout::{
     BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind, is_all_zeros,
     misplaced_element, packed_end, page_type_name,
 };
-use crate::window::ReadAheadBuffer;
+use crate::read_ahead::ReadAheadBuffer;
 
 /// A full tree of this depth would not fit on any disk.
 const MAX_DEPTH: usize = 48;
@@ -40,7 +40,7 @@ pub(crate) enum Mode {
 
 pub(crate) struct Walker<'g, 'a> {
     pub(super) context: &'g WalkContext<'a>,
-    window: ReadAheadBuffer<'a>,
+    reader: ReadAheadBuffer<'a>,
     mode: Mode,
     pub(crate) faults: FaultLog,
     pub(crate) lost_ranges: Vec<LostRange>,
@@ -48,16 +48,15 @@ pub(crate) struct Walker<'g, 'a> {
     pub(crate) nested_buckets: Vec<(Vec<u8>, Vec<u8>, Vec<TreePathStep>)>,
     bucket_name: String,
     bucket_order: u32,
-    /// How many leading steps of the current path are in bbolt's root bucket, above the walked bucket.
-    root_steps: usize,
-    tally: UnitTally,
+    root_bucket_steps: usize,
+    tally: SubtreeTally,
     split: Option<Split>,
 }
 
-/// Collects the pages at `depth` as units instead of walking them.
+/// Collects the subtrees whose roots are at `depth`, instead of walking them.
 pub(crate) struct Split {
     pub(crate) depth: usize,
-    pub(crate) units: Vec<Unit>,
+    pub(crate) subtrees: Vec<Subtree>,
 }
 
 /// The key range that a parent assigns to a page.
@@ -78,63 +77,63 @@ impl<'g, 'a> Walker<'g, 'a> {
     pub(crate) fn new(context: &'g WalkContext<'a>, mode: Mode) -> Self {
         Self {
             context,
-            window: ReadAheadBuffer::new(context.source),
+            reader: ReadAheadBuffer::new(context.source),
             mode,
             faults: FaultLog::default(),
             lost_ranges: Vec::new(),
             nested_buckets: Vec::new(),
             bucket_name: String::new(),
             bucket_order: 0,
-            root_steps: 0,
-            tally: UnitTally::default(),
+            root_bucket_steps: 0,
+            tally: SubtreeTally::default(),
             split: None,
         }
     }
 
-    /// Walks the pages above `depth`, and returns those at `depth` as units.
-    pub(crate) fn split_into_units(
+    /// Walks the pages above `depth`, and returns the subtrees that start at `depth` without walking them.
+    pub(crate) fn split_into_subtrees(
         &mut self,
         name: &str,
         order: u32,
-        root: &Unit,
+        root: &Subtree,
         depth: usize,
-    ) -> (Vec<Unit>, UnitTally) {
+    ) -> (Vec<Subtree>, SubtreeTally) {
         self.split = Some(Split {
             depth,
-            units: Vec::new(),
+            subtrees: Vec::new(),
         });
         let tally = self.walk(name, order, root, &mut DiscardSink);
-        let units = self.split.take().map(|split| split.units);
-        (units.unwrap_or_default(), tally)
+        let subtrees = self.split.take().map(|split| split.subtrees);
+        (subtrees.unwrap_or_default(), tally)
     }
 
-    /// Walks one unit of the bucket `name`. `order` is its position among the buckets, for sorting faults.
+    /// Walks one subtree of the bucket `name`. `order` is the bucket's position, by which faults are sorted.
     pub(crate) fn walk(
         &mut self,
         name: &str,
         order: u32,
-        unit: &Unit,
+        subtree: &Subtree,
         sink: &mut dyn Sink,
-    ) -> UnitTally {
+    ) -> SubtreeTally {
         if self.bucket_name != name {
             name.clone_into(&mut self.bucket_name);
         }
         self.bucket_order = order;
-        self.root_steps = unit.root_steps;
-        self.tally = UnitTally::default();
-        let mut path = unit.path.to_vec();
+        self.root_bucket_steps = subtree.root_bucket_steps;
+        self.tally = SubtreeTally::default();
+        let mut path = subtree.path.to_vec();
         let range = KeyRange {
-            from: unit.from.as_deref(),
-            to: unit.to.as_deref(),
+            from: subtree.from.as_deref(),
+            to: subtree.to.as_deref(),
         };
-        self.walk_page(unit.page, range, &mut path, 0, sink);
+        self.walk_page(subtree.root, range, &mut path, 0, sink);
         let bytes = self.tally.pages().saturating_mul(self.context.page_bytes);
         (self.context.progress)(Progress::Bytes(bytes));
         self.tally
     }
 
-    /// Walks page `id` and everything below it. `depth` counts from the unit's root. While a bucket
-    /// is being split, a page at the split depth becomes a unit instead.
+    /// Walks page `id` and everything below it. `depth` counts from the subtree's root. During
+    /// `split_into_subtrees`, a page at the split depth is only collected.
     fn walk_page(
         &mut self,
         id: u64,
@@ -146,12 +145,12 @@ impl<'g, 'a> Walker<'g, 'a> {
         if let Some(split) = &mut self.split
             && split.depth == depth
         {
-            split.units.push(Unit {
-                page: id,
+            split.subtrees.push(Subtree {
+                root: id,
                 from: range.from.map(Box::from),
                 to: range.to.map(Box::from),
                 path: path.as_slice().into(),
-                root_steps: self.root_steps,
+                root_bucket_steps: self.root_bucket_steps,
             });
             return;
         }
@@ -179,19 +178,19 @@ impl<'g, 'a> Walker<'g, 'a> {
     fn open(&mut self, site: &PageSite<'_>) -> Option<OpenPage> {
         let PageSite { id, range, path } = *site;
         if self.mode == Mode::Reread {
-            return reopen_page(self.context, &mut self.window, id);
+            return reopen_page(self.context, &mut self.reader, id);
         }
         let mut page_faults = Vec::new();
-        let root_steps = self.root_steps;
+        let root_bucket_steps = self.root_bucket_steps;
         // The page ids from the bucket's root to this page, which bbolt prints in its messages.
         let stack = || -> Vec<u64> {
-            let pages = path.iter().skip(root_steps).map(|step| step.page);
+            let pages = path.iter().skip(root_bucket_steps).map(|step| step.page);
             pages.chain(std::iter::once(id)).collect()
         };
-        let open_page = claim_page(self.context, &mut self.window, id, &stack, &mut page_faults);
+        let open_page = claim_page(self.context, &mut self.reader, id, &stack, &mut page_faults);
         for fault in page_faults {
             let messages = match fault.kind {
-                FaultKind::BeyondFile { .. } if self.is_truncated(id) => {
+                FaultKind::BeyondFile { .. } if self.file_ends_within(id) => {
                     truncated_page_messages(self.context, id, (range.from, range.to), &stack())
                 }
                 _ => fault.messages,
@@ -206,8 +205,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         open_page
     }
 
-    /// Whether the file ends within this page.
-    fn is_truncated(&self, id: u64) -> bool {
+    fn file_ends_within(&self, id: u64) -> bool {
         let context = self.context;
         id == context.file_pages && context.source.len() > context.page_offset(id)
     }
@@ -231,7 +229,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             ..open_page
         };
         let read_bytes = usize::try_from(open_page.bytes).unwrap_or(0);
-        let page = match self.window.read(open_page.offset, read_bytes) {
+        let page = match self.reader.read(open_page.offset, read_bytes) {
             Ok(bytes) => bytes.to_vec(),
             Err(error) => return self.report_unreadable(site, &error),
         };
@@ -274,7 +272,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 }
             }
             previous = key.or(previous);
-            // A child's range ends at the next key. That of the last child ends with this page's range.
+            // A child's range ends at the next key. The last child's range ends where this page's does.
             let next = keys.get(usize::from(index) + 1);
             let to = next.map_or(range.to, |next| *next);
             let child_range = KeyRange { from: key, to };
@@ -297,7 +295,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         let (id, bounds) = (site.id, (site.range.from, site.range.to));
         let count = self.elements_that_fit(site, open_page, LeafElement::BYTES);
         let read_bytes = usize::try_from(open_page.bytes).unwrap_or(0);
-        let page = self.window.read(open_page.offset, read_bytes)?;
+        let page = self.reader.read(open_page.offset, read_bytes)?;
         let verify = self.mode == Mode::Verify;
         let findings = visit_leaf_records((id, page), count, bounds, verify, &mut self.tally, sink);
         for (index, name, value) in findings.buckets {
@@ -341,11 +339,11 @@ impl<'g, 'a> Walker<'g, 'a> {
         bucket_path: &[TreePathStep],
         page: &[u8],
         sink: &mut dyn Sink,
-    ) -> UnitTally {
+    ) -> SubtreeTally {
         name.clone_into(&mut self.bucket_name);
         self.bucket_order = order;
-        self.root_steps = bucket_path.len();
-        self.tally = UnitTally::default();
+        self.root_bucket_steps = bucket_path.len();
+        self.tally = SubtreeTally::default();
         // An inline page has no id, so its faults are reported at the leaf that contains it.
         let id = bucket_path.last().map_or(0, |step| step.page);
         let site = &PageSite {
@@ -389,7 +387,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         let PageSite { id, range, .. } = *site;
         let count = self.elements_that_fit(site, open_page, LeafElement::BYTES);
         let table_bytes = PAGE_HEADER_BYTES + usize::from(count) * LeafElement::BYTES;
-        let table = self.window.read(open_page.offset, table_bytes)?.to_vec();
+        let table = self.reader.read(open_page.offset, table_bytes)?.to_vec();
         let mut bytes_left = open_page.bytes.saturating_sub(table_bytes as u64);
         let mut previous: Option<Vec<u8>> = None;
         for index in 0..count {
@@ -414,7 +412,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             bytes_left = left;
             let key_offset = open_page.offset + element.key_offset;
             let key_bytes = element.key_bytes as usize;
-            let key = self.window.read(key_offset, key_bytes)?.to_vec();
+            let key = self.reader.read(key_offset, key_bytes)?.to_vec();
             if self.mode == Mode::Verify {
                 let fault = order_fault(index, &key, previous.as_deref(), range.from, range.to);
                 if let Some(kind) = fault {
@@ -430,7 +428,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             let value_offset = open_page.offset + element.value_offset();
             let value_bytes = element.value_bytes as usize;
             let head_bytes = HEAD_BYTES.min(value_bytes);
-            let head = self.window.read(value_offset, head_bytes)?;
+            let head = self.reader.read(value_offset, head_bytes)?;
             if element.is_bucket {
                 let (name, head) = (key.clone(), head.to_vec());
                 if self.mode == Mode::Verify && !self.add_nested_bucket(site, index, name, head) {
@@ -444,7 +442,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 }
                 for start in (head_bytes..value_bytes).step_by(PIECE_BYTES) {
                     let piece_bytes = PIECE_BYTES.min(value_bytes - start);
-                    let piece = self.window.read(value_offset + start as u64, piece_bytes)?;
+                    let piece = self.reader.read(value_offset + start as u64, piece_bytes)?;
                     self.tally.crc = crc32c::crc32c_append(self.tally.crc, piece);
                     sink.continue_value(piece);
                 }
@@ -469,7 +467,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             return false;
         };
         let read_bytes = bytes_left.min(MAX_BUFFERED_BYTES) as usize;
-        let padding = self.window.read(page.offset + end, read_bytes);
+        let padding = self.reader.read(page.offset + end, read_bytes);
         padding.is_ok_and(|padding| !is_all_zeros(padding))
     }
 
@@ -548,13 +546,14 @@ impl<'g, 'a> Walker<'g, 'a> {
             return;
         }
         if self.faults.is_full() {
-            self.faults.count(&kind);
+            self.faults.count_only(&kind);
             return;
         }
         let PageSite { id, range, path } = *site;
         // This sort key puts the faults in the order in which etcd's own walk would reach them.
         let mut sort_key = vec![self.bucket_order];
-        sort_key.extend(path.iter().skip(self.root_steps).map(|step| step.element));
+        let steps_in_bucket = path.iter().skip(self.root_bucket_steps);
+        sort_key.extend(steps_in_bucket.map(|step| step.element));
         sort_key.extend(element.map(u32::from));
         let location = fault_location(&self.bucket_name, path, range.from, range.to);
         let fault = Fault::new(kind, Some(id), self.context.page_offset(id));

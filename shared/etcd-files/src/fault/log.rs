@@ -85,8 +85,8 @@ impl Fault {
     }
 
     #[must_use]
-    pub(crate) fn with_messages(mut self, texts: Vec<EtcdMessage>) -> Self {
-        self.etcd_says = texts;
+    pub(crate) fn with_messages(mut self, messages: Vec<EtcdMessage>) -> Self {
+        self.etcd_says = messages;
         self
     }
 }
@@ -101,7 +101,7 @@ pub(crate) struct FaultLog {
 
 impl FaultLog {
     pub(crate) fn push(&mut self, fault: Fault) {
-        self.count(&fault.kind);
+        self.count_only(&fault.kind);
         if !self.is_full() {
             self.listed.push(fault);
         }
@@ -112,8 +112,7 @@ impl FaultLog {
         self.listed.len() >= MAX_LISTED
     }
 
-    /// Counts a fault without listing it.
-    pub(crate) fn count(&mut self, kind: &FaultKind) {
+    pub(crate) fn count_only(&mut self, kind: &FaultKind) {
         *self.counts.entry(kind.name()).or_default() += 1;
         self.worst = self.worst.max(Some(kind.severity()));
     }

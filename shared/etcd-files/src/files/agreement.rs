@@ -106,9 +106,9 @@ fn check_snapshot_is_in_wal(
     if is_in_wal(newest) {
         return None;
     }
-    let has_first_entry = wal.first_entry.is_some_and(|first| first.index <= 1);
+    let starts_at_entry_one = wal.first_entry.is_some_and(|first| first.index <= 1);
     // etcd skips the unrecorded snapshot if it can start from entry 1 or from an older snapshot.
-    let is_passed_over = has_first_entry || snapshots.iter().any(is_in_wal);
+    let is_passed_over = starts_at_entry_one || snapshots.iter().any(is_in_wal);
     let kind = FileFaultKind::SnapshotNotInWal {
         index: newest.index.unwrap_or(0),
         is_passed_over,

@@ -132,7 +132,7 @@ fn check_all_files(
         // If the database is behind the snapshot, etcd will use that snapshot's `.snap.db`, so check it too.
         if let (Some(dir), Some(index)) = (&files.snap_dir, start_index)
             && snapshot_databases.contains(&index)
-            && applied_index(report).is_none_or(|applied| applied < index)
+            && consistent_index(report).is_none_or(|applied| applied < index)
         {
             let fault = check_snapshot_database(dir, index, options.check, progress);
             report.faults.extend(fault);
@@ -177,8 +177,8 @@ fn check_wal_from_snapshot(
     let check = |start| check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error));
     let mut wal = check(start)?;
     let wal_snapshot_index = wal.committed_snapshots().max();
-    // etcd 3.7 ignores `.snap` files and starts from the WAL's latest snapshot record, so check again from
-    // there. Damage may hide later records, so trust a damaged WAL only if its record is after `start`.
+    // etcd 3.7 ignores `.snap` files and starts from the WAL's latest snapshot record, so repeat the check
+    // from that record. Damage may hide later records, so a damaged WAL's record counts only after `start`.
     let is_record_trusted = wal_snapshot_index > start || wal.verdict != Verdict::Damaged;
     if !etcd_reads_snap_files(report) && wal_snapshot_index != start && is_record_trusted {
         snapshot_index = wal_snapshot_index;
@@ -245,7 +245,7 @@ fn etcd_reads_snap_files(report: &FilesReport) -> bool {
     minor().is_none_or(|minor| minor < 7)
 }
 
-fn applied_index(report: &FilesReport) -> Option<u64> {
+fn consistent_index(report: &FilesReport) -> Option<u64> {
     let state = report.database.as_ref()?.state.as_ref()?;
     state.identity.consistent_index
 }

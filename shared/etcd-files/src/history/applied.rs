@@ -73,8 +73,8 @@ fn find_lost_write<S: Source>(
     }
     // This also marks the tree's pages as visited, which the search of unlinked pages below relies on.
     let writing_entry = first_entry_that_must_write(&context, bucket, &tail);
-    // With an alarm or authentication, etcd may have rejected `writing_entry`. In that case, or if there is
-    // no such entry, only a record in an unlinked page proves a loss.
+    // `writing_entry` proves a loss only if no alarm or authentication could have made etcd reject it. The
+    // fallback proof is an applied entry whose record lies in an unlinked page.
     let is_unrestricted = identity.alarms.is_empty() && !identity.auth_is_enabled;
     let (entry, page) = match writing_entry {
         Some(entry) if is_unrestricted => (entry, None),
@@ -83,9 +83,9 @@ fn find_lost_write<S: Source>(
             (entry, Some(page))
         }
     };
-    // The tree and the consistent index disagree. If an entry after that index wrote the tree's last record,
-    // the index is stale: the disk lost the page that stores the index, and not the records.
-    if let Some(entry) = tail.replays_last_write {
+    // If an entry after the consistent index wrote the tree's last record, the tree is ahead of the index.
+    // The disk then lost the page that stores the index, and not the records.
+    if let Some(entry) = tail.replayed_last_write_index {
         let kind = FaultKind::IndexBehindRecords {
             entry,
             consistent_index,
@@ -108,7 +108,7 @@ fn read_tail<S: Source>(
     last_write: LastWrite,
     consistent_index: u64,
 ) -> Option<AppliedLogTail> {
-    // Skip the entries up to the last snapshot: a leader's snapshot can leave outdated ones in the WAL.
+    // Skip the entries up to the last snapshot: a leader's snapshot can leave stale entries in the WAL.
     let snapshot = wal.last_snapshot.map_or(0, |snapshot| snapshot.index);
     let after = consistent_index
         .saturating_sub(COMPARED_ENTRIES)
@@ -143,13 +143,12 @@ fn last_write(
         }
     });
     let mut walker = Walker::new(context, Mode::Reread);
-    let is_inline = bucket.root == 0;
-    if is_inline {
+    if bucket.is_inline() {
         bucket.walk(&mut walker, &mut sink);
     } else {
         let (name, order) = (&bucket.name, bucket.order);
         let depth = bucket.split_depth(context);
-        let (subtrees, _) = walker.split_into_units(name, order, &bucket.root_unit(), depth);
+        let (subtrees, _) = walker.split_into_subtrees(name, order, &bucket.as_subtree(), depth);
         walker.walk(name, order, subtrees.last()?, &mut sink);
     }
     change.map(LastWrite::Record)
@@ -232,7 +231,8 @@ struct CallbackSink<F>(F);
 
 impl<F: FnMut(Revision, KeyValue<'_>) + Send> Sink for CallbackSink<F> {
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
-        self.0(Revision::parse(key)?, KeyValue::parse(head, value_bytes)?);
+        let Self(visit) = self;
+        visit(Revision::parse(key)?, KeyValue::parse(head, value_bytes)?);
         None
     }
 }

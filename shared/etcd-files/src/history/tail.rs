@@ -29,7 +29,7 @@ pub(super) struct AppliedLogTail {
     /// Whether a replayed entry deletes a range or revokes a lease. The WAL does not show their keys.
     replays_unknown_deletion: bool,
     /// The index of a replayed entry that may have made `last_write`.
-    pub(super) replays_last_write: Option<u64>,
+    pub(super) replayed_last_write_index: Option<u64>,
 }
 
 impl AppliedLogTail {
@@ -42,7 +42,7 @@ impl AppliedLogTail {
             replayed_changes: BTreeSet::new(),
             replays_unknown_put: false,
             replays_unknown_deletion: false,
-            replays_last_write: None,
+            replayed_last_write_index: None,
         }
     }
 
@@ -59,8 +59,8 @@ impl AppliedLogTail {
         let is_applied = index <= self.consistent_index;
         let mut writes = request.writes.iter();
         let may_be_last_write = writes.any(|write| self.last_write.may_result_from(write));
-        // If this request made `last_write`, the earlier ones are already in the tree. If it turns off an
-        // alarm or authentication, etcd may have rejected them. In neither case can they prove a loss.
+        // Requests that precede the lifting of an alarm or authentication may have been rejected. Requests
+        // that precede `last_write` are already in the tree. Neither group can prove a loss.
         if request.lifts_restriction || (is_applied && may_be_last_write) {
             self.applied.clear();
         } else if is_applied {
@@ -70,7 +70,7 @@ impl AppliedLogTail {
         } else if !self.applied.is_empty() {
             // An entry that etcd will replay matters only if an applied write may be lost.
             if may_be_last_write && matches!(self.last_write, LastWrite::Record(_)) {
-                self.replays_last_write = Some(index);
+                self.replayed_last_write_index = Some(index);
             }
             request
                 .writes
@@ -89,7 +89,7 @@ impl AppliedLogTail {
         }
     }
 
-    /// Returns the collected entries, or none if the log ends before the consistent index.
+    /// Returns the applied entries after the last write, or none if the log ends before the consistent index.
     pub(super) fn applied(&self) -> &[(u64, Request)] {
         match self.last_added_index < self.consistent_index {
             true => &[],

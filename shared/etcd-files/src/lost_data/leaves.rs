@@ -6,7 +6,7 @@
 use crate::Progress;
 use crate::check::WalkContext;
 use crate::layout::{KeyValue, LeafElement, PageHeader, Revision};
-use crate::window::ReadAheadBuffer;
+use crate::read_ahead::ReadAheadBuffer;
 
 /// The most pages that are searched. No etcd has that many, but a sparse file can claim any size.
 const MAX_SEARCHED_PAGES: u64 = 1 << 26;
@@ -29,7 +29,7 @@ pub(super) fn searchable_pages<'g>(context: &'g WalkContext<'_>) -> impl Iterato
 
 pub(super) struct LeafReader<'g, 'a> {
     context: &'g WalkContext<'a>,
-    window: ReadAheadBuffer<'a>,
+    reader: ReadAheadBuffer<'a>,
     /// The bytes of overflow pages that may still be read. Pages do not overlap, so the size of the
     /// file is enough unless their headers are wrong.
     overflow_bytes_left: u64,
@@ -39,7 +39,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
     pub(super) fn new(context: &'g WalkContext<'a>) -> Self {
         Self {
             context,
-            window: ReadAheadBuffer::new(context.source),
+            reader: ReadAheadBuffer::new(context.source),
             overflow_bytes_left: context.source.len(),
         }
     }
@@ -97,6 +97,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         let mut overflow_bytes = needed_bytes
             .min(pages * page_bytes)
             .saturating_sub(page_bytes);
+        // Once wrong headers have used up the budget, read only the first page.
         if overflow_bytes > self.overflow_bytes_left {
             overflow_bytes = 0;
         }
@@ -106,7 +107,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
 
     fn read(&mut self, page: u64, overflow_bytes: u64) -> Option<&[u8]> {
         let bytes = to_usize(self.context.page_bytes + overflow_bytes);
-        self.window.read(self.context.page_offset(page), bytes).ok()
+        self.reader.read(self.context.page_offset(page), bytes).ok()
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 
 use super::found_records::{FoundRecords, RevisionId};
 use crate::CheckPhase;
-use crate::check::{BucketTree, Mode, Sink, WalkContext, Walker, walk_units};
+use crate::check::{BucketTree, Mode, Sink, WalkContext, Walker, walk_subtrees};
 use crate::fault::FaultKind;
 use crate::layout::{KeyValue, Revision};
 
@@ -67,21 +67,19 @@ pub(super) fn find_readable(
     context.revisited.clear();
     let mut walker = Walker::new(context, Mode::Reread);
     let (name, order) = (bucket.name.as_str(), bucket.order);
-    let is_inline = bucket.root == 0;
-    let sinks = if is_inline {
+    let sinks = if bucket.is_inline() {
         let mut sink = make_sink();
         bucket.walk(&mut walker, &mut sink);
         vec![sink]
     } else {
-        // A unit is a subtree that one thread walks.
-        let (units, _) = bucket.split(&mut walker, threads);
-        walk_units(
+        let (subtrees, _) = bucket.split(&mut walker, threads);
+        walk_subtrees(
             context,
             Mode::Reread,
             (name, order),
-            &units,
+            &subtrees,
             threads,
-            |_unit| true,
+            |_subtree| true,
             make_sink,
         )
         .sinks

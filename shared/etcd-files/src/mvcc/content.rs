@@ -2,10 +2,10 @@
 
 //! Checks, counts and hashes the records of the bucket `key`, in as few passes as possible.
 //!
-//! Threads walk separate subtrees, called units, and pass the records to a `Sink`. The first pass computes
-//! each unit's CRC. A record at or below the compact revision is called *compacted*, although still stored.
-//! etcd's hash omits such a record if it is a deletion or its key has a later record. The first pass saves
-//! the running CRC (a *checkpoint*) after each compacted record, so omitting one rarely needs a second read.
+//! Threads walk separate subtrees, and the first pass computes each subtree's CRC. A record at or below the
+//! compact revision is called *compacted*, although still stored. etcd's hash omits such a record if it is a
+//! deletion or its key has a later record. The first pass saves the running CRC (a *checkpoint*) after each
+//! compacted record, so omitting a record rarely needs a second read.
 
 use std::ops::RangeInclusive;
 
@@ -17,7 +17,8 @@ use super::prefix::{PrefixTally, PrefixUse};
 use super::sequence::Sequence;
 use crate::CheckPhase;
 use crate::check::{
-    BucketTree, LostRange, Mode, Sink, Unit, UnitTally, WalkContext, Walker, append_crc, walk_units,
+    BucketTree, LostRange, Mode, Sink, Subtree, SubtreeTally, WalkContext, Walker, append_crc,
+    walk_subtrees,
 };
 use crate::fault::{FaultKind, FaultLog};
 use crate::layout::{KeyValue, Revision};
@@ -25,7 +26,7 @@ use crate::layout::{KeyValue, Revision};
 /// A CRC-32C and the number of bytes that it covers.
 type CrcAndBytes = (u32, u64);
 
-/// Limits the [`UnitSpan::checkpoints`] of all threads, at 8 bytes each. Units without checkpoints
+/// Limits the [`SubtreeSummary::checkpoints`] of all threads, at 8 bytes each. Subtrees without checkpoints
 /// are read twice.
 const MAX_CHECKPOINTS: usize = 1_000_000;
 /// The number of prefixes that a report lists.
@@ -81,7 +82,7 @@ impl Compaction {
 pub(crate) struct KeyScan {
     pub(crate) content: KeyContent,
     pub(crate) hash: HashOutcome,
-    pub(crate) tally: UnitTally,
+    pub(crate) tally: SubtreeTally,
     pub(crate) faults: FaultLog,
     /// The key ranges that damaged pages make unreachable.
     pub(crate) lost: Vec<LostRange>,
@@ -100,7 +101,7 @@ pub(crate) fn scan_keys(
     let compact = compaction.revision();
     // The caller may ask for the hash as it would be after a later compaction.
     let hash_compact_revision = hash_options.compacted_at.unwrap_or(0).max(compact);
-    // Keys cannot be counted at a compacted revision.
+    // Keys cannot be counted at a compacted revision, so such a request counts at the newest revision.
     let count_revision = hash_options.at.filter(|&at| at >= hash_compact_revision);
     let limits = RevisionLimits {
         up_to: count_revision.unwrap_or(i64::MAX),
@@ -109,12 +110,12 @@ pub(crate) fn scan_keys(
     };
     let mut scan = Scan::run(context, bucket, limits, threads);
     let mut sequence = Sequence::after_compaction(compact);
-    let spans = scan.spans.iter().flatten();
-    for unit_sequence in spans.clone().flat_map(|span| &span.sequence) {
-        sequence.append(unit_sequence);
+    let summaries = scan.summaries.iter().flatten();
+    for subtree_sequence in summaries.clone().flat_map(|summary| &summary.sequence) {
+        sequence.append(subtree_sequence);
     }
-    let first_revision = spans.clone().map(|span| span.first_revision).min();
-    let last_revision = spans.map(|span| span.last_revision).max();
+    let first_revision = summaries.clone().map(|it| it.first_revision).min();
+    let last_revision = summaries.map(|it| it.last_revision).max();
     // An empty store is at revision 1.
     let revision = last_revision.unwrap_or(1).max(compact).max(1);
     let hash_revision = hash_options.at.unwrap_or(revision);
@@ -170,21 +171,21 @@ struct RevisionLimits {
     file_compact_revision: i64,
 }
 
-/// The state between the passes over the bucket. `tallies` and `spans` have one element for each unit, and
-/// `tally` is the total. `superseded` marks the records whose key has a later record.
+/// The state between the passes over the bucket. `tallies` and `summaries` have one element for each subtree,
+/// and `tally` is the total. `superseded` marks the records whose key has a later record.
 struct Scan<'s, 'a> {
     context: &'s WalkContext<'a>,
     bucket: &'s BucketTree,
     threads: usize,
-    units: Vec<Unit>,
-    tallies: Vec<UnitTally>,
-    spans: Vec<Option<UnitSpan>>,
+    subtrees: Vec<Subtree>,
+    tallies: Vec<SubtreeTally>,
+    summaries: Vec<Option<SubtreeSummary>>,
     superseded: SupersededRecords,
     count: KeyCount,
     prefixes: PrefixTally,
     deletions: u64,
     has_revision_bump: bool,
-    tally: UnitTally,
+    tally: SubtreeTally,
     faults: FaultLog,
     lost: Vec<LostRange>,
     nested: Vec<Vec<u8>>,
@@ -199,28 +200,28 @@ impl<'s, 'a> Scan<'s, 'a> {
         threads: usize,
     ) -> Self {
         let mut splitter = Walker::new(context, Mode::Verify);
-        // Root 0 marks an inline bucket, which has no pages of its own and is walked separately below.
-        let (units, tally_above_units) = if bucket.root == 0 {
-            (Vec::new(), UnitTally::default())
+        // An inline bucket has no pages of its own, and is walked separately below.
+        let (subtrees, tally_above_subtrees) = if bucket.is_inline() {
+            (Vec::new(), SubtreeTally::default())
         } else {
             bucket.split(&mut splitter, threads)
         };
-        let superseded = SupersededRecords::new(units.len().max(1));
+        let superseded = SupersededRecords::new(subtrees.len().max(1));
         let latest = LatestRecords::new();
         let max_checkpoints = MAX_CHECKPOINTS / threads.max(1);
         let make_sink = || KeySink::new(&latest, &superseded, limits, max_checkpoints);
-        let mut walked = walk_units(
+        let mut walked = walk_subtrees(
             context,
             Mode::Verify,
             (&bucket.name, bucket.order),
-            &units,
+            &subtrees,
             threads,
-            |_unit| true,
+            |_subtree| true,
             make_sink,
         );
-        if bucket.root == 0 {
+        if bucket.is_inline() {
             let mut sink = make_sink();
-            sink.begin_unit(0);
+            sink.begin_subtree(0);
             walked.tallies.push(bucket.walk(&mut splitter, &mut sink));
             walked.sinks.push(sink);
         }
@@ -230,13 +231,13 @@ impl<'s, 'a> Scan<'s, 'a> {
             context,
             bucket,
             threads,
-            spans: vec![None; walked.tallies.len()],
-            units,
+            summaries: vec![None; walked.tallies.len()],
+            subtrees,
             count: KeyCount::default(),
             prefixes: PrefixTally::default(),
             deletions: 0,
             has_revision_bump: false,
-            tally: tally_above_units,
+            tally: tally_above_subtrees,
             faults: splitter.faults,
             lost: splitter.lost_ranges,
             nested: walked.nested,
@@ -249,9 +250,9 @@ impl<'s, 'a> Scan<'s, 'a> {
             scan.prefixes.merge(sink.prefixes);
             scan.deletions += sink.deletions;
             scan.has_revision_bump |= sink.has_revision_bump;
-            for span in sink.spans {
-                if let Some(slot) = scan.spans.get_mut(span.unit) {
-                    *slot = Some(span);
+            for summary in sink.summaries {
+                if let Some(slot) = scan.summaries.get_mut(summary.subtree) {
+                    *slot = Some(summary);
                 }
             }
         }
@@ -271,13 +272,13 @@ impl<'s, 'a> Scan<'s, 'a> {
             latest = next;
             let bytes = self.tally.pages() * self.context.page_bytes;
             self.context.begin_phase(CheckPhase::Keys, bytes);
-            walk_units(
+            walk_subtrees(
                 self.context,
                 Mode::Reread,
                 (&self.bucket.name, self.bucket.order),
-                &self.units,
+                &self.subtrees,
                 self.threads,
-                |_unit| true,
+                |_subtree| true,
                 || LatestSink::new(&latest, &self.superseded, up_to),
             );
             let count = latest.count();
@@ -286,47 +287,47 @@ impl<'s, 'a> Scan<'s, 'a> {
         }
     }
 
-    /// Computes the hash. Rereads only the units whose CRC cannot be derived from the first pass.
+    /// Computes the hash. Rereads only the subtrees whose CRC cannot be derived from the first pass.
     fn hash(&mut self, compact_revision: i64, revision: i64) -> HashKv {
         let has_live_keys = self.count.live > 0;
-        let mut known_crcs: Vec<Option<CrcAndBytes>> = (0..self.tallies.len())
-            .map(|unit| self.known_crc(unit, compact_revision, revision, has_live_keys))
+        let mut crcs: Vec<Option<CrcAndBytes>> = (0..self.tallies.len())
+            .map(|subtree| self.derived_crc(subtree, compact_revision, revision, has_live_keys))
             .collect();
         let make_sink =
             || HashSink::new(&self.superseded, compact_revision, revision, has_live_keys);
-        let sinks = if self.bucket.root == 0 {
+        let sinks = if self.bucket.is_inline() {
             let mut sink = make_sink();
-            sink.begin_unit(0);
+            sink.begin_subtree(0);
             let mut walker = Walker::new(self.context, Mode::Reread);
             self.bucket.walk(&mut walker, &mut sink);
             vec![sink]
         } else {
             let name_and_order = (self.bucket.name.as_str(), self.bucket.order);
-            let needs_reread = |unit: usize| known_crcs.get(unit).is_some_and(Option::is_none);
+            let needs_reread = |subtree: usize| crcs.get(subtree).is_some_and(Option::is_none);
             let tallies = self.tallies.iter().enumerate();
-            let to_reread = tallies.filter(|(unit, _)| needs_reread(*unit));
+            let to_reread = tallies.filter(|(subtree, _)| needs_reread(*subtree));
             let pages: u64 = to_reread.map(|(_, tally)| tally.pages()).sum();
             self.context
                 .begin_phase(CheckPhase::Hash, pages * self.context.page_bytes);
-            walk_units(
+            walk_subtrees(
                 self.context,
                 Mode::Reread,
                 name_and_order,
-                &self.units,
+                &self.subtrees,
                 self.threads,
                 needs_reread,
                 make_sink,
             )
             .sinks
         };
-        for (unit, crc, bytes) in sinks.into_iter().flat_map(|sink| sink.hashes) {
-            if let Some(known) = known_crcs.get_mut(unit) {
+        for (subtree, crc, bytes) in sinks.into_iter().flat_map(|sink| sink.hashes) {
+            if let Some(known) = crcs.get_mut(subtree) {
                 *known = Some((crc, bytes));
             }
         }
         // etcd hashes the bucket's name before its records.
         let mut hash = crc32c::crc32c(&self.bucket.raw_name);
-        for (crc, bytes) in known_crcs.into_iter().flatten() {
+        for (crc, bytes) in crcs.into_iter().flatten() {
             hash = append_crc(hash, crc, bytes);
         }
         HashKv {
@@ -336,44 +337,44 @@ impl<'s, 'a> Scan<'s, 'a> {
         }
     }
 
-    /// Returns a unit's CRC and byte count for the hash, if the first pass determines them.
-    fn known_crc(
+    /// Returns a subtree's CRC and byte count for the hash, if the first pass determines them.
+    fn derived_crc(
         &self,
-        unit: usize,
+        subtree: usize,
         compact_revision: i64,
         revision: i64,
         has_live_keys: bool,
     ) -> Option<CrcAndBytes> {
-        let tally = self.tallies.get(unit)?;
-        let whole_unit = (tally.crc, tally.key_bytes + tally.value_bytes);
-        // A unit without a span has no revisions, so the hash omits nothing from it.
-        let Some(span) = self.spans.get(unit)?.as_ref() else {
-            return Some(whole_unit);
+        let tally = self.tallies.get(subtree)?;
+        let whole = (tally.crc, tally.key_bytes + tally.value_bytes);
+        // A subtree without a summary has no revisions, so the hash omits nothing from it.
+        let Some(summary) = self.summaries.get(subtree)?.as_ref() else {
+            return Some(whole);
         };
-        // The hash ends at `revision`, and the first pass did not note where that is in the unit.
-        if span.last_revision > revision {
+        // The hash ends at `revision`, and the first pass did not save the CRC at that revision.
+        if summary.last_revision > revision {
             return None;
         }
-        if span.first_revision > compact_revision {
-            return Some(whole_unit);
+        if summary.first_revision > compact_revision {
+            return Some(whole);
         }
         // The hash also omits compacted deletions, which the `superseded` bitmap does not identify.
-        if span.has_deletions || span.lacks_checkpoint {
+        if summary.has_deletions || summary.lacks_checkpoint {
             return None;
         }
         // etcd omits no compacted record from the hash if no key exists.
         if !has_live_keys {
-            return Some(whole_unit);
+            return Some(whole);
         }
-        let superseded = self.superseded.bits(unit);
-        Some(crc_without(&span.checkpoints, &superseded, whole_unit))
+        let superseded = self.superseded.bits(subtree);
+        Some(crc_without(&summary.checkpoints, &superseded, whole))
     }
 }
 
-/// Returns a unit's CRC and byte count without the records in the bitmap `left_out`. `checkpoints` has the
+/// Returns a subtree's CRC and byte count without the records in the bitmap `omitted`. `checkpoints` has the
 /// running values after each compacted record, and those records come first. `end` has the final values.
-/// To leave B out of the records A B C, it joins the ranges `start..after A` and `after B..end`.
-fn crc_without(checkpoints: &[(u32, u32)], left_out: &[u64], end: CrcAndBytes) -> CrcAndBytes {
+/// To omit B from the records A B C, it joins the ranges `start..after A` and `after B..end`.
+fn crc_without(checkpoints: &[(u32, u32)], omitted: &[u64], end: CrcAndBytes) -> CrcAndBytes {
     let (mut kept_crc, mut kept_bytes) = (0, 0);
     let mut append_range = |(from_crc, from_bytes): CrcAndBytes,
                             (to_crc, to_bytes): CrcAndBytes| {
@@ -387,7 +388,7 @@ fn crc_without(checkpoints: &[(u32, u32)], left_out: &[u64], end: CrcAndBytes) -
     let mut before = (0, 0);
     for (record, &(crc, bytes)) in checkpoints.iter().enumerate() {
         let after = (crc, u64::from(bytes));
-        let word = left_out.get(record / 64).copied().unwrap_or(0);
+        let word = omitted.get(record / 64).copied().unwrap_or(0);
         if word & (1 << (record % 64)) != 0 {
             append_range(kept_range_start, before);
             kept_range_start = after;
@@ -398,10 +399,10 @@ fn crc_without(checkpoints: &[(u32, u32)], left_out: &[u64], end: CrcAndBytes) -
     (kept_crc, kept_bytes)
 }
 
-/// The range of revisions in a unit, and what is needed to derive its part of the hash.
+/// The range of revisions in a subtree, and what is needed to derive its part of the hash.
 #[derive(Clone)]
-struct UnitSpan {
-    unit: usize,
+struct SubtreeSummary {
+    subtree: usize,
     first_revision: i64,
     last_revision: i64,
     has_deletions: bool,
@@ -409,16 +410,16 @@ struct UnitSpan {
     checkpoints: Vec<(u32, u32)>,
     /// Whether `checkpoints` lacks a compacted record.
     lacks_checkpoint: bool,
-    /// Tracks the gaps in the unit's revisions after the file's compact revision.
+    /// Tracks the gaps in the subtree's revisions after the file's compact revision.
     sequence: Option<Sequence>,
 }
 
-/// Finds each key's newest record up to the revision `up_to`, and marks the older ones in `superseded`.
+/// Finds each key's latest record up to the revision `up_to`, and marks the older ones in `superseded`.
 struct LatestSink<'a> {
     latest: &'a LatestRecords,
     superseded: &'a SupersededRecords,
     up_to: i64,
-    unit: usize,
+    subtree: usize,
     record_index: u32,
 }
 
@@ -428,14 +429,15 @@ impl<'a> LatestSink<'a> {
             latest,
             superseded,
             up_to,
-            unit: 0,
+            subtree: 0,
             record_index: 0,
         }
     }
 
-    fn track_newest(&mut self, revision: Revision, key: &[u8]) {
+    fn track_latest(&mut self, revision: Revision, key: &[u8]) {
         if revision.main <= self.up_to {
-            let position = RecordPosition::new(self.unit, self.record_index, revision.is_tombstone);
+            let position =
+                RecordPosition::new(self.subtree, self.record_index, revision.is_tombstone);
             if let Some(older) = self.latest.put(key, position) {
                 self.superseded.add(older);
             }
@@ -444,14 +446,14 @@ impl<'a> LatestSink<'a> {
 }
 
 impl Sink for LatestSink<'_> {
-    fn begin_unit(&mut self, index: usize) {
-        self.unit = index;
+    fn begin_subtree(&mut self, index: usize) {
+        self.subtree = index;
         self.record_index = 0;
     }
 
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         if let Some((revision, kv)) = Revision::parse(key).zip(KeyValue::parse(head, value_bytes)) {
-            self.track_newest(revision, kv.key);
+            self.track_latest(revision, kv.key);
         }
         self.record_index = self.record_index.saturating_add(1);
         None
@@ -465,7 +467,7 @@ struct KeySink<'a> {
     deletions: u64,
     /// Whether the file was restored with `--bump-revision`.
     has_revision_bump: bool,
-    spans: Vec<UnitSpan>,
+    summaries: Vec<SubtreeSummary>,
     limits: RevisionLimits,
     /// Whether the hash treats the current record as compacted.
     is_compacted: bool,
@@ -487,11 +489,11 @@ impl<'a> KeySink<'a> {
             prefixes: PrefixTally::default(),
             deletions: 0,
             has_revision_bump: false,
-            spans: Vec::new(),
+            summaries: Vec::new(),
         }
     }
 
-    /// Adds a record to the statistics and to its unit's span. Returns the record's fault, if any. `head` is
+    /// Adds a record to the statistics and to its subtree's summary. Returns its fault, if any. `head` is
     /// the value, or only the start of a very large one.
     fn check(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         let Some(revision) = Revision::parse(key) else {
@@ -500,17 +502,17 @@ impl<'a> KeySink<'a> {
             });
         };
         self.deletions += u64::from(revision.is_tombstone);
-        let unit = self.latest.unit;
+        let subtree = self.latest.subtree;
         self.is_compacted = revision.main <= self.limits.hash_compact_revision;
         let has_deletions = revision.is_tombstone;
-        match self.spans.last_mut().filter(|span| span.unit == unit) {
-            Some(span) => {
-                span.first_revision = span.first_revision.min(revision.main);
-                span.last_revision = span.last_revision.max(revision.main);
-                span.has_deletions |= has_deletions;
+        match self.summaries.last_mut().filter(|it| it.subtree == subtree) {
+            Some(summary) => {
+                summary.first_revision = summary.first_revision.min(revision.main);
+                summary.last_revision = summary.last_revision.max(revision.main);
+                summary.has_deletions |= has_deletions;
             }
-            None => self.spans.push(UnitSpan {
-                unit,
+            None => self.summaries.push(SubtreeSummary {
+                subtree,
                 first_revision: revision.main,
                 last_revision: revision.main,
                 has_deletions,
@@ -521,18 +523,18 @@ impl<'a> KeySink<'a> {
         }
         let is_revision_bump = value_bytes == 0 && revision.sub == 0 && !revision.is_tombstone;
         if revision.main > self.limits.file_compact_revision
-            && let Some(span) = self.spans.last_mut()
+            && let Some(summary) = self.summaries.last_mut()
         {
             let next = Sequence::from_record(revision, is_revision_bump);
-            match &mut span.sequence {
+            match &mut summary.sequence {
                 Some(sequence) => sequence.append(&next),
-                None => span.sequence = Some(next),
+                None => summary.sequence = Some(next),
             }
         }
         let Some(kv) = KeyValue::parse(head, value_bytes) else {
             return Some(FaultKind::NotAKeyValue);
         };
-        self.latest.track_newest(revision, kv.key);
+        self.latest.track_latest(revision, kv.key);
         // `snapshot restore --bump-revision` (etcd 3.4.27, 3.5.10, 3.6) writes an empty record at
         // the new revision (`modifyLatestRevision` in etcdutl/snapshot/v3_snapshot.go). etcd treats
         // it as a key with an empty name, so it survives compaction and is hashed.
@@ -551,8 +553,8 @@ impl<'a> KeySink<'a> {
 }
 
 impl Sink for KeySink<'_> {
-    fn begin_unit(&mut self, index: usize) {
-        self.latest.begin_unit(index);
+    fn begin_subtree(&mut self, index: usize) {
+        self.latest.begin_subtree(index);
     }
 
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
@@ -564,15 +566,15 @@ impl Sink for KeySink<'_> {
     /// Saves a checkpoint after a compacted record, or sets `lacks_checkpoint` if a limit is reached.
     fn end_record(&mut self, crc: u32, bytes: u64) {
         if self.is_compacted
-            && let Some(span) = self.spans.last_mut()
+            && let Some(summary) = self.summaries.last_mut()
         {
             self.is_compacted = false;
             match u32::try_from(bytes) {
-                Ok(bytes) if self.checkpoints_left > 0 && !span.lacks_checkpoint => {
+                Ok(bytes) if self.checkpoints_left > 0 && !summary.lacks_checkpoint => {
                     self.checkpoints_left -= 1;
-                    span.checkpoints.push((crc, bytes));
+                    summary.checkpoints.push((crc, bytes));
                 }
-                _ => span.lacks_checkpoint = true,
+                _ => summary.lacks_checkpoint = true,
             }
         }
     }

@@ -49,25 +49,25 @@ pub enum HashOutcome {
     NotComputed,
 }
 
-/// Marks the records whose key has a later record. Threads read the bucket's subtrees ("units") in
+/// Marks the records whose key has a later record. Threads read the bucket's subtrees in
 /// parallel, so each subtree has its own locked bitmap.
 pub(crate) struct SupersededRecords {
-    units: Vec<Mutex<Vec<u64>>>,
+    subtrees: Vec<Mutex<Vec<u64>>>,
 }
 
 impl SupersededRecords {
-    pub(crate) fn new(units: usize) -> Self {
+    pub(crate) fn new(subtrees: usize) -> Self {
         Self {
-            units: (0..units).map(|_| Mutex::default()).collect(),
+            subtrees: (0..subtrees).map(|_| Mutex::default()).collect(),
         }
     }
 
     pub(crate) fn add(&self, position: RecordPosition) {
-        let Some(unit) = self.units.get(position.unit()) else {
+        let Some(subtree) = self.subtrees.get(position.subtree()) else {
             return;
         };
         let word = position.record() as usize / 64;
-        let mut bits = unit.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bits = subtree.lock().unwrap_or_else(PoisonError::into_inner);
         if bits.len() <= word {
             bits.resize(word + 1, 0);
         }
@@ -76,23 +76,23 @@ impl SupersededRecords {
         }
     }
 
-    pub(crate) fn bits(&self, unit: usize) -> Vec<u64> {
-        let unit = self.units.get(unit);
-        unit.map(|unit| unit.lock().unwrap_or_else(PoisonError::into_inner).clone())
+    pub(crate) fn bits(&self, subtree: usize) -> Vec<u64> {
+        let bits = self.subtrees.get(subtree);
+        bits.map(|bits| bits.lock().unwrap_or_else(PoisonError::into_inner).clone())
             .unwrap_or_default()
     }
 }
 
 /// Hashes the same records as etcd (`WriteKeyValue` in `mvcc/hash.go`, equivalent since 3.3).
 ///
-/// It skips records after `revision`, and a deletion at `compact_revision`. If any key exists at `revision`
-/// (`has_live_keys`), it also skips each record up to `compact_revision` that is a deletion or superseded.
+/// It always skips records after `revision`, and a deletion at `compact_revision`. Up to `compact_revision`,
+/// it also skips deletions and superseded records, but only if a key exists at `revision` (`has_live_keys`).
 pub(crate) struct HashSink<'a> {
     pub(crate) superseded: &'a SupersededRecords,
     pub(crate) compact_revision: i64,
     pub(crate) revision: i64,
     pub(crate) has_live_keys: bool,
-    /// The index, CRC and byte count of each unit walked so far. The last is the current unit.
+    /// The index, CRC and byte count of each subtree walked so far. The last is the current subtree.
     pub(crate) hashes: Vec<(usize, u32, u64)>,
     superseded_bits: Vec<u64>,
     record_index: u32,
@@ -142,7 +142,7 @@ impl<'a> HashSink<'a> {
 }
 
 impl Sink for HashSink<'_> {
-    fn begin_unit(&mut self, index: usize) {
+    fn begin_subtree(&mut self, index: usize) {
         self.superseded_bits = self.superseded.bits(index);
         self.record_index = 0;
         self.hashes.push((index, 0, 0));

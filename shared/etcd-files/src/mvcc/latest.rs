@@ -1,29 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A concurrent hash table that finds the newest record of each key in bounded memory.
+//! A concurrent hash table that finds the latest record of each key in bounded memory.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Each shard has its own lock.
 const SHARDS: usize = 256;
 /// The memory limit of all shards together.
 const MAX_BYTES: usize = 72 * 1024 * 1024;
-const ENTRY_BYTES: usize = 16;
-const MAX_SLOTS: usize = MAX_BYTES / ENTRY_BYTES;
+const SLOT_BYTES: usize = 16;
+const MAX_SLOTS: usize = MAX_BYTES / SLOT_BYTES;
 const EMPTY: u64 = u64::MAX;
 
-/// Maps each key to the position of its newest record. Keys are stored as 64-bit keyed hashes, so
+/// Maps each key to the position of its latest record. Keys are stored as 64-bit keyed hashes, so
 /// the chance of a collision among ten million keys is below 1 in 100,000.
 ///
 /// At the memory limit, whole shards are dropped and deferred to another pass over the file.
 pub(crate) struct LatestRecords {
     hasher: RandomState,
     shards: Vec<Mutex<Shard>>,
-    /// This pass covers the shards `from..to`.
-    from: usize,
-    to: AtomicUsize,
+    /// This pass covers the shards `first_shard..end_shard`. `defer_shards` lowers the end.
+    first_shard: usize,
+    end_shard: AtomicUsize,
     /// The number of slots that all shards have allocated together.
     slots: AtomicUsize,
     max_slots: usize,
@@ -41,18 +40,18 @@ struct Slot {
     position: u64,
 }
 
-/// A record's unit (subtree), its index within the unit, and whether it is a deletion.
+/// A record's subtree, its index within the subtree, and whether it is a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RecordPosition(u64);
 
 impl RecordPosition {
-    /// Packs 31 bits of unit, 32 of record and 1 for a deletion, so that positions sort in revision order.
-    pub(crate) fn new(unit: usize, record: u32, is_tombstone: bool) -> Self {
-        let unit = (unit as u64) & 0x7fff_ffff;
-        Self(unit << 33 | u64::from(record) << 1 | u64::from(is_tombstone))
+    /// Packs 31 bits of subtree, 32 of record and 1 for a deletion, so that positions sort in revision order.
+    pub(crate) fn new(subtree: usize, record: u32, is_tombstone: bool) -> Self {
+        let subtree = (subtree as u64) & 0x7fff_ffff;
+        Self(subtree << 33 | u64::from(record) << 1 | u64::from(is_tombstone))
     }
 
-    pub(crate) fn unit(self) -> usize {
+    pub(crate) fn subtree(self) -> usize {
         usize::try_from(self.0 >> 33).unwrap_or(usize::MAX)
     }
 
@@ -65,7 +64,7 @@ impl RecordPosition {
     }
 }
 
-/// Distinct keys and those whose newest record is not a deletion.
+/// Distinct keys and those whose latest record is not a deletion.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyCount {
     pub(crate) distinct: u64,
@@ -82,18 +81,18 @@ impl LatestRecords {
             max_slots,
             hasher: RandomState::new(),
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
-            from: 0,
-            to: AtomicUsize::new(SHARDS),
+            first_shard: 0,
+            end_shard: AtomicUsize::new(SHARDS),
             slots: AtomicUsize::new(0),
         }
     }
 
     /// Returns an empty table for the deferred shards, or `None` if there are none.
     pub(crate) fn next_pass(self) -> Option<Self> {
-        let from = self.to.load(Ordering::Relaxed);
-        (from < SHARDS).then(|| Self {
+        let first_shard = self.end_shard.load(Ordering::Relaxed);
+        (first_shard < SHARDS).then(|| Self {
             hasher: self.hasher,
-            from,
+            first_shard,
             ..Self::with_slots(self.max_slots)
         })
     }
@@ -103,12 +102,12 @@ impl LatestRecords {
         let hash = self.hasher.hash_one(key);
         // The top 8 bits select one of the 256 shards.
         let shard = usize::try_from(hash >> 56).unwrap_or(0);
-        if shard < self.from || shard >= self.to.load(Ordering::Relaxed) {
+        if shard < self.first_shard || shard >= self.end_shard.load(Ordering::Relaxed) {
             return None;
         }
         let mut guard = self.lock(shard)?;
         // The shard may have been deferred while this thread waited for the lock.
-        if shard >= self.to.load(Ordering::Relaxed) {
+        if shard >= self.end_shard.load(Ordering::Relaxed) {
             return None;
         }
         let slots_before = guard.slots.len();
@@ -125,9 +124,9 @@ impl LatestRecords {
 
     /// Counts the keys in this pass's shards.
     pub(crate) fn count(&self) -> KeyCount {
-        let to = self.to.load(Ordering::Relaxed);
+        let end_shard = self.end_shard.load(Ordering::Relaxed);
         let mut count = KeyCount::default();
-        for shard in self.from..to {
+        for shard in self.first_shard..end_shard {
             let Some(guard) = self.lock(shard) else {
                 continue;
             };
@@ -141,18 +140,18 @@ impl LatestRecords {
 
     /// Defers the last quarter of this pass's shards.
     fn defer_shards(&self) {
-        let to = self.to.load(Ordering::Relaxed);
+        let end_shard = self.end_shard.load(Ordering::Relaxed);
         // Keep at least one shard, so that every pass makes progress.
-        let new_end = (to - (to - self.from) / 4).max(self.from + 1);
-        if new_end >= to {
+        let new_end = (end_shard - (end_shard - self.first_shard) / 4).max(self.first_shard + 1);
+        if new_end >= end_shard {
             return;
         }
         if self
-            .to
-            .compare_exchange(to, new_end, Ordering::Relaxed, Ordering::Relaxed)
+            .end_shard
+            .compare_exchange(end_shard, new_end, Ordering::Relaxed, Ordering::Relaxed)
             .is_ok()
         {
-            for shard in new_end..to {
+            for shard in new_end..end_shard {
                 if let Some(mut guard) = self.lock(shard) {
                     self.slots.fetch_sub(guard.slots.len(), Ordering::Relaxed);
                     *guard = Shard::default();
@@ -244,7 +243,7 @@ mod tests {
                 live: 1
             }
         );
-        assert_eq!((a.unit(), a.record(), b.is_tombstone()), (1, 5, true));
+        assert_eq!((a.subtree(), a.record(), b.is_tombstone()), (1, 5, true));
         assert!(latest.next_pass().is_none());
     }
 

@@ -11,8 +11,8 @@ use super::record::{Entry, Record, RecordKind, SnapshotRecord, State};
 use super::record_search::find_record;
 use super::report::{EntryPosition, HardState, SegmentReport};
 use crate::fault::{FileFault, FileFaultKind};
+use crate::read_ahead::ReadAheadBuffer;
 use crate::source::Source;
-use crate::window::ReadAheadBuffer;
 
 /// The number of recent snapshot records that are always kept. Older ones may be dropped.
 const MAX_SNAPSHOTS: usize = 4096;
@@ -44,7 +44,8 @@ pub(crate) struct WalChecker {
     /// The last segment, if it has grown to the size at which etcd starts the next one.
     full_last_segment: Option<String>,
     /// Set by a fault beyond which the running checksum is unknown. No record is read while it is set.
-    pub(crate) is_broken: bool,
+    /// `check_segments` in directory.rs also sets it, for a missing or unreadable segment.
+    pub(crate) is_stopped: bool,
 }
 
 /// A jump in the entries' indexes. `segment` and `offset` locate the entry `next_index`.
@@ -64,7 +65,7 @@ impl WalChecker {
         source: &dyn Source,
         is_last: bool,
     ) -> SegmentReport {
-        let mut window = ReadAheadBuffer::new(source);
+        let mut reader = ReadAheadBuffer::new(source);
         let mut offset = 0;
         let mut records = 0;
         if !is_last && source.is_empty() {
@@ -72,26 +73,26 @@ impl WalChecker {
             let kind = FileFaultKind::RecordBroken { why };
             self.stop_with_fault(kind, name, 0, &["crc mismatch"]);
         }
-        while !self.is_broken {
-            match frame_at(&mut window, offset) {
+        while !self.is_stopped {
+            match frame_at(&mut reader, offset) {
                 Frame::End => {
-                    self.check_segment_end(name, &mut window, offset, is_last);
+                    self.check_segment_end(name, &mut reader, offset, is_last);
                     break;
                 }
                 Frame::Record(record, next) => {
-                    if !self.check_record(&record, name, &mut window, (offset, next), is_last) {
+                    if !self.check_record(&record, name, &mut reader, (offset, next), is_last) {
                         break;
                     }
                     records += 1;
                     offset = next;
                 }
                 Frame::Short | Frame::Garbage { is_torn: true } if is_last => {
-                    self.report_torn_record(name, &mut window, offset);
+                    self.report_torn_record(name, &mut reader, offset);
                     break;
                 }
                 // The last write was incomplete, or the file was truncated.
                 Frame::TooLong { bytes, .. } if is_last && bytes <= ETCD_3_4_MAX_RECORD_BYTES => {
-                    self.report_torn_record(name, &mut window, offset);
+                    self.report_torn_record(name, &mut reader, offset);
                     break;
                 }
                 Frame::TooLong { bytes, left } => {
@@ -155,7 +156,7 @@ impl WalChecker {
             .map_or(snapshot_index, |last| last.index.max(snapshot_index));
         if let Some(state) = self.hard_state
             && state.commit > last
-            && !self.is_broken
+            && !self.is_stopped
         {
             let kind = FileFaultKind::CommitPastEnd {
                 commit: state.commit,
@@ -172,7 +173,7 @@ impl WalChecker {
         &mut self,
         record: &Record,
         name: &str,
-        window: &mut ReadAheadBuffer<'_>,
+        reader: &mut ReadAheadBuffer<'_>,
         (offset, next): (u64, u64),
         is_last: bool,
     ) -> bool {
@@ -197,8 +198,8 @@ impl WalChecker {
         }
         let computed = crc32c::crc32c_append(self.running_crc, record.data());
         if computed != record.crc {
-            if is_last && is_torn(window, offset, next) {
-                self.report_torn_record(name, window, offset);
+            if is_last && is_torn(reader, offset, next) {
+                self.report_torn_record(name, reader, offset);
             } else {
                 let kind = FileFaultKind::RecordCrc {
                     stored: record.crc,
@@ -278,11 +279,11 @@ impl WalChecker {
     fn check_segment_end(
         &mut self,
         name: &str,
-        window: &mut ReadAheadBuffer<'_>,
+        reader: &mut ReadAheadBuffer<'_>,
         offset: u64,
         is_last: bool,
     ) {
-        let bytes = window.source().len();
+        let bytes = reader.source().len();
         if is_last && offset == bytes && bytes < SEGMENT_BYTES {
             self.add_fault(FileFaultKind::NoReservedSpace, name, offset, &[]);
         }
@@ -290,10 +291,10 @@ impl WalChecker {
             self.full_last_segment = Some(name.to_owned());
         }
         let trailing_bytes = bytes.saturating_sub(offset).min(TRAILING_SEARCH_BYTES);
-        let trailing = window.read(offset, usize::try_from(trailing_bytes).unwrap_or(0));
+        let trailing = reader.read(offset, usize::try_from(trailing_bytes).unwrap_or(0));
         let has_trailing_data = trailing.is_ok_and(|bytes| bytes.iter().any(|&byte| byte != 0));
         let search_end = offset.saturating_add(RECORD_SEARCH_BYTES);
-        if is_last && let Some(follows_at) = find_record(window, offset, search_end) {
+        if is_last && let Some(follows_at) = find_record(reader, offset, search_end) {
             let kind = FileFaultKind::RecordsBehindEnd { follows_at };
             self.add_fault(kind, name, offset, &[]);
         } else if has_trailing_data {
@@ -301,38 +302,37 @@ impl WalChecker {
         }
     }
 
-    /// Reports the record at `offset`, which looks torn. An intact record within its claimed length
-    /// shows that the length is damaged. An intact record beyond that length gets a different
-    /// fault, because it may belong to either the interrupted write or a later one.
-    fn report_torn_record(&mut self, name: &str, window: &mut ReadAheadBuffer<'_>, offset: u64) {
-        let length = window.read(offset, 8).ok();
+    /// Reports the record at `offset`, which looks torn. The fault depends on where an intact record follows:
+    /// - within the claimed length: the length is damaged;
+    /// - beyond it: the intact record may belong to either the interrupted write or a later write.
+    fn report_torn_record(&mut self, name: &str, reader: &mut ReadAheadBuffer<'_>, offset: u64) {
+        let length = reader.read(offset, 8).ok();
         let length = length.and_then(|bytes| bytes.try_into().ok());
         // The top byte of the length field encodes the padding.
         let claimed_bytes = length.map_or(0, u64::from_le_bytes) & 0x00ff_ffff_ffff_ffff;
         let body = offset + LENGTH_BYTES;
         let end = body.saturating_add(claimed_bytes);
-        if let Some(follows_at) = find_record(window, body, end) {
+        if let Some(follows_at) = find_record(reader, body, end) {
             let kind = FileFaultKind::BrokenLength { follows_at };
             self.stop_with_fault(kind, name, offset, &[]);
             return;
         }
-        let kind = match find_record(window, end, end.saturating_add(RECORD_SEARCH_BYTES)) {
+        let kind = match find_record(reader, end, end.saturating_add(RECORD_SEARCH_BYTES)) {
             Some(follows_at) => FileFaultKind::RecordsBehindEnd { follows_at },
             None => FileFaultKind::TornTail,
         };
         self.add_fault(kind, name, offset, &[]);
     }
 
-    /// Call this before checking the segment that the member starts from. Marks the faults so far as
-    /// preceding that segment, and resets the checksum and `is_broken`, so that the check resumes after
-    /// earlier damage.
+    /// Call this before checking the segment that the member starts from. It marks the faults so far as
+    /// preceding that segment, and resumes the check if one of them had stopped it.
     pub(crate) fn mark_start_segment(&mut self) {
         for fault in &mut self.faults {
             fault.set_before_start();
         }
         // etcd uses a new decoder from here (`wal.ReadAll`).
         self.running_crc = 0;
-        if std::mem::take(&mut self.is_broken) {
+        if std::mem::take(&mut self.is_stopped) {
             self.first_entry = None;
             self.last_entry = None;
         }
@@ -346,6 +346,6 @@ impl WalChecker {
 
     fn stop_with_fault(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
         self.add_fault(kind, name, offset, messages);
-        self.is_broken = true;
+        self.is_stopped = true;
     }
 }

@@ -62,9 +62,10 @@ fn check_segments<S: Source>(
                 "crc mismatch",
             ]));
             // The checksums after a gap cannot match, so do not report them too.
-            checker.is_broken = true;
+            checker.is_stopped = true;
         }
         expected = segment.sequence.checked_add(1);
+        // Skip position 0, where this would mark a `StartMissing` fault as preceding the start.
         if position > 0 && position == start_segment {
             checker.mark_start_segment();
         }
@@ -76,7 +77,7 @@ fn check_segments<S: Source>(
             Err(error) => {
                 let fault = FileFault::unreadable(&segment.name, error);
                 checker.faults.push(fault);
-                checker.is_broken = true;
+                checker.is_stopped = true;
             }
         }
     }

@@ -7,7 +7,7 @@ use std::io;
 use prost::Message as _;
 
 use super::record::{Record, RecordKind};
-use crate::window::ReadAheadBuffer;
+use crate::read_ahead::ReadAheadBuffer;
 
 /// Bytes of the length field before each record.
 pub(crate) const LENGTH_BYTES: u64 = 8;
@@ -39,8 +39,8 @@ pub enum Frame {
 
 /// Reads the frame at `offset`. A frame is a little-endian length whose top byte encodes the
 /// padding, followed by the record, padded to 8 bytes (`wal/encoder.go`).
-pub fn frame_at(window: &mut ReadAheadBuffer<'_>, offset: u64) -> Frame {
-    let file_bytes = window.source().len();
+pub fn frame_at(reader: &mut ReadAheadBuffer<'_>, offset: u64) -> Frame {
+    let file_bytes = reader.source().len();
     let left = file_bytes.saturating_sub(offset);
     if left == 0 {
         return Frame::End;
@@ -48,7 +48,7 @@ pub fn frame_at(window: &mut ReadAheadBuffer<'_>, offset: u64) -> Frame {
     if left < LENGTH_BYTES {
         return Frame::Short;
     }
-    let length_field = match window.read(offset, 8) {
+    let length_field = match reader.read(offset, 8) {
         Ok(bytes) => bytes.try_into().map_or(0, u64::from_le_bytes),
         Err(error) => return Frame::Unreadable(error),
     };
@@ -66,7 +66,7 @@ pub fn frame_at(window: &mut ReadAheadBuffer<'_>, offset: u64) -> Frame {
     }
     let start = offset + LENGTH_BYTES;
     let padded_bytes = usize::try_from(bytes + padding).unwrap_or(usize::MAX);
-    match window.read(start, padded_bytes) {
+    match reader.read(start, padded_bytes) {
         Err(error) => Frame::Unreadable(error),
         Ok(data) => {
             let body = data
@@ -101,10 +101,10 @@ pub fn encode_frame(kind: RecordKind, data: Vec<u8>, crc: u32) -> (Vec<u8>, u32)
 }
 
 /// Whether the bytes of the record at `offset` hold a sector that was never written.
-pub(crate) fn is_torn(window: &mut ReadAheadBuffer<'_>, offset: u64, next: u64) -> bool {
+pub(crate) fn is_torn(reader: &mut ReadAheadBuffer<'_>, offset: u64, next: u64) -> bool {
     let start = offset + LENGTH_BYTES;
     let bytes = usize::try_from(next.saturating_sub(start)).unwrap_or(0);
-    window
+    reader
         .read(start, bytes)
         .is_ok_and(|data| has_zero_sector(start, data))
 }

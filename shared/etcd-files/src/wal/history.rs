@@ -32,7 +32,7 @@ pub struct WalHistory {
     #[serde(rename = "started")]
     first_start_terms: BTreeMap<u64, u64>,
     arrival: FirstDataArrival,
-    /// The terms in which the member voted for another while it had no data.
+    /// The terms in which the member voted for another member while it had no data.
     #[serde(rename = "blank_votes")]
     votes_without_data: BTreeSet<u64>,
 }

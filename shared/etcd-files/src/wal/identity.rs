@@ -11,8 +11,8 @@ use thiserror::Error;
 use super::frame::{Frame, frame_at};
 use super::record::{Metadata, RecordKind};
 use super::segment::list_segments;
+use crate::read_ahead::ReadAheadBuffer;
 use crate::source::{FileSource, Source};
-use crate::window::ReadAheadBuffer;
 
 /// The ids that every WAL segment records at its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,11 +58,11 @@ pub fn parse_wal_identity(segment: &[u8]) -> Result<WalIdentity, WalIdentityErro
 }
 
 fn read_identity(source: &dyn Source) -> Option<WalIdentity> {
-    let mut window = ReadAheadBuffer::new(source);
+    let mut reader = ReadAheadBuffer::new(source);
     let mut offset = 0;
     // The metadata is normally the second record, after a checksum, so four records are enough to search.
     for _ in 0..4 {
-        let Frame::Record(record, next) = frame_at(&mut window, offset) else {
+        let Frame::Record(record, next) = frame_at(&mut reader, offset) else {
             return None;
         };
         if record.known_kind()? == RecordKind::Metadata {

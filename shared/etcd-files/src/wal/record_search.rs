@@ -6,7 +6,7 @@ use prost::Message as _;
 
 use super::frame::{Frame, LENGTH_BYTES, frame_at};
 use super::record::{Entry, Record, RecordKind, SnapshotRecord, State};
-use crate::window::ReadAheadBuffer;
+use crate::read_ahead::ReadAheadBuffer;
 
 /// Records begin at multiples of this (`wal/encoder.go` pads them).
 const ALIGNMENT: u64 = 8;
@@ -17,17 +17,17 @@ const MAX_TRIED_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Returns the offset of the first complete record in `from..to`. It accepts only etcd's exact
 /// encoding, so that a payload is not mistaken for a record.
-pub(super) fn find_record(window: &mut ReadAheadBuffer<'_>, from: u64, to: u64) -> Option<u64> {
-    let to = to.min(window.source().len());
+pub(super) fn find_record(reader: &mut ReadAheadBuffer<'_>, from: u64, to: u64) -> Option<u64> {
+    let to = to.min(reader.source().len());
     let mut offset = from.next_multiple_of(ALIGNMENT);
     let mut budget_bytes = MAX_TRIED_BYTES;
     // Each step reads a length field and the first 8 bytes after it.
     while offset.checked_add(2 * LENGTH_BYTES)? <= to {
         // An unreadable sector ends the search. Reading the record itself reports it.
-        let head: [u8; 16] = window.read(offset, 16).ok()?.try_into().ok()?;
+        let head: [u8; 16] = reader.read(offset, 16).ok()?.try_into().ok()?;
         if let Some(bytes) = plausible_record_length(head, to - offset) {
             budget_bytes = budget_bytes.checked_sub(bytes)?;
-            if let Frame::Record(record, _) = frame_at(window, offset)
+            if let Frame::Record(record, _) = frame_at(reader, offset)
                 && is_decodable(&record)
             {
                 return Some(offset);
@@ -98,8 +98,8 @@ mod tests {
             calls: AtomicU64::new(0),
             read: AtomicU64::new(0),
         };
-        let mut window = ReadAheadBuffer::new(&source);
-        assert_eq!(find_record(&mut window, 0, u64::MAX), None);
+        let mut reader = ReadAheadBuffer::new(&source);
+        assert_eq!(find_record(&mut reader, 0, u64::MAX), None);
         (source.calls.into_inner(), source.read.into_inner())
     }
 

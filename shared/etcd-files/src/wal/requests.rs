@@ -10,8 +10,8 @@ use super::messages::{
     RaftRequest,
 };
 use super::record::{FullEntry, RecordKind};
+use crate::read_ahead::ReadAheadBuffer;
 use crate::source::Source;
-use crate::window::ReadAheadBuffer;
 
 #[derive(Default)]
 pub(crate) struct Request {
@@ -37,8 +37,8 @@ pub(crate) enum Write {
     RevokeLease,
 }
 
-/// A single-key write that takes effect unless `if_revision` does not match, or an alarm or authentication
-/// rejects it. Kubernetes uses such writes for all objects that have no lease.
+/// A single-key write whose outcome is predictable. Only a mismatch of `if_revision`, an alarm or
+/// authentication can prevent it. Kubernetes uses such writes for all objects that have no lease.
 pub(crate) struct SimpleWrite {
     pub(crate) key: Vec<u8>,
     /// The mod revision that the key must have (0: it must not exist). `None` for a plain put.
@@ -71,10 +71,10 @@ pub(crate) fn read_requests(
     after: u64,
     mut visit: impl FnMut(u64, Request),
 ) -> Option<()> {
-    let mut window = ReadAheadBuffer::new(segment);
+    let mut reader = ReadAheadBuffer::new(segment);
     let mut offset = 0;
     while offset < used_bytes {
-        let Frame::Record(record, next) = frame_at(&mut window, offset) else {
+        let Frame::Record(record, next) = frame_at(&mut reader, offset) else {
             return None;
         };
         offset = next;
@@ -99,7 +99,7 @@ impl From<RaftRequest> for Request {
             delete: request.delete,
             transaction: request.transaction,
         };
-        let simple = operation.as_simple_write();
+        let simple_write = operation.as_simple_write();
         let mut writes = Vec::new();
         operation.collect_writes(&mut writes);
         writes.extend(request.revocation.map(|_| Write::RevokeLease));
@@ -108,7 +108,7 @@ impl From<RaftRequest> for Request {
             .is_some_and(|alarm| alarm.action == ALARM_DEACTIVATE);
         Self {
             writes,
-            simple_write: simple,
+            simple_write,
             lifts_restriction: disarms || request.auth == Some(AuthChange::Disable(())),
         }
     }

@@ -13,8 +13,8 @@ use super::messages::AuthChange;
 use super::record::{FullEntry, RecordKind, SnapshotRecord, State};
 use super::report::{EntryPosition, WalReport};
 use super::segment::parse_segment_name;
+use crate::read_ahead::ReadAheadBuffer;
 use crate::source::FileSource;
-use crate::window::ReadAheadBuffer;
 
 pub const ENTRY_CONF_CHANGE: i32 = 1;
 
@@ -37,9 +37,9 @@ impl WalScan {
     /// A segment cannot be read, or has changed since the check.
     pub fn read(directory: &Path, report: &WalReport) -> io::Result<Self> {
         // The member needs only the segments from `starts_in` on. Skip the older ones if they have a fault.
-        let has_old_damage = report.faults.iter().any(|fault| fault.is_before_start);
+        let has_old_fault = report.faults.iter().any(|fault| fault.is_before_start);
         let mut first_segment = 0;
-        if has_old_damage && let Some(starts_in) = &report.starts_in {
+        if has_old_fault && let Some(starts_in) = &report.starts_in {
             let position = report.segments.iter().position(|it| it.name == *starts_in);
             first_segment = position.unwrap_or(0);
         }
@@ -65,10 +65,10 @@ impl WalScan {
     /// Adds the entries, raft states and snapshot records of one segment to the history.
     fn read_segment(&mut self, path: &Path, used_bytes: u64, own_member_id: u64) -> io::Result<()> {
         let file = FileSource::open(path)?;
-        let mut window = ReadAheadBuffer::new(&file);
+        let mut reader = ReadAheadBuffer::new(&file);
         let mut offset = 0;
         while offset < used_bytes {
-            let Frame::Record(record, next) = frame_at(&mut window, offset) else {
+            let Frame::Record(record, next) = frame_at(&mut reader, offset) else {
                 return Err(io::Error::other("the log has changed since it was checked"));
             };
             (offset, self.crc) = (next, record.crc);
@@ -92,7 +92,7 @@ impl WalScan {
     fn add_entry(&mut self, entry: &FullEntry) -> io::Result<()> {
         let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
         let is_member_change = entry.kind == ENTRY_CONF_CHANGE;
-        let is_internal = is_member_change || self.read_request(entry);
+        let is_internal = is_member_change || self.note_request(entry);
         // Unrelated clusters can write identical empty entries and bootstrap entries.
         let kind = if data.is_empty() || term == BOOTSTRAP_TERM {
             EntryKind::Generic
@@ -117,7 +117,7 @@ impl WalScan {
 
     /// Records any member start or hashed password in the entry's request. Returns whether etcd made the
     /// request itself. An unrecognised request counts as a client's.
-    fn read_request(&mut self, entry: &FullEntry) -> bool {
+    fn note_request(&mut self, entry: &FullEntry) -> bool {
         // Field 10 has a different type in v3 and v2 requests, so neither decodes as the other.
         if let Ok(request) = Request::decode(entry.data.as_slice()) {
             if request.auth.is_some_and(|auth| auth.has_hashed_password()) {

@@ -9,7 +9,7 @@ use super::record::{FullEntry, Record, RecordKind, SnapshotRecord, State};
 use super::record_search::find_record;
 use super::scan::{ConfChange, ENTRY_CONF_CHANGE};
 use crate::layout::is_all_zeros;
-use crate::window::ReadAheadBuffer;
+use crate::read_ahead::ReadAheadBuffer;
 
 /// The precision with which the end of the records is located.
 const BLOCK_BYTES: u64 = 64 << 10;
@@ -41,7 +41,7 @@ impl EntryId {
         F: Future<Output = Option<Vec<u8>>>,
     {
         let read = &read;
-        let is_after_entry = |offset| async move {
+        let is_past_this_entry = |offset| async move {
             let bytes = read(offset, PROBE_BYTES).await?;
             let mut entries = WalTail::parse(&bytes).entries;
             if entries.is_empty() && !is_all_zeros(&bytes) {
@@ -49,7 +49,7 @@ impl EntryId {
             }
             Some(entries.first().is_none_or(|first| first.index > self.index))
         };
-        let start = bisect_blocks(file_bytes, is_after_entry).await?;
+        let start = bisect_blocks(file_bytes, is_past_this_entry).await?;
         for bytes in [4 * BLOCK_BYTES, LARGE_PROBE_BYTES] {
             if let Some(is_found) = self.is_among(&WalTail::parse(&read(start, bytes).await?)) {
                 return Some(is_found);
@@ -62,8 +62,9 @@ impl EntryId {
     fn is_among(self, records: &WalTail) -> Option<bool> {
         match records.entries.iter().find(|it| it.index == self.index) {
             Some(entry) if *entry == self => Some(true),
-            // Another entry has this index. Unless that one is committed, a later record may replace it.
+            // Another entry has this index. Until it is committed, a record not fetched may replace it.
             Some(_) => (records.commit_index >= self.index || records.reaches_end).then_some(false),
+            // No entry has this index, which is conclusive only if the WAL ends before the index.
             None => {
                 (records.reaches_end && records.last_entry_index? < self.index).then_some(false)
             }
@@ -121,6 +122,7 @@ impl WalTail {
         for earlier_bytes in [BLOCK_BYTES, LARGE_PROBE_BYTES] {
             let start = last_block.saturating_sub(earlier_bytes);
             tail = Self::parse(&read(start, end - start).await?);
+            // `parse` cannot know whether its bytes begin at the start of the file.
             tail.is_whole_segment &= start == 0;
             if start == 0 || tail.last_committed().is_some() {
                 break;
@@ -143,12 +145,12 @@ impl WalTail {
     /// Decodes any part of a segment, starting at the first whole record in `bytes`.
     fn parse(bytes: &[u8]) -> Self {
         let mut tail = Self::default();
-        let mut window = ReadAheadBuffer::new(&bytes);
-        let Some(first) = find_record(&mut window, 0, u64::MAX) else {
+        let mut reader = ReadAheadBuffer::new(&bytes);
+        let Some(first) = find_record(&mut reader, 0, u64::MAX) else {
             return tail;
         };
         let mut offset = first;
-        while let Frame::Record(record, next) = frame_at(&mut window, offset) {
+        while let Frame::Record(record, next) = frame_at(&mut reader, offset) {
             tail.add(&record);
             offset = next;
         }

@@ -1,27 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The unit of work of a parallel walk, which is one subtree of a bucket, and its totals.
+//! The part of a bucket that one thread walks, and its totals.
 
 use super::crc::append_crc;
 use crate::fault::TreePathStep;
 
-/// A subtree that one thread walks.
 #[derive(Clone, Debug)]
-pub(crate) struct Unit {
-    /// The root page of the subtree.
-    pub(crate) page: u64,
+pub(crate) struct Subtree {
+    pub(crate) root: u64,
     /// The subtree's keys must be in `from..to`. `None` leaves that end open.
     pub(crate) from: Option<Box<[u8]>>,
     pub(crate) to: Option<Box<[u8]>>,
-    /// The path from the file's root page to `page`.
+    /// The path from the file's root page to `root`.
     pub(crate) path: Box<[TreePathStep]>,
     /// The number of leading steps of `path` that are in the root bucket.
-    pub(crate) root_steps: usize,
+    pub(crate) root_bucket_steps: usize,
 }
 
-/// The totals of a subtree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct UnitTally {
+pub(crate) struct SubtreeTally {
     pub(crate) records: u64,
     pub(crate) key_bytes: u64,
     pub(crate) value_bytes: u64,
@@ -32,7 +29,7 @@ pub(crate) struct UnitTally {
     pub(crate) crc: u32,
 }
 
-impl UnitTally {
+impl SubtreeTally {
     /// Adds the totals of the next subtree in key order.
     pub(crate) fn append(&mut self, next: &Self) {
         let bytes = next.key_bytes + next.value_bytes;
