@@ -6,14 +6,15 @@ use crate::journal::{Outcome, Run};
 use crate::{Context, Kind, StepId};
 
 pub(crate) fn print_before_refusal(context: &Context) {
-    let text = describe_before_refusal(&context.run(), context.has_changed.get());
+    let text = describe_before_refusal(&context.run(), context.may_have_changed.get());
     context.note(&text);
 }
 
-/// Describes the changes so far. `has_changed` tells whether the refused step may have changed anything.
-fn describe_before_refusal(run: &Run, has_changed: bool) -> String {
+/// Describes the changes so far. `may_have_changed` is about the refused step.
+fn describe_before_refusal(run: &Run, may_have_changed: bool) -> String {
     // The refused step is the last that began. It is left out if it changed nothing.
-    let count = run.begun.len().saturating_sub(usize::from(!has_changed));
+    let left_out = usize::from(!may_have_changed);
+    let count = run.begun.len().saturating_sub(left_out);
     let mut lines = Vec::new();
     for step in run.begun.iter().take(count) {
         // A resumed run repeats steps.

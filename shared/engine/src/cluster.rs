@@ -24,7 +24,7 @@ use crate::lock;
 use crate::{Backend, Options, endpoints};
 
 /// How long to wait for the discovered cluster to answer again, while only another cluster responds.
-const SILENCE_SECONDS: u32 = 10;
+const WRONG_CLUSTER_SECONDS: u32 = 10;
 /// Allows for an overloaded machine, on which a handshake takes seconds instead of milliseconds.
 const SLOW_DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -212,13 +212,13 @@ impl Cluster {
     }
 
     /// Probes the known members without repeating discovery. `with_hashes` also compares their
-    /// data. Fails if only another cluster responds for [`SILENCE_SECONDS`].
+    /// data. Fails if only another cluster responds for [`WRONG_CLUSTER_SECONDS`].
     pub async fn observe_members(&self, with_hashes: bool) -> Result<Observation, ShownError> {
         let discovery = self.discovery.borrow().clone();
         let Some(discovery) = discovery else {
             return self.observe_fully().await;
         };
-        let mut retry = Retry::for_seconds(SILENCE_SECONDS);
+        let mut retry = Retry::for_seconds(WRONG_CLUSTER_SECONDS);
         loop {
             let observation =
                 observe_known_members(self.settings.clone(), discovery.clone(), with_hashes)

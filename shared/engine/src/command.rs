@@ -215,8 +215,8 @@ impl Halt {
     }
 }
 
-/// Whether `failure` says that it is too late for a rollback. Some operations learn that only by
-/// attempting one, so `can_roll_back` may still be true.
+/// Whether `failure` says that it is too late for a rollback. Some operations learn that only by attempting
+/// the rollback, so `can_roll_back` may still be true.
 fn rules_out_rollback(failure: &Failure) -> bool {
     matches!(failure, Failure::Refused(all) if all.iter().any(|it| it.id == RefusalId::TooLate))
 }

@@ -87,10 +87,10 @@ pub struct Context {
     pub stop: StopFlag,
     /// Identifies this process in the lock in etcd and in the lock file on the node.
     pub lock_holder: LockHolder,
-    /// The node on which the lock file is written, if the operation changes one node.
+    /// The node on which the lock file is written. An operation that changes one node sets this.
     pub node: Option<Rc<dyn MemberManager>>,
     pub(crate) progress: Rc<Progress>,
-    /// The members through which the run talks to the cluster.
+    /// The members through which the run talks to the cluster. `set_peers` selects them.
     pub(crate) peers: Peers,
     /// The lease of the lock in etcd.
     pub(crate) lease: Rc<Lease>,
@@ -98,7 +98,7 @@ pub struct Context {
     /// The lock file on this machine, for a run that may be unable to write the lock in etcd.
     pub(crate) local_lock: Option<cli::system::Lock>,
     /// Whether the current step may have changed something. The user is told so if the step is refused.
-    pub(crate) has_changed: Cell<bool>,
+    pub(crate) may_have_changed: Cell<bool>,
     /// When the quorum was first seen to be missing. It limits the total wait for an election.
     pub(crate) no_quorum_since: Cell<Option<Instant>>,
 
@@ -129,14 +129,11 @@ impl Run {
     /// Describes another machine's run from its id, `STAMP-NAME-PID`. Only a recovery's id shows the
     /// operation, so any other run counts as a replacement (`Kind::Node`).
     pub fn from_id(id: &str) -> Self {
-        let after_stamp = id.split_once('-').unwrap_or_default().1;
+        let (_stamp, name_and_pid) = id.split_once('-').unwrap_or_default();
+        let (name, _pid) = name_and_pid.rsplit_once('-').unwrap_or_default();
         Self {
             run: id.to_owned(),
-            named: after_stamp
-                .rsplit_once('-')
-                .unwrap_or_default()
-                .0
-                .to_owned(),
+            named: name.to_owned(),
             operation: base::stamp::of_recovery(id).map_or(Kind::Node, |_| Kind::Recover),
             ..Self::default()
         }
@@ -166,7 +163,7 @@ impl Context {
             lease: Rc::default(),
             is_locked: false,
             local_lock: None,
-            has_changed: Cell::default(),
+            may_have_changed: Cell::default(),
             no_quorum_since: Cell::default(),
             outer_run: None,
             run: RefCell::new(run),

@@ -35,7 +35,7 @@ async fn read_value(client: &EtcdClient) -> Result<Option<Vec<u8>>, EtcdError> {
     Ok(answer.kvs.into_iter().next().map(|pair| pair.value))
 }
 
-/// Parses the key's value. One that cannot be parsed still counts as a lock.
+/// Parses the key's value. A value that cannot be parsed still counts as a lock.
 fn parse_holder(value: &[u8]) -> LockHolder {
     serde_json::from_slice(value).unwrap_or_else(|_| LockHolder {
         run: "unknown".to_owned(),
@@ -62,8 +62,8 @@ pub async fn take(
     exited_tokens: &[String],
 ) -> Result<Attempt, EtcdError> {
     let stored_value = read_value(client).await?;
-    if let Some(blocking_holder) = other_holder(stored_value.as_deref(), holder, exited_tokens) {
-        return Ok(Attempt::HeldBy(blocking_holder));
+    if let Some(blocker) = find_blocker(stored_value.as_deref(), holder, exited_tokens) {
+        return Ok(Attempt::HeldBy(blocker));
     }
     let lease = client.lease_grant(TIME_TO_LIVE).await?;
     let put = Operation::Put(PutRequest {
@@ -84,8 +84,7 @@ pub async fn take(
     })))
 }
 
-/// Returns the current holder if it prevents `holder` from taking the lock.
-fn other_holder(
+fn find_blocker(
     stored_value: Option<&[u8]>,
     holder: &LockHolder,
     exited_tokens: &[String],
@@ -159,9 +158,9 @@ mod tests {
             ..LockHolder::default()
         };
         let (ours, exited_tokens) = (holder("r", "now"), ["before".to_owned()]);
-        let blocking_holder =
-            |stored_value: Option<&[u8]>| other_holder(stored_value, &ours, &exited_tokens);
-        assert_eq!(blocking_holder(None), None);
+        let blocker =
+            |stored_value: Option<&[u8]>| find_blocker(stored_value, &ours, &exited_tokens);
+        assert_eq!(blocker(None), None);
         for (run, token, is_free) in [
             ("r", "before", true),
             ("r", "now", true),
@@ -172,9 +171,9 @@ mod tests {
             let current_holder = holder(run, token);
             let value = serde_json::to_vec(&current_holder).unwrap();
             let want = (!is_free).then_some(current_holder);
-            assert_eq!(blocking_holder(Some(&value)), want, "{run} {token}");
+            assert_eq!(blocker(Some(&value)), want, "{run} {token}");
         }
-        let unreadable = blocking_holder(Some(b"mine!")).unwrap();
+        let unreadable = blocker(Some(b"mine!")).unwrap();
         assert_eq!(unreadable.run, "unknown");
     }
 }

@@ -110,12 +110,11 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
         member: member.clone(),
     })?;
     operation.context().progress.begin(id, member.clone());
-    // If this step is refused, `has_changed` decides whether the user is told that it changed something. Most
-    // steps set the flag through `check_before_change`, which needs a running cluster. An operation that
-    // stops the cluster therefore starts each step with the flag set.
+    // Most steps set `may_have_changed` through `check_before_change`, which needs a running cluster. An
+    // operation that stops the cluster therefore starts each step with the flag set.
     let context = operation.context();
     let stops_cluster = context.run().operation.stops_cluster();
-    context.has_changed.set(stops_cluster);
+    context.may_have_changed.set(stops_cluster);
     let result = step.run(operation).await;
     let context = operation.context();
     let done_line = context.progress.end();

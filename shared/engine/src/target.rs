@@ -136,8 +136,8 @@ pub fn find(
     })
 }
 
-/// Finds the process that advertises the member's peer URL. Falls back to the process that was observed
-/// with the member, unless that one advertises another member's URL.
+/// Finds the process that advertises the member's peer URL. Falls back to `member.process`, unless that
+/// process advertises another member's URL.
 fn process_of<'a>(
     member: &'a MemberObservation,
     observation: &'a Observation,
@@ -179,7 +179,7 @@ fn unique_label(member: &MemberObservation) -> String {
 }
 
 /// Whether `name` is a Kubernetes node. Such a node is a valid target even without an entry or a process,
-/// because the member can be identified from the files there.
+/// because the member can be identified from the node's files.
 fn is_kubernetes_node(observation: &Observation, name: &str) -> bool {
     let mut nodes = observation.kubernetes.iter().flat_map(|k| &k.nodes);
     nodes.any(|node| node.name == name || node.addresses.iter().any(|address| address == name))

@@ -75,9 +75,9 @@ impl Context {
         self.warn(&format!("{reason}, so {consequence}"));
     }
 
-    /// Takes the lock in etcd. The key of an earlier process of this run is taken over if the
-    /// journal shows that the process has exited, or else when its lease expires. If an alarm
-    /// forbids writes, takes a lock on this machine instead and leaves the run without a lease.
+    /// Takes the lock in etcd. An earlier process of this run loses the key at once if the journal shows that
+    /// it has exited. Without that proof, its lease must expire first. If an alarm forbids writes, this takes
+    /// a lock on this machine instead, and the run has no lease.
     async fn acquire_etcd_lock(&mut self) -> Result<(), Failure> {
         // Only one process can have the journal open, so the earlier processes that it lists have exited.
         let (began, exited_tokens) = (Instant::now(), self.run().tokens);
@@ -146,8 +146,7 @@ impl Context {
         Ok(())
     }
 
-    /// Passes on the result of a write on the node. With the lock in etcd held, a full disk is only a
-    /// warning.
+    /// Returns the result of a write on the node. With the lock in etcd held, a full disk is only a warning.
     pub fn allow_full_disk(&self, written: Result<(), NodeError>) -> Result<(), Failure> {
         match written {
             Err(error @ NodeError::Full { .. }) if self.lease.id.get().is_some() => {
@@ -160,8 +159,8 @@ impl Context {
         }
     }
 
-    /// Reads the holder of the lock file, or `None` if the file is missing. A run has no lock file if it has
-    /// no node or the data is in a container's own layer. In those cases, this process counts as the holder.
+    /// Reads the holder of the lock file, or `None` if the file is missing. Returns this process if the run
+    /// cannot have a lock file: it has no node, or the data is in a container's own layer.
     async fn read_lock_file(&self) -> Result<Option<LockHolder>, Failure> {
         let Some(node) = &self.node else {
             return Ok(Some(self.lock_holder.clone()));
@@ -184,7 +183,7 @@ impl Context {
     /// also records that the step may have changed something, which a later refusal reports.
     pub async fn check_before_change(&self) -> Result<(), Failure> {
         self.check_stop()?;
-        self.has_changed.set(true);
+        self.may_have_changed.set(true);
         self.check_lock(/* is_interruptible */ true).await
     }
 

@@ -140,16 +140,15 @@ impl Context {
     /// The member list on which all survivors agree. A failure is returned only after any
     /// election has ended, so that the caller's next attempt can succeed.
     pub async fn agreed_member_list(&self) -> Result<Vec<ListedMember>, ShownError> {
-        let list = self.read_lists().await;
+        let list = self.compare_member_lists().await;
         if list.is_err() {
             self.wait_for_election().await;
         }
         list
     }
 
-    /// Reads and compares the members' lists. A linearizable read comes first, because etcd 3.4 returns its
-    /// own list even when it is cut off from the quorum.
-    async fn read_lists(&self) -> Result<Vec<ListedMember>, ShownError> {
+    /// Starts with a linearizable read, because etcd 3.4 returns its own list even without a quorum.
+    async fn compare_member_lists(&self) -> Result<Vec<ListedMember>, ShownError> {
         let mut agreed: Option<(&String, Vec<ListedMember>)> = None;
         let ids = |list: &[ListedMember]| {
             let mut ids: Vec<MemberId> = list.iter().map(|member| member.id).collect();

@@ -19,7 +19,7 @@ use super::event::{Entry, Event};
 pub const JOURNAL_FILE: &str = "journal.jsonl";
 pub(crate) const DEFINITION: &str = "definition.json";
 /// [`is_in_use`] holds a journal's lock for less than this time.
-const PROBE_TIME: Duration = Duration::from_millis(100);
+const IN_USE_CHECK_TIME: Duration = Duration::from_millis(100);
 
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
@@ -103,7 +103,7 @@ impl Journal {
         let mut lock = Lock::try_acquire(&path, &file).map_err(io_error(&path, "written"))?;
         if lock.is_none() {
             // Another process may only be checking whether the journal is in use.
-            thread::sleep(PROBE_TIME);
+            thread::sleep(IN_USE_CHECK_TIME);
             lock = Lock::try_acquire(&path, &file).map_err(io_error(&path, "written"))?;
         }
         let Some(lock) = lock else {
@@ -116,7 +116,7 @@ impl Journal {
             file,
             _lock: lock,
         };
-        journal.end_torn_line()?;
+        journal.end_incomplete_line()?;
         sync(&journal.directory)?;
         sync(runs)?;
         Ok(journal)
@@ -192,7 +192,7 @@ impl Journal {
     }
 
     /// Ends a line that a killed process left incomplete, so that the next line can be parsed.
-    fn end_torn_line(&self) -> Result<(), JournalError> {
+    fn end_incomplete_line(&self) -> Result<(), JournalError> {
         let path = self.directory.join(JOURNAL_FILE);
         let text = fs::read(&path).map_err(io_error(&path, "read"))?;
         if text.last().is_some_and(|byte| *byte != b'\n') {

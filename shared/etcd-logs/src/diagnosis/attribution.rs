@@ -127,7 +127,8 @@ fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
 
 /// Returns the address of a peer in an error such as `dial tcp 10.0.0.2:2380: ...`. 2380 is the peer port.
 fn dialed_peer(hit: &Hit) -> Option<&str> {
-    let address = hit.last.text.split_once("dial tcp ")?.1.split_once(": ")?.0;
+    let (_, after_dial) = hit.last.text.split_once("dial tcp ")?;
+    let (address, _) = after_dial.split_once(": ")?;
     address.ends_with(":2380").then_some(address)
 }
 

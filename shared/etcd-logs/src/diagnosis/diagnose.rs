@@ -125,6 +125,7 @@ impl Catalogue {
             .partition(|problem| is_symptom(problem));
 
         let mut verdict = state::verdict(scan).max(verdict(cause.as_ref(), current));
+        // A wiped or force-started member can work and still have other data than its peers.
         if scan.identity.was_wiped() || scan.identity.has_discarded_entries {
             verdict = verdict.max(Verdict::Unknown);
         }
@@ -173,11 +174,11 @@ fn is_rejected_health_check(hit: &Hit, scan: &Scan) -> bool {
             .iter()
             .all(|line| line.text.contains("does not match any of DNSNames"));
     // A certificate whose subject alternative names (SAN) lack the caller's address was rejected.
-    let is_rejected_address = (is_misclassified_san_error
+    let is_address_not_in_cert = (is_misclassified_san_error
         || hit.id == "tls-san" && hit.captured.contains_key("names"))
         && hit.peers.is_empty()
         && hit.last.text.contains("rejected connection");
-    if !is_rejected_address {
+    if !is_address_not_in_cert {
         return false;
     }
     let own_urls = scan.identity.client_urls.as_deref().unwrap_or_default();

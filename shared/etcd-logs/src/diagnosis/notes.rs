@@ -24,7 +24,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
         incomplete_log_note(scan),
         unknown_state_note(scan, verdict),
         wiped_note(scan),
-        forced_note(scan),
+        force_new_cluster_note(scan),
         stopped_note(scan),
         unknown_error_note(scan, verdict),
         salvage_note(scan, cause),
@@ -81,7 +81,7 @@ fn wiped_note(scan: &Scan) -> Option<Note> {
         .then(|| note(text, check_cluster_command(scan)))
 }
 
-fn forced_note(scan: &Scan) -> Option<Note> {
+fn force_new_cluster_note(scan: &Scan) -> Option<Note> {
     let text = "This member was started with --force-new-cluster, which discarded entries of its log. Writes may be missing, or exist on only some members. Keep the other members' data directories, and compare the members:";
     (scan.identity.has_discarded_entries && !has_crashed(scan))
         .then(|| note(text, check_cluster_command(scan)))
@@ -135,7 +135,7 @@ fn alarm_note(scan: &Scan) -> Option<Note> {
         && !shows_any(&["alarm-raised"]);
     let is_rancher = scan.stats.platform == Some(Platform::Rancher);
     // `awaits_disarm` means that space was freed after NOSPACE, but no line shows that the alarm ended. k3s
-    // and RKE2 are exempt from the second test: their line that accepts the member shows an alarm's end.
+    // and RKE2 are exempt from `has_unlogged_alarm`: the line that accepts the member shows an alarm's end.
     let is_uncertain = scan.run.awaits_disarm || (has_unlogged_alarm && !is_rancher);
     let text = "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:";
     is_uncertain.then(|| note(text, check_cluster_command(scan)))

@@ -19,7 +19,7 @@ pub(crate) struct Prefilter {
     bucket_ends: Vec<u16>,
     /// The samples of the long keys, each with its key and its offset in that key, sorted by hash.
     samples: Vec<(u64, usize, usize)>,
-    /// The indexes in `keys` of those that are too short to be sampled.
+    /// The indexes of the keys that are too short to be sampled.
     short_keys: Vec<usize>,
     /// `None` on a processor without SIMD, where every position is checked instead.
     short_search: Option<Searcher>,

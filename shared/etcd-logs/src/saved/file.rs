@@ -4,7 +4,7 @@
 //! them by the pod, host or container that wrote them.
 //!
 //! - A *row* is the part of a line that fits the width of the terminal from which it was copied.
-//! - An *export* is JSON, CSV or journal output. Each *entry* in it has named fields, and one holds log lines.
+//! - An *export* is JSON, CSV or journal output. Each *entry* has named fields, and one holds log lines.
 //! - A *record* is a line in a structured log format, such as zap's JSON. Other lines are *plain text*.
 //! - A *wrapper* is what a runtime or supervisor put around a line. Its *label* is a pod, host or container.
 //! - A *timeline* scans the lines of one label in time order, and yields a *segment* for each member.
@@ -168,7 +168,7 @@ impl FileReader<'_> {
         if self.router.joiner.needs_joining(&unwrapped) {
             return self.router.join_and_route(line, unwrapped);
         }
-        if unwrapped.meta.header.format == Format::Plain && !unwrapped.meta.is_foreign() {
+        if unwrapped.meta.header.format == Format::Plain && !unwrapped.meta.is_irrelevant() {
             if self.start_export(line, &unwrapped)? {
                 return Ok(());
             }
@@ -261,7 +261,7 @@ impl Router<'_> {
             meta.wrapper.get_or_insert(Wrapper::Export);
             meta.wrapper_time = meta.wrapper_time.or(entry.time);
             let producer = producer_of(&entry.program, line);
-            if meta.producer == Producer::Unknown || producer == Producer::Foreign {
+            if meta.producer == Producer::MaybeEtcd || producer == Producer::Irrelevant {
                 meta.producer = producer;
             }
             self.join_and_route(line, unwrapped)?;
@@ -269,8 +269,8 @@ impl Router<'_> {
         Ok(())
     }
 
-    /// Routes a line, or keeps it until the rest arrives if a container runtime split it. `raw` is the
-    /// line with its wrapper. It is needed only for a part of a split line, and may otherwise be empty.
+    /// Routes a line, or keeps it until the rest arrives if a container runtime split it. `raw` is the line
+    /// with its wrapper. It may be empty unless `unwrapped` is part of a split line.
     fn join_and_route(&mut self, raw: &str, unwrapped: Unwrapped<'_>) -> Result<(), LogError> {
         let whole = if self.joiner.needs_joining(&unwrapped) {
             self.joiner.join(raw, unwrapped)
@@ -284,8 +284,8 @@ impl Router<'_> {
     }
 
     /// Strips as many words from plain text as the previous record had in its prefix, because plain
-    /// text has no recognizable start. After `10:00:01 node1 {"level":…}`, the line `10:00:02 node1 some text`
-    /// becomes `some text` with the label `node1`.
+    /// text has no recognizable start. After `10:00:01 node1 {"level":…}`, the line
+    /// `10:00:02 node1 some text` becomes `some text` with the label `node1`.
     fn strip_plain_text_prefix<'l>(&self, line: Unwrapped<'l>) -> Unwrapped<'l> {
         let mut rest = &*line.text;
         for _ in 0..self.prefix_words {
@@ -308,10 +308,10 @@ impl Router<'_> {
         stripped.with_outer_wrapper(line)
     }
 
-    /// Adds a line to the timeline of its label. Foreign lines, of unrelated programs, are dropped.
+    /// Adds a line to the timeline of its label. Lines that do not concern etcd are dropped.
     #[inline]
     fn route(&mut self, line: &Unwrapped<'_>, candidates: &[Candidate]) -> Result<(), LogError> {
-        if line.text.is_empty() || line.meta.is_foreign() {
+        if line.text.is_empty() || line.meta.is_irrelevant() {
             return Ok(());
         }
         let is_record = line.meta.header.format.is_structured();

@@ -31,8 +31,8 @@ struct Container {
     /// The name whose value comes next.
     key: Option<String>,
     entry: Entry,
-    /// `level`, `time` and `fields` rebuild a zap record that a tool has reformatted. The last two hold
-    /// JSON in the form `,"name":value`, and `msg` comes first in `fields`.
+    /// `level`, `time` and `fields` rebuild a zap record that a tool has reformatted. `time` and `fields`
+    /// hold JSON in the form `,"name":value`, and `msg` comes first in `fields`.
     level: String,
     time: String,
     fields: String,

@@ -62,8 +62,8 @@ impl Layout {
         let has_width_limit = incomplete > 0 || message_prefixes.len() > 2;
         let are_most_continued = continued * 2 > full_width_lines;
         // Only records that are not JSON add to `message_prefixes`.
-        let has_wrapped_plain_text = continued > 1 && !message_prefixes.is_empty();
-        if are_most_continued && (has_width_limit || has_wrapped_plain_text) {
+        let has_wrapped_non_json = continued > 1 && !message_prefixes.is_empty();
+        if are_most_continued && (has_width_limit || has_wrapped_non_json) {
             Self::Wrapped(widest)
         } else if has_width_limit {
             Self::Truncated(widest)
@@ -130,7 +130,7 @@ pub(super) fn find_next_record(text: &str, may_have_panic: bool) -> Option<usize
 fn starts_record(line: &str) -> bool {
     let meta = unwrap_line(line).meta;
     !matches!(meta.header.format, Format::Plain | Format::GoTrace)
-        || meta.clock_seconds.is_some()
+        || meta.undated_seconds.is_some()
         || meta.wrapper_time.is_some()
 }
 

@@ -28,7 +28,7 @@ impl Segment<'_> {
             && second(stats.first_time) <= second(other_stats.first_time)
             && second(stats.last_time) >= second(other_stats.last_time)
             && stats.recognized_lines >= other_stats.recognized_lines
-            && self.scanner.has_signatures_of(&other.scanner)
+            && self.scanner.shows_problems_of(&other.scanner)
     }
 
     /// Whether one member wrote both segments. Returns false when in doubt, because joining them would

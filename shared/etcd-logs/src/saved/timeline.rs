@@ -36,7 +36,7 @@ pub(super) struct Timeline<'c> {
     batch: Vec<BufferedLine>,
     batch_bytes: usize,
     /// Steps forward in time minus steps back, among the lines that were buffered.
-    trend: i64,
+    time_trend: i64,
     last_buffered_times: [Option<i128>; DATED_COLLECTOR_CLOCK + 1],
     last_scanned_seconds: [i64; ETCD_CLOCKS],
     current: Scanner<'c>,
@@ -52,7 +52,7 @@ impl<'c> Timeline<'c> {
             is_oldest_first: false,
             batch: Vec::new(),
             batch_bytes: 0,
-            trend: 0,
+            time_trend: 0,
             last_buffered_times: Default::default(),
             last_scanned_seconds: [i64::MIN; ETCD_CLOCKS],
             current,
@@ -79,7 +79,7 @@ impl<'c> Timeline<'c> {
         if !self.batch.is_empty() {
             self.scan_batch();
         }
-        self.switch_to(self.current.empty_clone());
+        self.begin_segment(self.current.empty_clone());
         self.finished.extend(self.newer);
         join_by_member(self.finished)
     }
@@ -88,7 +88,7 @@ impl<'c> Timeline<'c> {
     fn buffer_line(&mut self, line: &Line<'_>) {
         let meta = *line.meta;
         let collector_time = meta.wrapper_time.map(|time| time.as_nanosecond());
-        let (clock, time) = match (meta.header.time, meta.clock_seconds) {
+        let (clock, time) = match (meta.header.time, meta.undated_seconds) {
             (Some(time), _) => (clock_index(meta.header.format), Some(time.as_nanosecond())),
             (None, Some(seconds)) => (UNDATED_COLLECTOR_CLOCK, Some(i128::from(seconds))),
             (None, None) => (DATED_COLLECTOR_CLOCK, collector_time),
@@ -96,7 +96,7 @@ impl<'c> Timeline<'c> {
         if let Some(time) = time {
             // An `Ordering` converts to -1, 0 or 1.
             let previous = self.last_buffered_times[clock].replace(time);
-            self.trend += previous.map_or(0, |previous| time.cmp(&previous) as i64);
+            self.time_trend += previous.map_or(0, |previous| time.cmp(&previous) as i64);
         }
         self.batch_bytes += line.text.len() + size_of::<BufferedLine>();
         self.batch.push(BufferedLine {
@@ -106,7 +106,7 @@ impl<'c> Timeline<'c> {
             candidates: line.candidates.to_vec(),
         });
         // Ending a batch at a timed line keeps a crash together with its trace.
-        let can_end = time.is_some() && self.trend != 0;
+        let can_end = time.is_some() && self.time_trend != 0;
         let limit = BATCH_BYTES * if can_end { 1 } else { 4 };
         if self.batch_bytes > limit {
             self.scan_batch();
@@ -118,11 +118,12 @@ impl<'c> Timeline<'c> {
     fn scan_batch(&mut self) {
         let mut batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
-        self.is_oldest_first = self.trend > 0;
-        let reversed = self.trend < 0 || self.trend == 0 && self.is_backwards(&batch);
+        self.is_oldest_first = self.time_trend > 0;
+        let reversed =
+            self.time_trend < 0 || self.time_trend == 0 && self.seems_newest_first(&batch);
         if reversed {
             batch.reverse();
-            self.switch_to(self.current.empty_clone());
+            self.begin_segment(self.current.empty_clone());
         }
         let batch_start = self.finished.len();
         for buffered in &batch {
@@ -136,7 +137,7 @@ impl<'c> Timeline<'c> {
         if !reversed {
             return;
         }
-        self.switch_to(self.current.empty_clone());
+        self.begin_segment(self.current.empty_clone());
         if let Some(newer) = self.newer.take() {
             if let Some(last) = self.finished.last_mut()
                 && last.is_same_member(&newer)
@@ -150,15 +151,15 @@ impl<'c> Timeline<'c> {
         // The next batch is older, so it may continue into this batch's oldest segment.
         self.newer = (batch_start < self.finished.len()).then(|| self.finished.remove(batch_start));
         // Reset to the smallest newest-first trend, so that one oldest-first batch can change the direction.
-        self.trend = -1;
+        self.time_trend = -1;
     }
 
     /// Whether a batch is newest first, when its times do not show that. Raft's terms decide, or else the
     /// order in which etcd logs the stages of an election and of a start.
-    fn is_backwards(&self, batch: &[BufferedLine]) -> bool {
+    fn seems_newest_first(&self, batch: &[BufferedLine]) -> bool {
         let elections = Vec::from_iter(batch.iter().filter_map(|line| election_order(&line.text)));
         let term_trend = trend(elections.iter().map(|(term, _)| term));
-        // Without any time, reversed startup lines could also be the end of one run and the start of the next.
+        // Without any time, reversed startup lines could be the end of one run and the start of the next.
         let has_time = self.last_buffered_times.iter().any(Option::is_some);
         let steps = batch
             .iter()
@@ -172,7 +173,7 @@ impl<'c> Timeline<'c> {
         if let Some(time) = line.meta.header.time {
             let (clock, second) = (clock_index(line.meta.header.format), time.as_second());
             if second + JITTER_SECONDS < self.last_scanned_seconds[clock] {
-                self.switch_to(self.current.empty_clone());
+                self.begin_segment(self.current.empty_clone());
             }
             self.last_scanned_seconds[clock] = second;
         }
@@ -199,7 +200,7 @@ impl<'c> Timeline<'c> {
                 )
             }
         };
-        self.switch_to(next);
+        self.begin_segment(next);
         // The line belongs to the new scanner, so it must not be rejected again.
         self.current
             .scan_line(line, /* reject_other_members */ false);
@@ -207,7 +208,7 @@ impl<'c> Timeline<'c> {
 
     /// Finishes the current segment, and continues with the scanner `next`.
     #[cold]
-    fn switch_to(&mut self, next: Scanner<'c>) {
+    fn begin_segment(&mut self, next: Scanner<'c>) {
         let scanner = std::mem::replace(&mut self.current, next);
         self.last_scanned_seconds = [i64::MIN; ETCD_CLOCKS];
         if scanner.stats.lines > 0 {

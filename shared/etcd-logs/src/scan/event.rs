@@ -28,13 +28,13 @@ impl Scanner<'_> {
     /// Whether the scanner can skip this candidate. A healthy member keeps logging successful hash checks and
     /// compactions (`Consistent`). After the first, they matter only if there is a problem to resolve.
     #[inline]
-    pub(super) fn changes_nothing(&self, candidate: Candidate) -> bool {
+    pub(super) fn can_skip(&self, candidate: Candidate) -> bool {
         let Candidate::Event(event, _) = candidate else {
             return false;
         };
         let event = self.catalogue.event(event);
         event.is_some_and(|event| event.event == EventKind::Consistent)
-            && self.run.active.0.is_empty()
+            && self.run.active.by_index.is_empty()
             && self.run.resolution(ResolvingEvent::Consistent).is_some()
     }
 
@@ -47,8 +47,7 @@ impl Scanner<'_> {
         orders.min()
     }
 
-    /// Returns how the line's member ID or name differs from that of the previous lines, if it
-    /// does. Also records the first ID of each run.
+    /// Detects a member ID or name that differs from earlier lines. Also records each run's first ID.
     pub(super) fn detect_other_member(
         &mut self,
         line: &Line<'_>,
@@ -155,7 +154,7 @@ impl Scanner<'_> {
                 self.run.mark_working();
                 self.check_signs_of_work(line.text);
             }
-            EventKind::Leader if !self.precedes(record, self.run.leadership.leaderless_at) => {
+            EventKind::Leader if !self.is_outdated(record, self.run.leadership.leaderless_at) => {
                 self.resolve(ResolvingEvent::Leader);
                 self.run.mark_leader_seen(catalogue, time);
                 self.run.leadership.elected_term = parse_term(&record.message);
@@ -183,8 +182,7 @@ impl Scanner<'_> {
                         self.run.mark_peer_connected(peer, time);
                         Some(peer.as_str())
                     }
-                    // The ID was cut off, so resolve the problems of all peers.
-                    // etcd will report any that remain.
+                    // The ID was cut off. Resolve all peers' problems: etcd will repeat any that remain.
                     None if record.truncated => None,
                     // The empty ID resolves only problems that name no peer.
                     None => Some(""),
@@ -226,10 +224,10 @@ impl Scanner<'_> {
     }
 
     /// At a shutdown, drops a "no quorum" problem that has only just begun. A leader that stops hands over
-    /// its role, and being stopped during the resulting election does not show that this member lacked a
-    /// quorum.
+    /// its role, so the unfinished election does not show a lost quorum.
     fn forget_unfinished_election(&mut self) {
-        let (active, no_quorum) = (&mut self.run.active.0, self.catalogue.no_quorum_index);
+        let active = &mut self.run.active.by_index;
+        let no_quorum = self.catalogue.no_quorum_index;
         if let Some(since) = active.get(&no_quorum).and_then(Tally::first_time)
             && let Some(now) = self.time
             && self.run.leadership.leader_seen_at.is_some()
@@ -265,18 +263,18 @@ impl Scanner<'_> {
 
     /// Whether the line is slightly older than `time`, and was therefore logged out of order. Only
     /// zap's times are precise enough to compare.
-    fn precedes(&self, record: &Record<'_>, time: Option<Timestamp>) -> bool {
-        let is_just_before = |(line_time, other): (Timestamp, Timestamp)| {
+    fn is_outdated(&self, record: &Record<'_>, time: Option<Timestamp>) -> bool {
+        let is_within_jitter = |(line_time, other): (Timestamp, Timestamp)| {
             line_time < other && other.duration_since(line_time).as_secs() <= JITTER_SECONDS
         };
-        record.header.format.is_zap() && self.time.zip(time).is_some_and(is_just_before)
+        record.header.format.is_zap() && self.time.zip(time).is_some_and(is_within_jitter)
     }
 
     /// Records a line that shows no leader, unless it is outdated or follows a shutdown signal.
     fn count_leaderless(&mut self, line: &Line<'_>, record: &Record<'_>) {
         // A member that shuts down gives up its leader.
         if self.run.summary.signal.is_some()
-            || self.precedes(record, self.run.leadership.leader_seen_at)
+            || self.is_outdated(record, self.run.leadership.leader_seen_at)
         {
             return;
         }
@@ -289,7 +287,8 @@ impl Scanner<'_> {
             leadership.leaderless_term = leadership.leaderless_term.max(Some(term));
         }
         // Count the line as a match of text 0 of the signature for a lost quorum, with no peer.
-        let tally = self.run.active.0.entry(self.catalogue.no_quorum_index);
+        let active = &mut self.run.active.by_index;
+        let tally = active.entry(self.catalogue.no_quorum_index);
         tally
             .or_insert_with(|| Tally::new(line, self.time, self.file.clone()))
             .add(line, self.time, 0, None);
@@ -299,7 +298,7 @@ impl Scanner<'_> {
     /// among those that one start prints.
     fn apply_start(&mut self, step: u8, line_number: u64, record: &Record<'_>) {
         self.has_rancher_starts |= step == Event::RANCHER_START_STEP;
-        if !self.run.is_same_start(step) {
+        if !self.run.start_continues_with(step) {
             if self.stats.starts == 0 {
                 self.first_start_step = step;
             }
@@ -307,7 +306,7 @@ impl Scanner<'_> {
             let mut previous_run =
                 std::mem::replace(&mut self.run, Run::new(self.stats.starts, line_number));
             self.run.inherit_alarms(self.catalogue, &mut previous_run);
-            // k3s and RKE2 can start etcd again in one process, so only their own starts count.
+            // k3s and RKE2 can restart etcd in one process, so only their starts count towards a loop.
             if step == Event::RANCHER_START_STEP || !self.has_rancher_starts {
                 self.run.start = Some(self.evidence(line_number, record));
             }

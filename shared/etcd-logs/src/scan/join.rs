@@ -3,8 +3,8 @@
 //! Joins and splits the results of scanners, to put a log in time order without keeping its lines in memory.
 //!
 //! Each `Scanner` has read one *segment*: a chronological part of one member's log. It holds the current
-//! `run` (from a start of etcd to its exit), the `previous_run`, and the problems of older runs in `history`.
-//! A start logs several lines, numbered as *steps*, so a segment can end in the middle of one.
+//! `run` (from a start of etcd to its exit), the `previous_run`, and the problems of `older_runs`.
+//! A start logs several lines, numbered as *steps*. These lines can be split between two segments.
 
 use super::run::Run;
 use super::scanner::Scanner;
@@ -15,7 +15,7 @@ use crate::catalogue::Event;
 pub(crate) const JITTER_SECONDS: i64 = 2;
 
 impl Scanner<'_> {
-    /// Whether `later` starts more than [`JITTER_SECONDS`] before this segment ends.
+    /// Whether `later` begins more than [`JITTER_SECONDS`] before this segment ends.
     pub(crate) fn overlaps(&self, later: &Self) -> bool {
         let times = self.stats.last_time.zip(later.stats.first_time);
         times.is_some_and(|(end, start)| start.as_second() + JITTER_SECONDS < end.as_second())
@@ -26,15 +26,13 @@ impl Scanner<'_> {
     }
 
     /// Whether this segment also shows the exit and the active problems of `other`.
-    pub(crate) fn has_signatures_of(&self, other: &Self) -> bool {
-        let has_signature = |index| {
-            self.run.active.0.contains_key(&index) || self.run.resolved.0.contains_key(&index)
-        };
+    pub(crate) fn shows_problems_of(&self, other: &Self) -> bool {
+        let (active, resolved) = (&self.run.active.by_index, &self.run.resolved.by_index);
+        let has_signature = |index| active.contains_key(&index) || resolved.contains_key(&index);
         other.run.active.signature_indexes().all(has_signature)
             && (self.has_exited() || !other.has_exited())
     }
 
-    /// A scanner with the same settings that has read nothing.
     pub(crate) fn empty_clone(&self) -> Self {
         Self::new(self.catalogue, self.file.clone())
     }
@@ -59,24 +57,25 @@ impl Scanner<'_> {
         // If `later` contains a start, only the lines before that start continue this segment's run.
         if let Some(rest_of_run) = later.lines_before_start {
             self.run.append(self.catalogue, rest_of_run, overlaps);
-            let same_start = self.run.is_same_start(later.first_start_step);
+            let is_start_split = self.run.start_continues_with(later.first_start_step);
             if self.stats.starts == 0 {
                 self.first_start_step = later.first_start_step;
             }
-            // A start whose lines span both segments was counted in each.
-            self.stats.starts -= u64::from(same_start);
+            // Both segments have counted a start that is split between them.
+            self.stats.starts -= u64::from(is_start_split);
             // `later` numbered its runs from 1. Renumber them, and make its last run the current one.
             later.run.summary.number += self.stats.starts;
             let mut previous_run = std::mem::replace(&mut self.run, later.run);
             self.run.inherit_alarms(self.catalogue, &mut previous_run);
-            if !same_start {
+            if !is_start_split {
                 self.archive_run(previous_run);
             }
             if let Some(mut previous) = later.previous_run {
                 previous.summary.number += self.stats.starts;
-                self.history.absorb_run(self.previous_run.replace(previous));
+                self.older_runs
+                    .absorb_run(self.previous_run.replace(previous));
             }
-            self.history.absorb(later.history);
+            self.older_runs.absorb(later.older_runs);
             self.restarts.append(later.restarts);
         } else {
             self.run.append(self.catalogue, later.run, overlaps);
@@ -94,6 +93,7 @@ impl Scanner<'_> {
         stats.unrecognized_lines += later.unrecognized_lines;
         stats.starts += later.starts;
         stats.crashes += later.crashes;
+        // Second-hand lines are those that other programs, such as the API server, wrote about etcd.
         stats.second_hand_lines += later.second_hand_lines;
         stats.platform = stats.platform.or(later.platform);
         let first_times = [stats.first_time, later.first_time];
@@ -105,6 +105,7 @@ impl Scanner<'_> {
 
     fn merge_identity(&mut self, newer: Identity) {
         let identity = &mut self.identity;
+        // A start without data clears the flag. If `newer` has it set, entries were discarded after that.
         identity.has_discarded_entries &= newer.empty_start_id.is_none();
         identity.has_discarded_entries |= newer.has_discarded_entries;
         for (slot, value) in [
@@ -126,10 +127,10 @@ impl Scanner<'_> {
     }
 
     /// Returns a scanner for another member, whose name was just logged. etcd logs its name a few lines into
-    /// a start. If a start is in progress, the current run is therefore that member's, and is moved there.
+    /// a start. A start in progress therefore belongs to the other member, and moves to the new scanner.
     pub(crate) fn split_off_start(&mut self) -> Self {
         let mut other = self.empty_clone();
-        if !self.run.is_same_start(Event::NAME_STEP) {
+        if !self.run.start_continues_with(Event::NAME_STEP) {
             return other;
         }
         // The previous run becomes the current one again, so undo what `archive_run` counted.

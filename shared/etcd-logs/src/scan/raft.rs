@@ -38,7 +38,7 @@ impl Leadership {
 
     /// Whether the terms show that the last election succeeded. Unlike times, terms keep their order
     /// when the clock is set back.
-    pub(super) fn has_newer_leader(self) -> bool {
+    pub(super) fn last_election_succeeded(self) -> bool {
         self.leaderless_term.is_some() && self.elected_term > self.leaderless_term
     }
 }

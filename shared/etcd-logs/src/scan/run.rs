@@ -49,13 +49,13 @@ pub(super) struct Run {
     pub(super) summary: RunSummary,
     /// The first line. `None` if the log lacks the start, or if k3s or RKE2 only restarted etcd.
     pub(super) start: Option<Evidence>,
-    /// etcd prints its start messages in a fixed order, and a step is a position in that order. This is
-    /// the latest step seen, or 0 before any.
+    /// etcd prints its start messages in a fixed order, and a step is a position in that order. This is the
+    /// latest step that `Scanner::apply_start` saw, or 0 before any.
     pub(super) start_step: u8,
     pub(super) active: Tallies,
     pub(super) resolved: Tallies,
     pub(super) panics: Vec<PanicTrace>,
-    /// A routine line came after the last fatal line, so the next fatal line begins a separate failure.
+    /// The scanner saw a routine line after the last fatal line, so the next fatal line is a new failure.
     pub(super) continued_after_failure: bool,
     pub(super) version: Option<[u16; 3]>,
     /// The `local-member-id` in the run's lines.
@@ -88,14 +88,13 @@ impl Run {
         self.summary.failure.is_some()
     }
 
-    /// Whether the start succeeded or failed.
-    pub(super) fn has_outcome(&self) -> bool {
+    pub(super) fn has_start_ended(&self) -> bool {
         self.summary.ready_line.is_some() || self.crashed()
     }
 
     /// Whether a start message at `step` continues this run's start, instead of beginning a new run.
-    pub(super) fn is_same_start(&self, step: u8) -> bool {
-        self.start_step > 0 && step > self.start_step && !self.has_outcome()
+    pub(super) fn start_continues_with(&self, step: u8) -> bool {
+        self.start_step > 0 && step > self.start_step && !self.has_start_ended()
     }
 
     /// Notes that the member serves clients, which implies a leader and clears any earlier failure.
@@ -132,8 +131,7 @@ impl Run {
     }
 
     /// Takes over the alarms of an earlier run, because alarms survive a restart. If an event in this run
-    /// ended an alarm, that alarm is resolved in `earlier` instead. Also inherits `awaits_disarm`, which
-    /// means that space was freed but no line shows that NOSPACE was disarmed.
+    /// ended an alarm, that alarm is resolved in `earlier` instead.
     pub(super) fn inherit_alarms(&mut self, catalogue: &Catalogue, earlier: &mut Self) {
         for event in ALARM_EVENTS {
             if let Some(resolution) = self.resolution(event) {
@@ -144,12 +142,13 @@ impl Run {
             }
         }
         let is_alarm = |index: &usize| catalogue.signatures()[*index].is_alarm();
-        let (alarms, rest) = std::mem::take(&mut earlier.active.0)
+        let (alarms, rest) = std::mem::take(&mut earlier.active.by_index)
             .into_iter()
             .partition(|(index, _)| is_alarm(index));
-        earlier.active.0 = rest;
-        let newer_tallies = std::mem::replace(&mut self.active, Tallies(alarms));
+        earlier.active.by_index = rest;
+        let newer_tallies = std::mem::replace(&mut self.active, Tallies { by_index: alarms });
         self.active.absorb(newer_tallies);
+        // NOSPACE may also survive if space was freed, but no line shows that it was disarmed.
         self.summary.awaits_disarm |= earlier.summary.awaits_disarm;
     }
 
@@ -168,10 +167,9 @@ impl Run {
             self.mark_working();
         }
 
-        // Take over the problems. Those after a shutdown signal are expected and therefore dropped, unless
-        // `later` became ready or crashed.
+        // Take over the problems, except those of a shutdown after a signal, which are expected.
         self.summary.awaits_disarm |= later.summary.awaits_disarm;
-        if self.summary.signal.is_none() || later.has_outcome() {
+        if self.summary.signal.is_none() || later.has_start_ended() {
             self.active.absorb(later.active);
             self.unknown_errors.append(later.unknown_errors);
             self.resolved.absorb(later.resolved);
@@ -196,7 +194,7 @@ impl Run {
 
         // Where the times overlap, raft's terms show whether the last election succeeded.
         self.leadership.merge(later.leadership);
-        if overlaps && self.leadership.has_newer_leader() {
+        if overlaps && self.leadership.last_election_succeeded() {
             let seen_at = self.leadership.leader_seen_at;
             self.resolve(catalogue, ResolvingEvent::Leader, None, seen_at);
         }
@@ -204,8 +202,8 @@ impl Run {
         self.member_id = later.member_id.or(self.member_id.take());
     }
 
-    /// Applies the events of `later` to this segment's problems. If the segments overlap in time, the
-    /// events of each one apply to the other, but only to problems that are not newer than the event.
+    /// Applies the events of `later` to this segment's problems. If the segments overlap in time, this
+    /// segment's events apply to `later` too, and no event resolves a problem that was logged after it.
     fn exchange_resolutions(&mut self, catalogue: &Catalogue, later: &mut Self, overlaps: bool) {
         for Resolution { event, peer, time } in &self.resolutions {
             if overlaps && time.is_some() {
@@ -304,7 +302,7 @@ impl Run {
             _ => {}
         }
         let mut ended = Vec::new();
-        for (&index, tally) in &mut self.active.0 {
+        for (&index, tally) in &mut self.active.by_index {
             let signature = &catalogue.signatures()[index];
             let is_ended_by_event = signature.resolved_by.contains(&event) && !signature.persists;
             let has_recurred = until.is_some() && tally.last_time() > until;
@@ -313,7 +311,7 @@ impl Run {
             }
         }
         for index in ended {
-            if let Some(tally) = self.active.0.remove(&index) {
+            if let Some(tally) = self.active.by_index.remove(&index) {
                 self.resolved.merge(index, tally);
                 // Freed space does not prove that the NOSPACE alarm was disarmed.
                 self.summary.awaits_disarm |= event == ResolvingEvent::Defragmented;

@@ -54,10 +54,10 @@ impl Catalogue {
             } else {
                 Some(unwrapped)
             };
-            // Also skip systemd's exit lines (`Supervisor`): a live check asks systemd for the exit status.
+            // Also skip systemd's exit lines: a live check asks systemd for the exit status.
             if let Some(line) = whole.filter(|line| {
-                !line.meta.is_foreign()
-                    && line.meta.producer != Producer::Supervisor
+                !line.meta.is_irrelevant()
+                    && line.meta.producer != Producer::SystemdExit
                     && !line.text.is_empty()
             }) {
                 let line = Line {
@@ -93,10 +93,10 @@ pub(crate) struct Scanner<'c> {
     pub(crate) identity: Identity,
     /// The lines before the first start. They may continue a run from an earlier segment.
     pub(super) lines_before_start: Option<Run>,
-    /// A start prints a fixed sequence of lines. This is the position of the first one seen.
+    /// The step (see `Run::start_step`) of the segment's first start message.
     pub(super) first_start_step: u8,
     /// The matches in the runs before the previous one.
-    pub(super) history: Tallies,
+    pub(super) older_runs: Tallies,
     pub(super) previous_run: Option<Run>,
     pub(super) run: Run,
     pub(super) restarts: Restarts,
@@ -105,13 +105,13 @@ pub(crate) struct Scanner<'c> {
     pub(super) has_rancher_starts: bool,
     /// The time of the current line.
     pub(super) time: Option<Timestamp>,
-    /// The wrappers show when the lines were collected instead of written, so their times are not used.
-    has_late_wrapper_times: bool,
+    /// Set while the wrappers show when the lines were collected instead of written.
+    ignores_wrapper_times: bool,
     /// Whether messages lack a time and level, as when systemd starts etcd 3.4.
     pub(super) has_bare_messages: bool,
     /// The last bare message that matched nothing. It may explain an exit that systemd reports next.
     pub(super) last_bare_message: String,
-    /// The value of `stats.lines` at that message.
+    /// The value of `stats.lines` at `last_bare_message`.
     pub(super) last_bare_line: u64,
     /// Whether the current lines are the stack trace of the last panic in `run.panics`.
     pub(super) is_in_stack_trace: bool,
@@ -128,14 +128,14 @@ impl<'c> Scanner<'c> {
             identity: Identity::default(),
             lines_before_start: None,
             first_start_step: 0,
-            history: Tallies::default(),
+            older_runs: Tallies::default(),
             previous_run: None,
             run: Run::new(0, 1),
             restarts: Restarts::default(),
             voters: Vec::new(),
             has_rancher_starts: false,
             time: None,
-            has_late_wrapper_times: false,
+            ignores_wrapper_times: false,
             has_bare_messages: false,
             last_bare_message: String::new(),
             last_bare_line: 0,
@@ -160,7 +160,7 @@ impl<'c> Scanner<'c> {
         let is_routine = header.level.is_some_and(|level| level < Level::Warning);
         // Count routine lines unparsed. Candidates are the catalogue texts found in the line.
         let mut candidates = line.candidates.iter();
-        if is_complete && is_routine && candidates.all(|it| self.changes_nothing(*it)) {
+        if is_complete && is_routine && candidates.all(|it| self.can_skip(*it)) {
             self.update_stats_and_time(line);
             self.stats.recognized_lines += 1;
             self.run.continued_after_failure = true;
@@ -315,9 +315,9 @@ impl<'c> Scanner<'c> {
             stats.wrapper = stats.wrapper.or(meta.wrapper);
             // `meta.time()` returns the wrapper's time only if it agrees with etcd's, apart from the zone.
             if meta.header.time.is_some() {
-                self.has_late_wrapper_times =
+                self.ignores_wrapper_times =
                     meta.wrapper_time.is_some() && self.time != meta.wrapper_time;
-            } else if self.has_late_wrapper_times {
+            } else if self.ignores_wrapper_times {
                 self.time = None;
             }
         }
@@ -325,7 +325,7 @@ impl<'c> Scanner<'c> {
             self.is_in_stack_trace = false;
             if stats.format.is_none() {
                 stats.format = Some(meta.header.format);
-                stats.first_time = stats.first_time.filter(|_| !self.has_late_wrapper_times);
+                stats.first_time = stats.first_time.filter(|_| !self.ignores_wrapper_times);
             }
         }
         if let Some(time) = self.time {
@@ -352,14 +352,14 @@ impl<'c> Scanner<'c> {
         }
     }
 
-    /// Stores a finished run as the previous run, and merges the one before it into the history.
+    /// Stores a finished run as `previous_run`, and merges the run that it replaces into `older_runs`.
     pub(super) fn archive_run(&mut self, run: Run) {
         if run.summary.number == 0 {
             self.lines_before_start = Some(run);
         } else {
             self.stats.crashes += u64::from(run.crashed());
             self.restarts.add(&run);
-            self.history.absorb_run(self.previous_run.replace(run));
+            self.older_runs.absorb_run(self.previous_run.replace(run));
         }
     }
 
@@ -369,7 +369,7 @@ impl<'c> Scanner<'c> {
             let signature = &self.catalogue.signatures()[index];
             signature.persists || signature.is_alarm() || signature.severity < Severity::Warning
         };
-        if self.run.has_outcome() || !self.run.active.signature_indexes().all(is_inconclusive) {
+        if self.run.has_start_ended() || !self.run.active.signature_indexes().all(is_inconclusive) {
             return None;
         }
         let mut crashed_run = self.previous_run.take_if(|run| run.crashed())?;
@@ -401,11 +401,11 @@ impl<'c> Scanner<'c> {
         let crash = failure.and_then(|failure| crash_site::attribute_panic(failure, &run.panics));
         let mut earlier = Tallies::default();
         earlier.absorb_run(self.lines_before_start);
-        earlier.absorb(self.history);
+        earlier.absorb(self.older_runs);
         earlier.absorb_run(self.previous_run);
         // Every start and every election begins without a leader, so that is not worth listing.
-        earlier.0.remove(&catalogue.no_quorum_index);
-        run.resolved.0.remove(&catalogue.no_quorum_index);
+        earlier.by_index.remove(&catalogue.no_quorum_index);
+        run.resolved.by_index.remove(&catalogue.no_quorum_index);
         Scan {
             run: run.summary,
             hits: restart_loop

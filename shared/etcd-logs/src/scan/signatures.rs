@@ -89,9 +89,9 @@ impl Scanner<'_> {
             };
             let signature = &self.catalogue.signatures()[index];
             let text = &signature.texts[text_index];
-            // A client's fatal problem, or an OS error with which k3s or RKE2 exits, is not etcd's.
+            // A fatal problem of Kubernetes, or an OS error with which k3s or RKE2 exits, is not etcd's.
             let is_about_etcd = match line.meta.producer {
-                Producer::Client => signature.severity != Severity::Fatal,
+                Producer::Kubernetes => signature.severity != Severity::Fatal,
                 Producer::RancherExit => text.kind != TextKind::Os,
                 _ => true,
             };
@@ -130,7 +130,7 @@ impl Scanner<'_> {
     /// Whether the line's log level, `panic` or `fatal`, shows that etcd's process exits.
     fn announces_exit(&self, line: &Line<'_>, record: &Record<'_>) -> bool {
         // An old API server panics like this when etcd does not answer.
-        let is_from_kubernetes = line.meta.producer == Producer::Client
+        let is_from_kubernetes = line.meta.producer == Producer::Kubernetes
             || self.stats.starts == 0 && record.message == "panic: context deadline exceeded";
         // Only k3s, a Rancher platform, runs the Kubernetes components in etcd's process.
         let shares_process = self.stats.platform == Some(Platform::Rancher);
@@ -262,7 +262,7 @@ impl Scanner<'_> {
                 &mut self.run.active
             };
             let tally = tallies
-                .0
+                .by_index
                 .entry(matched.signature)
                 .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
             tally.add(line, self.time, matched.text, peer);
@@ -272,7 +272,7 @@ impl Scanner<'_> {
                 tally.note_client(&host);
             }
             // Kubernetes components log no year, so their lines have no time. Use the last known time.
-            if line.meta.producer == Producer::Client
+            if line.meta.producer == Producer::Kubernetes
                 && self.time.is_none()
                 && let Some(time) = self.stats.last_time
             {
@@ -314,7 +314,7 @@ impl Scanner<'_> {
 /// Returns who reports the exit in `line`: systemd (`Supervisor`), k3s or RKE2 (`Host`), or etcd.
 fn exit_reporter(line: &Line<'_>) -> ExitReporter {
     match line.meta.producer {
-        Producer::Supervisor => ExitReporter::Supervisor,
+        Producer::SystemdExit => ExitReporter::Supervisor,
         program if program.is_other_program_about_etcd() => ExitReporter::Host,
         _ => ExitReporter::Etcd,
     }

@@ -179,7 +179,7 @@ impl Tally {
             id: signature.id.clone(),
             count: self.count,
             first: self.first.evidence(),
-            last: self.latest.last()?.1.evidence(),
+            last: self.latest.last().map(|(_, sample)| sample.evidence())?,
             captured: values
                 .map(|(name, value)| (name.to_owned(), sanitize(&value)))
                 .collect(),
@@ -194,22 +194,24 @@ impl Tally {
 
 /// Tallies by the index of their signature in the catalogue.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tallies(pub(super) BTreeMap<usize, Tally>);
+pub(super) struct Tallies {
+    pub(super) by_index: BTreeMap<usize, Tally>,
+}
 
 impl Tallies {
     /// Adds one tally to that of the same signature.
     pub(super) fn merge(&mut self, signature: usize, tally: Tally) {
-        match self.0.get_mut(&signature) {
+        match self.by_index.get_mut(&signature) {
             Some(known) => known.merge(tally),
             None => {
-                self.0.insert(signature, tally);
+                self.by_index.insert(signature, tally);
             }
         }
     }
 
     /// Calls [`Self::merge`] for every tally of a later part of the log.
     pub(super) fn absorb(&mut self, later: Self) {
-        for (signature, tally) in later.0 {
+        for (signature, tally) in later.by_index {
             self.merge(signature, tally);
         }
     }
@@ -219,16 +221,16 @@ impl Tallies {
         catalogue: &Catalogue,
         is_resolved: bool,
     ) -> impl Iterator<Item = Hit> {
-        self.0
+        self.by_index
             .into_iter()
             .filter_map(move |(signature, tally)| tally.into_hit(catalogue, signature, is_resolved))
     }
 
     pub(super) fn signature_indexes(&self) -> impl Iterator<Item = usize> {
-        self.0.keys().copied()
+        self.by_index.keys().copied()
     }
 
     pub(super) fn last_time(&self) -> Option<Timestamp> {
-        self.0.values().filter_map(Tally::last_time).max()
+        self.by_index.values().filter_map(Tally::last_time).max()
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
             let mut unwrapped = Unwrapped::new(Wrapper::Journald, text);
             unwrapped.label = host.into();
             unwrapped.meta.wrapper_time = parse_rfc3339(timestamp);
-            unwrapped.meta.clock_seconds = Some(clock);
+            unwrapped.meta.undated_seconds = Some(clock);
             unwrapped.meta.producer = producer_of(program, text);
             return Some(unwrapped);
         }
@@ -92,15 +92,14 @@ fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
     (is_known || (has_tag_form && !is_message)).then_some(name)
 }
 
-/// Classifies a journal entry by the program that wrote it, and by whether it concerns etcd.
-/// An `Unknown` entry, such as an OOM kill, is scanned as if it had no header. A `Foreign` one is dropped,
-/// and an `Unrelated` one is dropped unless it has one of etcd's log formats.
+/// Classifies a journal entry by the program that wrote it, and by whether it concerns etcd. An OOM kill is
+/// `MaybeEtcd`, so that it is scanned as if it had no header.
 pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
     let contains_any = |words: &[&str]| words.iter().any(|word| text.contains(word));
     match program {
         "etcd" => Producer::Etcd,
         "kernel" if contains_any(&["(etcd)", "task=etcd,", "(k3s-server)", "task=k3s-server,"]) => {
-            Producer::Unknown
+            Producer::MaybeEtcd
         }
         "systemd" | "init.scope"
             if contains_any(&[
@@ -111,28 +110,29 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
             ]) =>
         {
             if contains_any(&["oom", "OOM"]) {
-                Producer::Unknown
+                Producer::MaybeEtcd
             } else if contains_any(&[
                 "ain process exited", // "Main" or "main"
                 "Failed with result",
                 "Deactivated",
                 "Succeeded",
             ]) {
-                Producer::Supervisor
+                Producer::SystemdExit
             } else {
-                Producer::Foreign
+                Producer::Irrelevant
             }
         }
-        // The kubelet's lines about etcd's container count as those of a Kubernetes component (`Client`).
-        "kubelet" if contains_any(&["container=etcd "]) => Producer::Client,
-        "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => Producer::Foreign,
+        "kubelet" if contains_any(&["container=etcd "]) => Producer::Kubernetes,
+        "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => {
+            Producer::Irrelevant
+        }
         // These embed etcd or pass its output on.
         "k3s" | "rke2" | "k0s" | "docker" | "podman" | "conmon" | "sh" | "bash" | "env" => {
-            Producer::Unknown
+            Producer::MaybeEtcd
         }
         _ if program.contains("etcd") => Producer::Etcd,
         // Docker's journald driver uses the container ID.
-        _ if program.bytes().all(|b| b.is_ascii_hexdigit()) => Producer::Unknown,
-        _ => Producer::Unrelated,
+        _ if program.bytes().all(|b| b.is_ascii_hexdigit()) => Producer::MaybeEtcd,
+        _ => Producer::Unfamiliar,
     }
 }

@@ -2,7 +2,7 @@
 
 //! Strips what container runtimes and the loggers logrus and klog put around a line. Each `strip_` function
 //! returns `None` for another format. For the loggers, it also sets the line's [`Producer`], which says what
-//! program wrote the line and whether it concerns etcd. Callers drop the lines that are marked `Foreign`.
+//! program wrote the line and whether it concerns etcd. Callers drop `Irrelevant` lines.
 
 use super::{Producer, Unwrapped};
 use crate::format::json::{split_string, unescape};
@@ -50,12 +50,12 @@ pub(super) fn strip_cri(line: &str) -> Option<Unwrapped<'_>> {
 
 /// Parses `time="…" level=info msg="…"`, or `INFO[0003] …` on a terminal, and sets the producer. k0s wraps
 /// each component's lines this way, and only those with `component=etcd` are kept. Without a component, JSON
-/// may be etcd's own record (`Unknown`), and any other text is a message of k3s or RKE2.
+/// may be etcd's own record (`MaybeEtcd`), and any other text is a message of k3s or RKE2.
 pub(super) fn strip_logrus(line: &str) -> Option<Unwrapped<'_>> {
     if is_logrus_on_terminal(line) {
         let (header, message) = line.split_once("] ")?;
         let mut unwrapped = Unwrapped::new(Wrapper::Logrus, message.trim_ascii());
-        unwrapped.meta.clock_seconds = header.get("INFO[".len()..)?.parse().ok();
+        unwrapped.meta.undated_seconds = header.get("INFO[".len()..)?.parse().ok();
         let is_fatal = header.starts_with("FATA");
         return Some(classify_rancher_message(unwrapped, is_fatal));
     }
@@ -70,8 +70,8 @@ pub(super) fn strip_logrus(line: &str) -> Option<Unwrapped<'_>> {
     let component = rest.split(' ').find_map(|it| it.strip_prefix("component="));
     unwrapped.meta.producer = match component {
         Some("etcd" | "\"etcd\"") => Producer::Etcd,
-        Some(_) => Producer::Foreign,
-        None if unwrapped.text.starts_with('{') => Producer::Unknown,
+        Some(_) => Producer::Irrelevant,
+        None if unwrapped.text.starts_with('{') => Producer::MaybeEtcd,
         None => {
             // Recent k3s and RKE2 releases log the reason for their exit as an error, in a shutdown request.
             // A request that only reports a canceled context does not count as a failure.
@@ -89,11 +89,11 @@ pub(super) fn is_logrus_on_terminal(line: &str) -> bool {
 }
 
 /// Records whether a k3s or RKE2 message is fatal, and sets its producer: `Rancher` if it concerns etcd or
-/// the server's start, `RancherExit` for any other fatal message, and otherwise `Foreign`.
+/// the server's start, `RancherExit` for any other fatal message, and otherwise `Irrelevant`.
 fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unwrapped<'_> {
     unwrapped.meta.wrapper = Some(Wrapper::Logrus);
-    // This prefix is from RKE1's installer, which runs on a workstation. The line stays `Unknown` and gets no
-    // level, so that it is scanned for problems without being taken for k3s or for an exit of etcd.
+    // RKE1's installer writes this prefix on a workstation. The line stays `MaybeEtcd` and gets no level, so
+    // that it is scanned for problems without being taken for k3s or for an exit of etcd.
     if unwrapped.text.starts_with("[etcd] ") {
         return unwrapped;
     }
@@ -113,13 +113,13 @@ fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unw
     unwrapped.meta.producer = match (is_about_etcd, is_fatal) {
         (true, _) => Producer::Rancher,
         (false, true) => Producer::RancherExit,
-        (false, false) => Producer::Foreign,
+        (false, false) => Producer::Irrelevant,
     };
     unwrapped
 }
 
 /// Parses and filters `E1122 07:32:27.101112 1 file.go:7] …`, which Kubernetes components write. A line that
-/// is fatal or contains one of `topics` is marked `Client` (of etcd), and any other line `Foreign`.
+/// is fatal or contains one of `topics` is marked `Kubernetes`, and any other line `Irrelevant`.
 pub(super) fn strip_klog(line: &str) -> Option<Unwrapped<'_>> {
     // The word "etcd" is not enough, because errors about the API server name etcd's pod.
     let topics = [
@@ -141,12 +141,12 @@ pub(super) fn strip_klog(line: &str) -> Option<Unwrapped<'_>> {
     let message = line.split_once("] ").map_or(line, |(_, message)| message);
     let is_fatal = line.starts_with('F');
     let mut unwrapped = Unwrapped::new(Wrapper::Prefix, message.trim_ascii());
-    unwrapped.meta.clock_seconds = Some(clock);
+    unwrapped.meta.undated_seconds = Some(clock);
     unwrapped.meta.header.level = is_fatal.then_some(Level::Fatal);
     unwrapped.meta.producer = if is_fatal || topics.iter().any(|topic| message.contains(topic)) {
-        Producer::Client
+        Producer::Kubernetes
     } else {
-        Producer::Foreign
+        Producer::Irrelevant
     };
     Some(unwrapped)
 }

@@ -31,27 +31,27 @@ const WRAPPERS: &[fn(&str) -> Option<Unwrapped<'_>>] = &[
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Producer {
     /// No wrapper rules out etcd, so the line is judged by its text alone.
-    Unknown,
+    MaybeEtcd,
     Etcd,
     /// k3s or RKE2, about etcd.
     Rancher,
     /// k3s or RKE2, exiting for a reason that does not mention etcd.
     RancherExit,
     /// A Kubernetes component, about etcd or about its own exit.
-    Client,
+    Kubernetes,
     /// systemd, reporting that etcd's process exited.
-    Supervisor,
+    SystemdExit,
     /// A program with an unfamiliar name. Its lines count only if they have one of etcd's log formats.
-    Unrelated,
-    /// Certainly not etcd.
-    Foreign,
+    Unfamiliar,
+    /// Certainly not etcd, and the line shows nothing about etcd.
+    Irrelevant,
 }
 
 impl Producer {
     pub(crate) fn is_other_program_about_etcd(self) -> bool {
         matches!(
             self,
-            Self::Rancher | Self::RancherExit | Self::Client | Self::Supervisor
+            Self::Rancher | Self::RancherExit | Self::Kubernetes | Self::SystemdExit
         )
     }
 }
@@ -65,7 +65,7 @@ pub(crate) struct LineMetadata {
     /// The time of the outermost wrapper that has one.
     pub(crate) wrapper_time: Option<Timestamp>,
     /// Seconds since midnight or boot, for wrappers without a full date. It only shows the order.
-    pub(crate) clock_seconds: Option<u32>,
+    pub(crate) undated_seconds: Option<u32>,
     pub(crate) producer: Producer,
     /// Whether the line ends at the width where a pager truncated the file.
     pub(crate) truncated: bool,
@@ -89,11 +89,10 @@ impl LineMetadata {
         }
     }
 
-    /// Whether the line has nothing to do with etcd, and is therefore dropped.
-    pub(crate) fn is_foreign(&self) -> bool {
+    pub(crate) fn is_irrelevant(&self) -> bool {
         match self.producer {
-            Producer::Foreign => true,
-            Producer::Unrelated => !self.header.format.is_structured(),
+            Producer::Irrelevant => true,
+            Producer::Unfamiliar => !self.header.format.is_structured(),
             _ => false,
         }
     }
@@ -125,8 +124,8 @@ impl<'l> Unwrapped<'l> {
             header,
             wrapper: None,
             wrapper_time: None,
-            clock_seconds: None,
-            producer: Producer::Unknown,
+            undated_seconds: None,
+            producer: Producer::MaybeEtcd,
             truncated: false,
         };
         Self {
@@ -155,8 +154,8 @@ impl<'l> Unwrapped<'l> {
         let (meta, outer) = (&mut self.meta, outer.meta);
         meta.wrapper = meta.wrapper.or(outer.wrapper);
         meta.wrapper_time = outer.wrapper_time.or(meta.wrapper_time);
-        meta.clock_seconds = outer.clock_seconds.or(meta.clock_seconds);
-        if meta.producer == Producer::Unknown {
+        meta.undated_seconds = outer.undated_seconds.or(meta.undated_seconds);
+        if meta.producer == Producer::MaybeEtcd {
             meta.producer = outer.producer;
         }
         self
@@ -187,7 +186,7 @@ fn remove_wrapper(line: &str, depth: usize) -> Unwrapped<'_> {
     // Stop at part of a split line, which is unwrapped once it is joined. Also stop at another
     // program's line, because a record or panic that it quotes must not be taken for etcd's.
     if outer.partial
-        || outer.meta.producer == Producer::Foreign
+        || outer.meta.producer == Producer::Irrelevant
         || outer.meta.producer.is_other_program_about_etcd()
     {
         return outer;
