@@ -109,7 +109,7 @@ fn refusal_for_first_cause(
         view.repair_precaution(member).is_some() || view.unsafe_start(member).is_some();
     let unchecked = member
         .unchecked_start_warning()
-        .filter(|_| view.could_start(member) && !must_stay_stopped);
+        .filter(|_| view.is_down_despite_quorum(member) && !must_stay_stopped);
     let next_step = if must_stay_stopped {
         "Do not start it afterwards. If only the old error in its log remains, override this refusal."
     } else if unchecked.is_some() {
@@ -162,7 +162,7 @@ fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Op
         && cause.severity != Severity::Fatal;
     let is_current = log.is_crash_cause(cause) || is_ongoing;
     // The listen URLs may have been corrected since etcd failed to bind to them.
-    let is_repaired = cause.id == "bind-addr" && member.can_listen();
+    let is_repaired = cause.id == "bind-addr" && member.has_listen_addresses();
     (is_current && !is_repaired && signature(cause)?.origin == origin).then(|| Cause {
         description: cause.cause.clone(),
         remedy: format!("Its log says \"{}\". {}", cause.last.text, cause.remedy),

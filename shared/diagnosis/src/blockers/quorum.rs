@@ -278,8 +278,8 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
     Some(refusal.with_commands(candidate.health_command()))
 }
 
-/// Refuses to remove a healthy voter while a survivor is about to exit, or its data is *displaced* (deleted
-/// or moved). In the second case, a target with displaced or wrong data may go, since no good copy is lost.
+/// Refuses to remove a healthy voter while a survivor is about to exit, or has *displaced* (deleted or moved)
+/// data. Displaced data does not block a target whose own data is displaced or wrong: no good copy is lost.
 pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> {
     let target = candidate.member()?;
     if !target.is_voter() || !target.health.is_healthy() {

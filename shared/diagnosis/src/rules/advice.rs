@@ -36,11 +36,11 @@ impl<'a> ClusterView<'a> {
             return finding
                 .with_remedy("Do not replace it: nothing shows that it belonged to this cluster.");
         }
-        // An unreachable member may still be working. Advise the replacement anyway if its failure would
-        // explain why the node is unreachable (`node_fails_with`), or its log shows another cluster.
+        // An unreachable member may still be working, with two exceptions. If its kubelet depends on it, its
+        // failure explains why the node is unreachable. If it logs another cluster id, it has left ours.
         let may_be_running = member.listed().is_some()
             && member.health.is_unknown()
-            && !self.node_fails_with(member)
+            && !self.kubelet_depends_on(member)
             && !self.logs_another_cluster(member);
         if may_be_running {
             return finding.with_remedy(
@@ -51,7 +51,7 @@ impl<'a> ClusterView<'a> {
         let candidate = self.candidate(member);
         let commands = match first_blocker(&candidate) {
             None => vec![self.replace_command(member, &[])],
-            Some(blocker) => match self.replace_together(&candidate) {
+            Some(blocker) => match self.joint_replacement(&candidate) {
                 // Replace several members together only if no distribution would undo that.
                 Some((text, commands)) if candidate.managed_by().is_none() => {
                     finding.remedy.text = text;
@@ -80,7 +80,7 @@ impl<'a> ClusterView<'a> {
         let blocked_by = |id| blockers.iter().find(|blocker| blocker.id == id);
         // The member's data may be what the operator wants to keep: a restored backup, or newer writes.
         if self.may_be_restored(member)
-            || self.may_store_wanted_data(member)
+            || self.has_entries_that_leader_lacks(member)
             || blocked_by(RefusalId::MoreDataThanHere).is_some()
         {
             finding = self.offer_recovery_from_member(finding, member);
@@ -92,7 +92,7 @@ impl<'a> ClusterView<'a> {
             );
         }
         if self.needs_ssh(member) {
-            if self.node_fails_with(member) {
+            if self.kubelet_depends_on(member) {
                 finding.remedy.text +=
                     " Its node is NotReady while this member is down, so ssh is required.";
             }
@@ -202,7 +202,7 @@ impl<'a> ClusterView<'a> {
     /// Returns the text and commands that replace several members, because older releases add no
     /// member while another is down. `None` unless the other unhealthy voters have all lost their
     /// data and nothing else blocks the sequence. Every member's finding shows the same sequence.
-    fn replace_together(&self, blocked: &Candidate<'_>) -> Option<(String, Vec<String>)> {
+    fn joint_replacement(&self, blocked: &Candidate<'_>) -> Option<(String, Vec<String>)> {
         let member = blocked.member()?;
         let mut broken: Vec<_> = blocked.unhealthy_voters().collect();
         if !broken.iter().all(|m| m.has_lost_its_data()) {
@@ -274,12 +274,12 @@ impl<'a> ClusterView<'a> {
             Via::Ssh | Via::Docker => false,
             Via::Local => member.observed.process.is_none(),
             _ if distribution.is_some_and(Distribution::joins_automatically) => true,
-            _ => member.observed.process.is_none() || self.node_fails_with(member),
+            _ => member.observed.process.is_none() || self.kubelet_depends_on(member),
         }
     }
 
-    /// Whether the member's node drops out of Kubernetes while the member is down.
-    pub(super) fn node_fails_with(&self, member: &MemberView<'_>) -> bool {
+    /// Whether the node drops out of Kubernetes while its member is down. See `KUBELET_LOCAL_MODE`.
+    pub(super) fn kubelet_depends_on(&self, member: &MemberView<'_>) -> bool {
         let kubernetes = self.observation.kubernetes.as_ref();
         let version = kubernetes.and_then(|k| k.version.as_ref()?.parse().ok());
         self.observation.distribution() == Some(Distribution::Kubeadm)

@@ -92,15 +92,15 @@ impl ClusterView<'_> {
     }
 }
 
-/// Replaces a repair with `resume` while a recovery is unfinished, because its locks refuse the repair.
+/// Advises `resume` in place of commands that the locks of an unfinished recovery would refuse.
 fn defer_to_recovery(remedy: &mut Remedy, view: &ClusterView<'_>) {
-    let is_repair = |command: &String| {
+    let needs_lock = |command: &String| {
         let arguments = command.strip_prefix("kubectl etcd-replace ");
         let verb = arguments.and_then(|arguments| arguments.split(' ').next());
         matches!(verb, Some("node" | "plan" | "remove" | "recover"))
     };
     if let Some(run) = view.observation.unfinished_recovery()
-        && remedy.all_commands().any(is_repair)
+        && remedy.all_commands().any(needs_lock)
     {
         *remedy = Remedy::new(
             "A recovery is not finished. Unless it is still running, resume it on the machine that \

@@ -15,7 +15,7 @@ use crate::view::{ClusterView, History, MemberView};
 const DIVERGENCE_RULES: &[&str] = &[
     addresses::RESTORED.id,
     identity::SPLIT.id,
-    identity::TWO_CLUSTERS.id,
+    identity::SEVERAL_CLUSTERS.id,
     identity::FOREIGN_CLUSTER.id,
     identity::CLUSTER_ID_MISMATCH.id,
     consistency::HASH_MISMATCH.id,

@@ -91,15 +91,13 @@ impl ClusterView<'_> {
 
     /// Decides whether to advise adding an unlisted etcd to this cluster, and returns the finding's cause if
     /// so. A join sets the etcd's data aside, so it must have no data, or have been a member of this cluster.
-    /// Returns `None` if neither is shown, if it is configured only for other peers or may be running, if
-    /// there is no quorum to add it, or if its process or this cluster's id is unknown.
     pub(super) fn reason_to_join(&self, member: &MemberView<'_>) -> Option<&'static str> {
         let config = &member.observed.process.as_ref()?.config;
         let cluster = self.observation.cluster_id?;
+        // Leave alone an etcd that may be running. Adding a member needs a quorum.
         if !member.is_down() || !self.quorum_holds() {
             return None;
         }
-        // Whether the peers in its `--initial-cluster` are in this cluster's member list.
         let peers = self.initial_peers(config);
         // Case 1: it has no data to lose. A failed join also shows this (see `JOIN_ERRORS`).
         if member.has_no_data() || member.has_failed_to_join() {

@@ -33,13 +33,13 @@ const PEER_LOG_SECONDS: f64 = 8.0;
 
 /// Whether there is a sign, and no fault that already accounts for it.
 pub fn needs_measurement(view: &ClusterView<'_>) -> bool {
-    let has_sign = has_lagging_member(view) || has_slow_metrics(view) || may_be_growing(view);
+    let has_sign = has_sign_of_lag(view) || has_slow_metrics(view) || may_be_growing(view);
     has_sign && !has_known_fault(view)
 }
 
 /// Whether to test the peer connections too. That adds lines to etcd's log, so a member must seem to lag.
 pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
-    has_lagging_member(view) && !has_known_fault(view)
+    has_sign_of_lag(view) && !has_known_fault(view)
 }
 
 /// Returns the members to keep sampling after the measurement. They may be in the middle of a long disk sync,
@@ -113,7 +113,7 @@ fn is_fault_other_than_slowness(finding: &Finding) -> bool {
 }
 
 /// Whether any member's health, raft state, timings or log suggest that it is slow or cut off.
-fn has_lagging_member(view: &ClusterView<'_>) -> bool {
+fn has_sign_of_lag(view: &ClusterView<'_>) -> bool {
     let mut findings = Vec::new();
     for family in [consistency::FAMILY, load::FAMILY] {
         (family.check)(view, &mut findings);
@@ -155,8 +155,8 @@ fn has_logged_lag(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     is_flapping || recent.iter().any(|it| is_lag(&it.id) && it.count >= 3)
 }
 
-/// Whether the member responds slowly, took much longer for a request that needs a quorum than for a local
-/// (serializable) read, or took at least 250 ms longer for that local read than another member did.
+/// Whether the member `responds_slowly`, or its local (serializable) read stands out: the read was much
+/// faster than a request that needs a quorum, or at least 250 ms slower than on another member.
 fn has_delayed_answer(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     // Through `kubectl exec`, the time of a request is mostly that of starting a process.
     if view.observation.access.via == Via::ApiExec {

@@ -19,8 +19,8 @@ use super::{ClusterView, outage, rank};
 /// Limits the evidence of one finding, to keep the report readable.
 const MAX_EVIDENCE: usize = 8;
 
-/// Pairs of a cause and its symptom, which apply regardless of the subject.
-const CONSEQUENCES: &[(&str, &str)] = &[
+/// A cause explains its symptom even if the two findings have different subjects.
+const CAUSES_AND_SYMPTOMS: &[(&str, &str)] = &[
     (quorum_loss::LOST.id, consistency::NO_LEADER.id),
     (quorum_loss::LOST.id, consistency::LEADERS_DIFFER.id),
     (quorum_loss::LOST.id, consistency::TERMS_DIFFER.id),
@@ -85,7 +85,7 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     super::precautions::keep_empty_members_stopped(view, &mut findings);
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
-        trim_evidence_and_echoes(finding);
+        deduplicate_and_limit(finding);
     }
     sort(&mut findings);
     findings
@@ -128,10 +128,10 @@ fn merge_per_member(findings: Vec<Finding>) -> Vec<Finding> {
     kept
 }
 
-/// Merges the symptoms in [`CONSEQUENCES`] into their causes. A finding that is more severe than its
-/// supposed cause stays separate: a slightly slow disk does not explain lost leaders.
+/// Applies [`CAUSES_AND_SYMPTOMS`]. A symptom that is more severe than its supposed cause stays separate: a
+/// slightly slow disk does not explain lost leaders.
 fn merge_symptoms(findings: &mut Vec<Finding>) {
-    for (cause, symptom) in CONSEQUENCES {
+    for (cause, symptom) in CAUSES_AND_SYMPTOMS {
         let Some(cause_index) = findings.iter().position(|f| f.id == *cause) else {
             continue;
         };
@@ -175,8 +175,7 @@ fn absorb(cause: &mut Finding, symptom: Finding) {
     cause.symptoms.extend(symptom.symptoms);
 }
 
-/// Removes duplicate evidence, and the finding's own id from its symptoms.
-fn trim_evidence_and_echoes(finding: &mut Finding) {
+fn deduplicate_and_limit(finding: &mut Finding) {
     for evidence in std::mem::take(&mut finding.evidence) {
         if !finding.evidence.contains(&evidence) {
             finding.evidence.push(evidence);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Handles an outage whose cause is known, such as expired certificates on every member. `merge` calls this
-//! to hide the symptoms, such as the lost quorum, because their advice would distract from the repair.
+//! to hide the symptoms, such as the lost quorum, so that the report shows only the remedy for the cause.
 
 use super::family::{
     addresses, certificates, expiry, identity, kubelet, kubernetes, membership, process,
@@ -10,7 +10,7 @@ use super::family::{
 use super::{ClusterView, MemberView, rank};
 use crate::model::{Finding, ProcessState, Severity, Subject};
 
-/// Causes that need no separate advice on the quorum: it returns after the repair, or the remedy restores it.
+/// The rules whose own remedy also brings the quorum back, so that a lost quorum needs no separate remedy.
 const OUTAGE_CAUSES: &[&str] = &[
     expiry::EXPIRED.id,
     certificates::EMPTY_FILE.id,
@@ -26,13 +26,13 @@ pub(super) const SEPARATE_RESTORE_SYMPTOMS: &[&str] = &[
     identity::CLUSTER_REPLACED.id,
     identity::FOREIGN_CLUSTER.id,
     identity::SPLIT.id,
-    identity::TWO_CLUSTERS.id,
+    identity::SEVERAL_CLUSTERS.id,
     membership::NODE_WITHOUT_MEMBER.id,
     membership::MEMBER_WITHOUT_NODE.id,
-    membership::NOT_LISTED.id,
+    membership::UNLISTED_ADDRESS.id,
     membership::SINGLE_VOTER.id,
     process::AMBIGUOUS.id,
-    process::UNLISTED.id,
+    process::NON_MEMBER.id,
     certificates::MISSING_ADDRESS.id,
 ];
 
@@ -64,7 +64,7 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
 pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Option<&'f Finding> {
     let first_cause = findings.iter().find(|it| is_outage_cause(it))?;
     let is_explained = |it: &MemberView<'_>| {
-        it.answers_as_listed || view.waits_for_quorum(it) || returns_after_repair(it, findings)
+        it.answers_as_listed || view.waits_for_quorum(it) || works_once_fixed(it, findings)
     };
     let is_list_unknown = view.quorum.voters == 0;
     let may_be_voter = |member: &&MemberView<'_>| member.is_voter() || is_list_unknown;
@@ -75,7 +75,7 @@ pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Opti
 
 /// Whether the member has one of the `OUTAGE_CAUSES`, and still has its data. An OOM kill does not count if
 /// the member has stayed down, because its files must be checked before it is started.
-fn returns_after_repair(member: &MemberView<'_>, findings: &[Finding]) -> bool {
+fn works_once_fixed(member: &MemberView<'_>, findings: &[Finding]) -> bool {
     let has_data = !member.has_lost_its_data() && !member.has_no_data();
     let has_exited = member.process_state() == ProcessState::Exited;
     let stays_down = |cause: &Finding| cause.id == process::OOM.id && has_exited;
@@ -83,7 +83,8 @@ fn returns_after_repair(member: &MemberView<'_>, findings: &[Finding]) -> bool {
     has_data && own_findings.any(|it| is_outage_cause(it) && !stays_down(it))
 }
 
-/// Whether the finding may cause an outage. These rules rank a fault below `CAUSE` if it stops no member.
+/// The id is not enough: a rule in `OUTAGE_CAUSES` lowers its finding's rank if the fault does not explain
+/// why a member fails, such as an expired client certificate on a member that answers.
 pub(super) fn is_outage_cause(finding: &Finding) -> bool {
     OUTAGE_CAUSES.contains(&finding.id.as_str()) && finding.rank >= rank::CAUSE
 }

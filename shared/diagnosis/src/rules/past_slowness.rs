@@ -70,7 +70,7 @@ pub(super) fn from_log(
     let symptom = past_tense_text(&log_finding.id)?;
     let is_old = age_seconds(view, member, log_finding) > Some(CURRENT_LINE_SECONDS);
     let is_current = match log_finding.id.as_str() {
-        // The line is current only if no fsync was measured, and the line is recent or the member still slow.
+        // A measured fsync overrules the log. Unmeasured, the line counts if recent or if the member is slow.
         "slow-fsync" => {
             Latency::from_member(member).is_none_or(|latency| latency.fsync.is_none())
                 && (!is_old || member.responds_slowly())

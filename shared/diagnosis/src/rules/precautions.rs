@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Adds the steps that must come before the repair of a member's node: stopping a member that must not start,
-//! and giving etcd access to its data. This runs after the findings are merged.
+//! Adds the steps that must precede a *repair*, which fixes a fault of a member's node, such as a full disk.
+//! They stop a member that must not start, and give etcd access to its data. This runs after merging.
 
 use super::family::quorum_loss::LOST;
 use super::family::storage::advise_ownership;
@@ -38,14 +38,14 @@ impl ClusterView<'_> {
         Some(Remedy::new(text, if is_stopped { None } else { stop }))
     }
 
-    /// Makes a refusal that advises repairing the member's node safe to follow. The repair can start the member.
+    /// Extends a refusal that advises repairing the member's node, because the repair can start the member.
     pub fn with_repair_precaution(&self, member: &MemberView<'_>, mut refusal: Refusal) -> Refusal {
         let precaution = self.repair_precaution(member);
         if let Some(precaution) = precaution.or_else(|| self.start_precaution(member)) {
             refusal.remedy.insert_str(0, &precaution.text);
             refusal.commands.splice(..0, precaution.commands);
         } else if let Some(warning) = member.unchecked_start_warning()
-            && self.could_start(member)
+            && self.is_down_despite_quorum(member)
             && !refusal.remedy.contains(warning)
         {
             refusal.remedy += warning;

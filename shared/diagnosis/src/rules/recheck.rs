@@ -52,14 +52,13 @@ pub fn is_needed(observation: &Observation) -> bool {
     // If every member's last read hangs, the quorum that was seen at first may be gone.
     let has_stalled = view.quorum_holds() && latencies.iter().all(Latency::is_still_waiting);
     latencies.iter().any(|latency| match latency.metrics {
-        Some(metrics) => has_stalled || has_changed(&view, metrics),
+        Some(metrics) => has_stalled || has_leader_or_peer_change(&view, metrics),
         // The member's second sample is missing, or comes from a new process.
         None => true,
     })
 }
 
-/// Whether the two samples show an election, a lost or regained leader, or a returning peer.
-fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
+fn has_leader_or_peer_change(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
     let differs = |name: &str| {
         metrics.before.as_ref().and_then(|it| it.values.get(name)) != metrics.now.values.get(name)
     };

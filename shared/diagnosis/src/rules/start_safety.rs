@@ -66,16 +66,15 @@ impl ClusterView<'_> {
         command.filter(|_| self.may_start_members() && self.unsafe_start(member).is_none())
     }
 
-    /// Whether the member is listed and down, while the others have a quorum.
-    pub(crate) fn could_start(&self, member: &MemberView<'_>) -> bool {
+    pub(crate) fn is_down_despite_quorum(&self, member: &MemberView<'_>) -> bool {
         member.listed().is_some()
-            && (member.is_down() || self.is_restarting(member))
+            && (member.is_down() || self.is_crash_looping(member))
             && !member.observed.answered()
             && self.may_start_members()
     }
 
-    /// Whether a member that does not answer is in a crash loop, which can be observed during one of its runs.
-    fn is_restarting(&self, member: &MemberView<'_>) -> bool {
+    /// A crash loop can be observed during one of its brief runs, so a very recent restart counts too.
+    fn is_crash_looping(&self, member: &MemberView<'_>) -> bool {
         let process = member.observed.process.as_ref();
         process_state(member.observed) == Some(ProcessState::Restarting)
             || process.is_some_and(|it| it.has_just_restarted(self.now()))
@@ -88,7 +87,7 @@ impl ClusterView<'_> {
             text += "Remove force-new-cluster from its configuration. ";
         }
         let mut stop = None;
-        if self.is_restarting(member) {
+        if self.is_crash_looping(member) {
             stop = self
                 .commands()
                 .stop_command(member.observed.process.as_ref()?);
@@ -100,9 +99,9 @@ impl ClusterView<'_> {
         Some(Remedy::new(text, stop))
     }
 
-    /// Returns evidence that a listed member must not be started. `None` does not mean that its files were read.
+    /// Returns evidence that a listed member must not be started. Also `None` if nothing could be checked.
     pub(crate) fn unsafe_start(&self, member: &MemberView<'_>) -> Option<UnsafeStart> {
-        if !self.could_start(member) {
+        if !self.is_down_despite_quorum(member) {
             return None;
         }
         let in_files = member
@@ -130,9 +129,9 @@ impl ClusterView<'_> {
                 format!("{:?} {fact}", storage.data_dir),
             ))
         };
-        // A member publishes its client URLs when it first joins, so one that has them once had data.
-        let has_served = !member.listed()?.client_urls.is_empty();
-        if storage.is_empty && has_served {
+        // A member publishes its client URLs when it first joins. Until then, having no data is normal.
+        let has_joined = !member.listed()?.client_urls.is_empty();
+        if storage.is_empty && has_joined {
             return found(Hazard::NoData, "holds no database and no log");
         }
         if let Some((stored, cluster)) = storage.identity.zip(self.observation.cluster_id)
@@ -151,8 +150,8 @@ impl ClusterView<'_> {
             return found(Hazard::Forced, &format!("records the removal of {removed}"));
         }
         match raft.log {
-            LogContent::Absent if has_served => found(Hazard::NoData, "has no write-ahead log"),
-            LogContent::New if has_served => found(
+            LogContent::Absent if has_joined => found(Hazard::NoData, "has no write-ahead log"),
+            LogContent::New if has_joined => found(
                 Hazard::NewLog,
                 "has a new write-ahead log, with no entry from a leader",
             ),
@@ -161,7 +160,7 @@ impl ClusterView<'_> {
                 "has a committed entry that the leader's log lacks",
             ),
             // A restarting member may have received entries after the leader reported its status.
-            LogContent::Used if !self.is_restarting(member) => {
+            LogContent::Used if !self.is_crash_looping(member) => {
                 let leader = self.leader()?.observed.status.value()?;
                 let fact = format!(
                     "is at raft index {} and term {}, and the leader at index {} and term {}",
@@ -190,8 +189,7 @@ impl ClusterView<'_> {
         self.advise_replacement(finding, member)
     }
 
-    /// Whether the operator may prefer a stopped member's data to that of the running cluster.
-    pub(super) fn may_store_wanted_data(&self, member: &MemberView<'_>) -> bool {
+    pub(super) fn has_entries_that_leader_lacks(&self, member: &MemberView<'_>) -> bool {
         self.unsafe_start(member)
             .is_some_and(|it| it.hazard == Hazard::Ahead)
     }
@@ -222,8 +220,8 @@ impl MemberView<'_> {
     }
 }
 
-/// Corrects the main finding of each member that must not be started. It runs after the findings are merged, so
-/// that a second fault cannot hide the warning.
+/// Corrects the main finding of each member that must not be started. It runs after the findings are merged,
+/// so that a second fault cannot hide the warning.
 pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut [Finding]) {
     for member in &view.members {
         let is_main =
@@ -231,11 +229,11 @@ pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut 
         let Some(finding) = findings.iter_mut().find(is_main) else {
             continue;
         };
-        if !view.could_start(member) {
+        if !view.is_down_despite_quorum(member) {
             continue;
         }
         let unsafe_start = view.unsafe_start(member);
-        if is_about_data(member, finding) {
+        if already_rejects_data(member, finding) {
             // After the others were restored, they list a member that has data as never started.
             let is_unstarted = member.listed().is_some_and(|entry| !entry.is_started());
             if let Some(found) = unsafe_start.filter(|_| is_unstarted && finding.id != COPIED.id) {
@@ -250,23 +248,23 @@ pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut 
         } else if let Some(warning) = member.unchecked_start_warning()
             && !finding.remedy.text.contains(warning)
         {
-            // Correcting any fault starts a member that restarts by itself, so no command is needed for that.
+            // Warn even if no start is advised: the member may restart by itself once its fault is fixed.
             finding.remedy.text += warning;
         }
     }
 }
 
 /// Whether the finding already says that the member needs other data.
-fn is_about_data(member: &MemberView<'_>, finding: &Finding) -> bool {
+fn already_rejects_data(member: &MemberView<'_>, finding: &Finding) -> bool {
     let is_replacement = |command: &String| command.contains("etcd-replace node");
-    let is_repair = |command: &String| command.starts_with("kubectl etcd-replace ");
+    let is_replace_plugin = |command: &String| command.starts_with("kubectl etcd-replace ");
     // The log signature's command counts too, because the finding omits a replacement that is blocked.
     let logged = member
         .log()
         .and_then(|log| log.diagnosis.cause.as_ref()?.command.as_ref());
     finding.id == COPIED.id
         || logged.is_some_and(is_replacement)
-        || finding.remedy.all_commands().any(is_repair)
+        || finding.remedy.all_commands().any(is_replace_plugin)
 }
 
 fn forbid_start(
@@ -284,7 +282,7 @@ fn forbid_start(
         let remedy = &mut finding.remedy;
         remedy.commands.retain(|command| *command != health);
         remedy.text += " Afterwards, replace the member instead of starting it.";
-        // Only a start would clear the error from the log, which the replacement reads.
+        // A replacement refuses while the member's log shows the fault, which only a start would clear.
         let mut replace = view.replace_command(member, &[]);
         if let Some(flag) = would_fail(view, member).and_then(|it| it.id.override_flag()) {
             replace += &format!(" {flag}");

@@ -117,8 +117,8 @@ impl<'a> ClusterView<'a> {
             && listening.iter().any(is_on_node)
     }
 
-    /// Whether the cluster is behind NAT, judged by the first responding member whose node's addresses are
-    /// known: true if that node lacks the member's listed address. `None` if there is no such member.
+    /// Whether the cluster is behind NAT: a member responds although its node lacks its listed address. The
+    /// first responding member whose node's addresses are known decides. `None` if there is no such member.
     fn uses_nat(&self) -> Option<bool> {
         self.responding_members().find_map(|member| {
             let listed = hosts(&member.listed()?.peer_urls);
@@ -176,7 +176,7 @@ impl<'a> MemberView<'a> {
     }
 
     /// Whether the machine is known to have every address that etcd is configured to listen on.
-    pub(crate) fn can_listen(&self) -> bool {
+    pub(crate) fn has_listen_addresses(&self) -> bool {
         let flags = [
             "listen-peer-urls",
             "listen-client-urls",

@@ -21,15 +21,17 @@ pub const REVISION_BUMP: i64 = 1_000_000_000;
 
 /// Running members whose data is not known to differ, the highest revision first. There is at least one.
 #[derive(Clone, Debug)]
-pub struct History<'v>(Vec<&'v MemberView<'v>>);
+pub struct History<'v> {
+    members: Vec<&'v MemberView<'v>>,
+}
 
 impl<'v> History<'v> {
     pub fn members(&self) -> &[&'v MemberView<'v>] {
-        &self.0
+        &self.members
     }
 
     pub(crate) fn most_advanced(&self) -> &'v MemberView<'v> {
-        self.0[0]
+        self.members[0]
     }
 
     pub fn revision(&self) -> i64 {
@@ -37,13 +39,13 @@ impl<'v> History<'v> {
     }
 
     pub(crate) fn names(&self) -> String {
-        let mut members = self.0.clone();
+        let mut members = self.members.clone();
         members.sort_by_key(|member| member.label());
         labels(members)
     }
 
     pub(crate) fn has_member(&self, member: &MemberView<'_>) -> bool {
-        self.0
+        self.members
             .iter()
             .any(|ours| std::ptr::eq(ours.observed, member.observed))
     }
@@ -68,9 +70,9 @@ impl<'v> History<'v> {
     }
 }
 
-/// Whether a member `list` that was found on one node was made for the observed cluster's nodes: it names
-/// another of those nodes, or only its own node. A loopback URL, which a restore writes by default, counts as
-/// its own node. `own` holds that node's peer URLs, and `others` those of the remaining nodes.
+/// Whether a member `list` that was found on one node was made for the observed cluster's nodes. It must name
+/// a peer URL of the `others`, or have a single entry, on a host of the node's `own` peer URLs. A loopback
+/// host, which a restore writes by default, counts as the node's own.
 pub fn list_matches_nodes(list: &[ListedMember], own: &[String], others: &[String]) -> bool {
     let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
     let mut listed_urls = list.iter().flat_map(|entry| &entry.peer_urls);
@@ -94,11 +96,14 @@ impl<'a> ClusterView<'a> {
         members.sort_by_key(|m| (Reverse(m.revision()), m.label()));
         let mut histories: Vec<History<'_>> = Vec::new();
         for member in members {
-            let fits =
-                |history: &&mut History<'_>| history.0.iter().all(|m| self.may_agree(m, member));
-            match histories.iter_mut().find(fits) {
-                Some(history) => history.0.push(member),
-                None => histories.push(History(vec![member])),
+            let is_shared = |it: &&mut History<'_>| {
+                it.members.iter().all(|m| self.may_share_history(m, member))
+            };
+            match histories.iter_mut().find(is_shared) {
+                Some(history) => history.members.push(member),
+                None => histories.push(History {
+                    members: vec![member],
+                }),
             }
         }
         histories
@@ -119,7 +124,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Whether both members are in the same cluster, observed or not, and their data is not known to differ.
-    fn may_agree(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
+    fn may_share_history(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
         let is_either_alone = lists_only_itself(a.observed) || lists_only_itself(b.observed);
         let is_one_cluster = match (a.answers_as_listed, b.answers_as_listed) {
             (true, true) => true,
@@ -132,8 +137,7 @@ impl<'a> ClusterView<'a> {
         is_one_cluster && !self.data_differs(a, b)
     }
 
-    /// Whether a related member (see `is_related`) answers for a second cluster that formed on the same
-    /// nodes.
+    /// Whether a member that `is_related` answers for a second cluster that formed on the same nodes.
     pub(crate) fn runs_separate_cluster(&self, member: &MemberView<'_>) -> bool {
         let is_separate = member.reported_cluster_id() != self.observation.cluster_id
             || lists_only_itself(member.observed)
@@ -199,12 +203,12 @@ impl<'a> ClusterView<'a> {
         member.is_seen_on_node() && ids.is_some_and(|(logged, cluster)| logged != cluster)
     }
 
-    /// Whether the nodes hold several histories and no working majority agrees on one of them, or the only
-    /// visible history is that of a member that was restored alone.
+    /// Whether the operator must choose which data to keep. Either no healthy majority shares any of several
+    /// histories, or the only visible history belongs to a member that was restored alone.
     pub fn has_diverged(&self) -> bool {
         let histories = self.histories();
         let is_majority = |history: &History<'_>| {
-            let healthy = history.0.iter().filter(|m| m.health.is_healthy());
+            let healthy = history.members.iter().filter(|m| m.health.is_healthy());
             // A member that lists only itself is its own quorum, so at least two must agree.
             healthy.count() >= self.quorum.quorum.max(2)
         };

@@ -81,9 +81,8 @@ impl<'a> ClusterView<'a> {
             members,
             quorum,
         };
-        // Lower the number of failures that the cluster tolerates. Each broken link between two followers
-        // counts as one failure, because leaving out either follower removes the need for that link.
         if view.quorum.tolerance > 0 {
+            // A broken link counts as one failure: a quorum can avoid it by leaving out either follower.
             let broken_links = view.disconnected_followers().len() as i64;
             // A voter whose open database was moved or deleted would not survive a restart.
             let displaced = view
@@ -147,8 +146,8 @@ impl<'a> ClusterView<'a> {
         alarms
     }
 
-    /// Whether it is certain that there is no quorum. Unreachable members may still have one, unless a
-    /// running member reports that it has no leader.
+    /// Whether it is certain that there is no quorum, which is stronger than `!quorum_holds()`. Unreachable
+    /// members may still form a quorum, unless a running member reports that it has no leader.
     pub(crate) fn quorum_is_lost(&self) -> bool {
         let quorum = &self.quorum;
         !self.quorum_holds()

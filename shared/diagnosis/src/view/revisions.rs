@@ -38,7 +38,7 @@ impl ClusterView<'_> {
         statuses.iter().any(|ours| {
             statuses
                 .iter()
-                .any(|theirs| stays_behind(ours.header.revision, ours, theirs))
+                .any(|theirs| cannot_catch_up(ours.header.revision, ours, theirs))
         })
     }
 
@@ -87,7 +87,7 @@ fn lacks_writes_of(member: &MemberView<'_>, other: &MemberView<'_>) -> bool {
         Probe::Failed { error } if error.kind == ProbeErrorKind::Compacted => ours.header.revision,
         _ => return false,
     };
-    stays_behind(revision, ours, theirs)
+    cannot_catch_up(revision, ours, theirs)
 }
 
 /// Whether a member at `our_revision`, with the status `ours`, cannot reach the revision in `theirs`.
@@ -95,7 +95,7 @@ fn lacks_writes_of(member: &MemberView<'_>, other: &MemberView<'_>) -> bool {
 /// The members answer at different times, so each pending entry is allowed one more revision: a member at
 /// revision 100 with 3 entries to apply can reach 103, but not 104. etcd reads a status's revision before
 /// its raft indexes, so the raft index in `theirs` covers every write in its revision.
-fn stays_behind(our_revision: i64, ours: &Status, theirs: &Status) -> bool {
+fn cannot_catch_up(our_revision: i64, ours: &Status, theirs: &Status) -> bool {
     let pending = theirs.raft_index.saturating_sub(ours.raft_applied_index);
     let reachable = i64::try_from(pending).map_or(i64::MAX, |n| our_revision.saturating_add(n));
     let has_leader = ours.leader.0 != 0;

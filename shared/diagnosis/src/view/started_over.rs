@@ -65,8 +65,8 @@ impl ClusterView<'_> {
         };
         let (revision, majority) = (member.revision()?, self.majority_revision()?);
         let behind: Vec<_> = self.voters().filter(is_behind).collect();
-        // If hashes differ, a small lead may be this member's own corruption, and is ignored. Otherwise any
-        // lead counts: the member may have been restored from a later backup than the others.
+        // If hashes differ, a small lead may be this member's own corruption, and is ignored. If no hash
+        // differs, any lead counts: the member may have been restored from a later backup than the others.
         let margin = match behind.iter().any(|other| hashes_differ(member, other)) {
             // In a young cluster, the margin is only a tenth of the revision.
             true => CORRUPTION_MARGIN.min(revision / 10),

@@ -173,7 +173,7 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         // Expensive requests may be what uses up the CPU, so they take precedence.
         return expensive_requests(view, latency).or(Some(starved));
     }
-    // Otherwise blame the disk, and say which other causes were ruled out.
+    // No other cause was found, so blame the disk, and say what was ruled out.
     let mut cause = format!(
         "etcd spent {} of {} {activity}",
         format_duration(timing.seconds.min(latency.seconds)),

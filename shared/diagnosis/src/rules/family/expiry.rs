@@ -155,8 +155,8 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     let mut finding = EXPIRED
         .finding(member.subject(), cause)
         .with_evidence(source, evidence);
-    // Rank the finding as `INDEPENDENT`, not as a cause, if expiry explains nothing. It neither
-    // stops etcd nor loses data, and a client certificate does not affect a member that answers.
+    // Expiry neither stops etcd nor loses data, so it is not the cause of either. Nor does an expired client
+    // certificate affect a member that answers.
     let may_be_running = matches!(
         member.process_state(),
         ProcessState::Running | ProcessState::Unknown

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Predicts a full database, and notices when old revisions (the *history*) are no longer compacted. Both
-//! rules read up to three samples of a member's metrics: `earlier`, `before` and `now`, oldest first.
+//! Predicts a full database, and notices when old revisions are no longer compacted. Both rules read up to
+//! three samples of a member's metrics: `earlier`, `before` and `now`, oldest first.
 
 use base::human::{human_bytes, pluralize};
 
@@ -28,7 +28,7 @@ const HOUR: f64 = 3600.0;
 const FORECAST_SECONDS: f64 = 4.0 * HOUR;
 /// The time for which old revisions normally remain. An API server removes a revision after five to
 /// ten minutes. The rest is a margin.
-const HISTORY_SECONDS: f64 = 900.0;
+const RETENTION_SECONDS: f64 = 900.0;
 const MIB: f64 = 1024.0 * 1024.0;
 const MIN_GROWTH_BYTES: f64 = MIB / 16.0;
 /// The approximate overhead that etcd stores with each value.
@@ -124,8 +124,8 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast>
     }
     let (free_bytes, rate) = ((quota - used).max(0.0), growth_bytes / seconds);
     let was_never_compacted = value(now, COMPACT_REVISION).is_some_and(|it| it <= 0.0)
-        && uptime(member, now) > Some(HISTORY_SECONDS);
-    let fills_before_compaction = free_bytes <= rate * HISTORY_SECONDS
+        && uptime(member, now) > Some(RETENTION_SECONDS);
+    let fills_before_compaction = free_bytes <= rate * RETENTION_SECONDS
         || was_never_compacted
         || not_compacted(view, member).is_some();
     let forecast_rate = if fills_before_compaction {
@@ -164,7 +164,7 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast>
 fn growth_bytes(before: &MetricSample, now: &MetricSample, seconds: f64) -> Option<f64> {
     let growth = increase(before, now, USED_BYTES)?;
     match increase(before, now, PUT_BYTES) {
-        Some(written) if seconds < HISTORY_SECONDS => {
+        Some(written) if seconds < RETENTION_SECONDS => {
             let written_with_overhead =
                 written * 1.5 + increase(before, now, PUTS)? * OVERHEAD_BYTES;
             Some(growth.max(written).min(written_with_overhead))
@@ -181,14 +181,14 @@ fn new_key_rate(total_rate: f64, new_keys: f64, puts: f64, free_bytes: f64) -> f
     if is_steady { rate } else { 0.0 }
 }
 
-/// Returns the long-term growth in bytes per second. It excludes `HISTORY_SECONDS` worth of writes, which a
+/// Returns the long-term growth in bytes per second. It excludes `RETENTION_SECONDS` worth of writes, which a
 /// compaction may still remove. `None` if the samples are no further apart than that, or no growth remains.
 fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let rate = |name| Some(increase(before, now, name)? / seconds);
-    let removable_rate = rate(PUT_BYTES)? * HISTORY_SECONDS / seconds;
+    let removable_rate = rate(PUT_BYTES)? * RETENTION_SECONDS / seconds;
     let lasting_rate = rate(USED_BYTES)? - removable_rate;
-    (seconds > HISTORY_SECONDS && lasting_rate > 0.0).then_some(lasting_rate)
+    (seconds > RETENTION_SECONDS && lasting_rate > 0.0).then_some(lasting_rate)
 }
 
 /// Reports an overdue compaction. The `condition` of [`NOT_COMPACTED`] states the thresholds.
@@ -248,7 +248,7 @@ fn suggests_growth(member: &MemberView<'_>) -> Option<bool> {
     let has_few_free_pages =
         value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
     let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);
-    let may_fill_soon = mean_rate * HISTORY_SECONDS > quota - used;
+    let may_fill_soon = mean_rate * RETENTION_SECONDS > quota - used;
     let is_large_enough = used >= (quota / 8.0).min(16.0 * MIB);
     Some(is_large_enough && (has_few_free_pages || may_fill_soon || used > quota / 2.0))
 }

@@ -21,7 +21,7 @@ pub(crate) const FAMILY: Family = Family {
         CLUSTER_ID_MISMATCH,
         WRONG_MEMBER,
         CLUSTER_REPLACED,
-        TWO_CLUSTERS,
+        SEVERAL_CLUSTERS,
         SPLIT,
         MAJORITY_STARTED_OVER,
     ],
@@ -81,7 +81,7 @@ pub(crate) const CLUSTER_REPLACED: Rule = Rule {
              change was intended, delete this cluster's file in ~/.cache/kubectl-etcd/topology.",
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
 };
-pub(crate) const TWO_CLUSTERS: Rule = Rule {
+pub(crate) const SEVERAL_CLUSTERS: Rule = Rule {
     id: "several-clusters",
     title: "the endpoints belong to more than one cluster",
     severity: Severity::Critical,
@@ -161,9 +161,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let revision = format!("revision {}", view.majority_revision().unwrap_or(0));
             let finding = MAJORITY_STARTED_OVER.finding(member.subject(), cause);
             let finding = finding.with_evidence("status of the majority", revision);
-            // A history is a group of members with the same data. If several are visible, offer each of them.
-            let can_choose_history = member.answers_as_listed && view.histories().len() > 1;
-            findings.push(match can_choose_history {
+            let can_choose_data = member.answers_as_listed && view.histories().len() > 1;
+            findings.push(match can_choose_data {
                 true => view.advise_histories(finding),
                 false => finding.with_command(view.recover_dry_run_command()),
             });
@@ -256,7 +255,7 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
             first.cluster_id
         )
     };
-    let mut finding = TWO_CLUSTERS.finding(Subject::Cluster, cause);
+    let mut finding = SEVERAL_CLUSTERS.finding(Subject::Cluster, cause);
     if let Some((member, _)) = outsiders
         .iter()
         .find(|(m, _)| view.runs_separate_cluster(m))

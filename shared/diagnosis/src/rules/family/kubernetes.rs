@@ -85,7 +85,7 @@ fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<F
     let is_kubelet_reporting = node.ready.is_some();
     if is_kubelet_reporting
         || member.observed.answered()
-        || !view.node_fails_with(member)
+        || !view.kubelet_depends_on(member)
         || !view.needs_ssh(member)
     {
         return None;

@@ -148,7 +148,7 @@ pub(in crate::rules) fn check_rates(
     let mut findings = Vec::from_iter(leader_changes(member, metrics));
     slow_peers(view, member, metrics, &mut findings);
     if let Window::Seconds(seconds) = window(metrics) {
-        sampled_rates(member, metrics, seconds, &mut findings);
+        check_counters(member, metrics, seconds, &mut findings);
     }
     findings
 }
@@ -256,8 +256,7 @@ fn lifetime_seconds(metrics: &Metrics) -> Option<f64> {
     (metrics.now.process_start_seconds > 0.0 && seconds > 0.0).then_some(seconds)
 }
 
-/// Checks proposals, heartbeats and slow requests between two samples that are `seconds` apart.
-fn sampled_rates(
+fn check_counters(
     member: &MemberView<'_>,
     metrics: &Metrics,
     seconds: f64,

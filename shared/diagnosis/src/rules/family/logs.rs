@@ -71,7 +71,7 @@ fn unhealthy_findings(
     let mut findings = Vec::new();
     for log_finding in log.all_findings().filter(|it| !is_superseded(it)) {
         let mut finding = unhealthy_finding(view, member, log, log_finding);
-        // These findings are merged later. Quote only the line that explains the crash, or it is buried.
+        // `merge` combines the evidence of these findings, and other lines would bury the cause of the crash.
         if has_crashed && !log.is_crash_cause(log_finding) {
             finding.evidence.clear();
         }
@@ -120,7 +120,7 @@ fn rank_as_explanation(
 ) -> u8 {
     // If the member was stopped deliberately, earlier errors do not explain why it is down.
     let was_stopped = log.diagnosis.state == MemberState::Stopped;
-    // Only a working member logs these, so they do not explain why it stopped working.
+    // Only a working member logs these two messages, so they do not explain why it stopped working.
     let was_still_working = ["slow-heartbeat", "expensive-read"].contains(&id(log_finding))
         && !log.is_crash_cause(log_finding);
     // Logged slowness explains neither an exit nor a failed connection. Without a quorum it is only a

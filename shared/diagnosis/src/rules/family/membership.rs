@@ -27,7 +27,7 @@ pub(crate) const FAMILY: Family = Family {
         SINGLE_VOTER,
         MEMBER_WITHOUT_NODE,
         NODE_WITHOUT_MEMBER,
-        NOT_LISTED,
+        UNLISTED_ADDRESS,
     ],
     check,
 };
@@ -141,7 +141,7 @@ pub(crate) const NODE_WITHOUT_MEMBER: Rule = Rule {
              the node again or correct its role.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
-pub(crate) const NOT_LISTED: Rule = Rule {
+pub(crate) const UNLISTED_ADDRESS: Rule = Rule {
     id: "address-not-listed",
     title: "an endpoint or node matches no entry in the member list",
     severity: Severity::Warning,
@@ -194,7 +194,7 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             _ => "no etcd answered there, so it is unknown whether it is a member that has data",
         };
         let aliases = possible_aliases(view, member);
-        let mut finding = NOT_LISTED.finding(member.subject(), cause);
+        let mut finding = UNLISTED_ADDRESS.finding(member.subject(), cause);
         let may_join = !may_be_original_cluster || member.has_no_data();
         if let Some(reason) = view.reason_to_join(member).filter(|_| may_join) {
             reason.clone_into(&mut finding.cause);
@@ -265,8 +265,8 @@ fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     })
 }
 
-/// If nothing was seen at this unlisted address, names the listed members that were not reached either,
-/// because it may be their second address. Otherwise returns an empty string.
+/// Names the listed members that were not reached, because this unlisted address may be their second address.
+/// Returns an empty string if an etcd answered or was seen at the address.
 fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
     if member.observed.answered() || member.observed.process.is_some() {
         return String::new();

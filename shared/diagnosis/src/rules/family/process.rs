@@ -11,7 +11,7 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 pub(crate) const FAMILY: Family = Family {
     name: "process",
     rules: &[
-        PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, DB_LOCKED, UNLISTED, AMBIGUOUS,
+        PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, DB_LOCKED, NON_MEMBER, AMBIGUOUS,
         DISPLACED, COPIED,
     ],
     check,
@@ -126,7 +126,7 @@ const RESTARTED: Rule = Rule {
     remedy: "Read its log from before the last start.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
-pub(crate) const UNLISTED: Rule = Rule {
+pub(crate) const NON_MEMBER: Rule = Rule {
     id: "process-not-a-member",
     title: "a running etcd process is not in the member list",
     severity: Severity::Warning,
@@ -221,7 +221,7 @@ fn displaced_data(
 fn data_of_other_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let storage = member.storage()?;
     let owner = view.member(storage.identity?.member)?;
-    // The data is a copy only if its owner is healthy elsewhere. Otherwise the owner may have moved here.
+    // The data is a copy only if its owner is healthy elsewhere. An unhealthy owner may have moved here.
     if owner.id() == member.id() || !owner.health.is_healthy() || member.health.is_healthy() {
         return None;
     }
@@ -300,14 +300,18 @@ fn advise_next_step(
     mut finding: Finding,
     command: Option<String>,
 ) -> Finding {
-    let is_down = matches!(process.state, ProcessState::Exited | ProcessState::Created);
-    if is_down && process.config.is_true("force-new-cluster") {
+    let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
+    if is_stopped && process.config.is_true("force-new-cluster") {
         finding = finding.with_remedy(
             "Do not start it yet. Remove force-new-cluster from its configuration first, or it \
              removes all other members.",
         );
     }
-    if let Some(run) = view.observation.unfinished_recovery().filter(|_| is_down) {
+    if let Some(run) = view
+        .observation
+        .unfinished_recovery()
+        .filter(|_| is_stopped)
+    {
         let finding = finding.with_remedy("Do not start it. Resume the unfinished recovery.");
         return finding.with_command(view.commands().resume_command(run));
     }
@@ -330,9 +334,9 @@ fn advise_next_step(
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
-    // Without a quorum, only the member's files show whether a start is safe. With force-new-cluster, keep
-    // the remedy "Do not start it yet" instead. `command` is `None` in that case, so no start is advised.
-    if is_down && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
+    // Without a quorum, only the member's files show whether a start is safe. A process with
+    // force-new-cluster keeps the remedy "Do not start it yet", and `start_command` gave it no `command`.
+    if is_stopped && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
         return match view.quorum_is_lost() {
             true => finding.with_remedy(
                 "Check its log to see why it stopped. Start it only as the finding about the quorum says.",
@@ -483,13 +487,13 @@ fn unlisted_process(
     let finding = if revisions.is_some_and(|(new, old)| crate::recovery::supersedes(new, old)) {
         let cause = "it serves much older data, as a member from before a recovery does";
         let remedy = "Stop it and keep it from restarting. Its clients see old data, and their writes never reach this cluster.";
-        UNLISTED
+        NON_MEMBER
             .finding(member.subject(), cause)
             .with_severity(Severity::Critical)
             .with_remedy(remedy)
     } else {
         let cause = "it belongs to a removed member or to another cluster";
-        UNLISTED.finding(member.subject(), cause)
+        NON_MEMBER.finding(member.subject(), cause)
     };
     let finding = finding.with_evidence(evidence_source(process), state_text(process));
     Some(finding.with_command(view.commands().inspect_command(process)))

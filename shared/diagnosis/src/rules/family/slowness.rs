@@ -94,7 +94,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let Some(member) = member.filter(|_| cause.id != UNDETERMINED.id) else {
             continue;
         };
-        set_rank(cause, member, clients_time_out);
+        set_rank_and_severity(cause, member, clients_time_out);
         // `merge` keeps one cause for each member. An independent rank keeps a second cause visible.
         if slow_subjects[..index].contains(&cause.subject) {
             cause.rank = rank::INDEPENDENT + 9;
@@ -179,7 +179,7 @@ fn member_causes(
 
 /// Ranks a cause above its member's symptoms and below a crash. The cause becomes `Degraded`, and
 /// ranks higher, if the member is a voter and clients are affected.
-fn set_rank(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
+fn set_rank_and_severity(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
     if member.is_voter()
         && (clients_time_out || !member.health.is_healthy() || member.responds_slowly())
     {
