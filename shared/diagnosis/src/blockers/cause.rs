@@ -114,6 +114,8 @@ fn refusal_for_first_cause(
         "Do not start it afterwards. If only the old error in its log remains, override this refusal."
     } else if unchecked.is_some() {
         "Otherwise, make sure that the member is started, and check it again."
+    } else if view.doubtful_data_warning(member).is_some() {
+        "Its log keeps the error until it starts, so override this refusal if it stays stopped after the repair."
     } else {
         "Then make sure that the member is started, and check it again."
     };

@@ -56,7 +56,7 @@ impl ClusterView<'_> {
     }
 
     /// Warns that a repair can start a member, if no quorum is confirmed and its data is in doubt.
-    fn doubtful_data_warning(&self, member: &MemberView<'_>) -> Option<String> {
+    pub(crate) fn doubtful_data_warning(&self, member: &MemberView<'_>) -> Option<String> {
         if self.may_start_members() || member.observed.answered() {
             return None;
         }

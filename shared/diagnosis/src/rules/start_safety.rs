@@ -207,7 +207,7 @@ impl MemberView<'_> {
     pub(crate) fn unchecked_start_warning(&self) -> Option<&'static str> {
         if !self.has_checked_files() {
             return Some(
-                " Its files were not checked. If its data was wiped, restored or used with \
+                " Its files were not checked. If any member was wiped, restored or used with \
                  --force-new-cluster, a start could stop the others, so first make sure that it stays \
                  stopped, and replace it.",
             );

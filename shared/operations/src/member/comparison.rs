@@ -5,14 +5,13 @@
 use std::rc::Rc;
 
 use diagnosis::blockers::would_fail;
-use diagnosis::model::RefusalId;
 use diagnosis::view::{InitialPeers, Responder};
 use engine::Context;
 use engine::target::ResolvedTarget;
 use node::MemberManager;
 use node::view::RuntimeState;
 
-use super::state::TargetState;
+use super::state::{ProcessState, TargetState};
 use crate::member_files::divergence::{DivergedFileSummary, compare_logs, read_file_summary};
 
 impl TargetState {
@@ -71,10 +70,9 @@ impl TargetState {
         // the leader reaches it.
         let may_have_run_alone =
             !is_healthy && view.initial_peers(&self.node.settings) == InitialPeers::NoPeers;
-        // A member that keeps restarting is compared if its data does not explain the failure, or if its
-        // files already show that it must not be started.
-        let mut obstacles = self.node.obstacles.iter();
-        let is_kept_down = obstacles.any(|it| it.refusal == RefusalId::WouldFail)
+        // A crash loop is exempt only if damaged files explain it, and nothing shows that its data differs.
+        let is_damaged = member.is_some_and(|member| member.has_logged_damaged_files());
+        let is_kept_down = (self.process_state() == ProcessState::CrashLooping && !is_damaged)
             || member.is_some_and(|member| {
                 would_fail(&view, member).is_some() || view.start_precaution(member).is_some()
             });
