@@ -240,6 +240,12 @@ signatures:
         kind: os
       - text: "tls: private key does not match public key"
         kind: os
+      - text: "tls: failed to parse private key"
+        kind: os
+      - text: "tls: private key type does not match public key"
+        kind: os
+      - text: "tls: found a certificate rather than a key"
+        kind: os
       - text: "open {path:any}: no such file or directory"
         kind: os
         except: ["/member/", ".wal", ".snap", "snap/db", "/proc/", "/sys/", "JWT", "verify flags", "verifying flags"]
