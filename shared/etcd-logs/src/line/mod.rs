@@ -7,5 +7,6 @@ mod redact;
 mod truncate;
 
 pub use log_line::{Format, Level, LogLine, Wrapper};
+pub(crate) use redact::hide_user_info;
 pub use redact::{redact_setting, sanitize};
 pub(crate) use truncate::truncate;

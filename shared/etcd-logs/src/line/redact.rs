@@ -69,7 +69,7 @@ pub fn sanitize(text: &str) -> String {
 }
 
 /// Removes `user:password@` from URLs.
-fn hide_user_info(text: &str) -> String {
+pub(crate) fn hide_user_info(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("://") {

@@ -10,7 +10,7 @@ use super::matches::captured_values;
 use super::types::{Evidence, Hit, Line};
 use crate::catalogue::Catalogue;
 use crate::format::{Header, Record};
-use crate::line::{sanitize, truncate};
+use crate::line::{hide_user_info, sanitize, truncate};
 
 /// The most peers, and the most clients, that a tally remembers.
 pub(super) const MAX_PEERS: usize = 32;
@@ -169,9 +169,18 @@ impl Tally {
     }
 
     /// Converts the tally to a `Hit`, its form in the scan's result. Returns `None` if it counted no line.
-    fn into_hit(self, catalogue: &Catalogue, signature: usize, is_resolved: bool) -> Option<Hit> {
+    fn into_hit(
+        mut self,
+        catalogue: &Catalogue,
+        signature: usize,
+        is_resolved: bool,
+    ) -> Option<Hit> {
         let signatures = catalogue.signatures();
         let signature = signatures.get(signature)?;
+        // A captured value can end inside a URL's password, before the `@` by which that is recognized.
+        for (_, sample) in &mut self.latest {
+            sample.text = hide_user_info(&sample.text);
+        }
         let records = self.latest.iter().map(|(_, sample)| sample.record());
         let values = records.flat_map(|record| captured_values(&signature.texts, &record));
         let co_occurring = self.co_occurring.iter();
