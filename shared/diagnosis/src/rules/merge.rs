@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Merges the findings of all rules for `assess`, so that each cause is listed once, with the ids of its
-//! symptoms in `symptoms`. A finding's `rank` says how much it explains. Below `rank::SYMPTOM`, it is
+//! `symptoms`. A finding's `rank` says how much it explains. Below `rank::SYMPTOM`, it is
 //! *independent* of the member's other findings.
 
 use std::cmp::Reverse;
