@@ -162,7 +162,7 @@ fn a_server_token_is_not_quoted() {
 #[test]
 fn a_captured_value_holds_no_part_of_a_password() {
     let url = "https://root:(hunter2)@10.0.0.1:2380";
-    let found = diagnose(&format!(
+    let found = diagnose(format!(
         "2026-12-29 10:00:00.000000 W | etcdserver: failed to reach the peerURL({url}) of member \
          abcdef1234567890 (Get {url}/version: x509: certificate has expired or is not yet valid)\n"
     ));

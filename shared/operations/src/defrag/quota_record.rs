@@ -105,7 +105,7 @@ impl QuotaRecord {
 
     /// Whether this member is restarted with the new quota.
     pub(super) fn includes(&self, id: MemberId) -> bool {
-        self.selected.iter().any(|voter| voter.id == id)
+        self.members.iter().any(|voter| voter.id == id)
     }
 
     /// The member whose restart has not been confirmed.
