@@ -375,6 +375,7 @@ impl Round {
                     self.claim = is_promised.then(|| "none".to_owned());
                     return commands_of(refusal).for_each(|start| self.run(start));
                 }
+                ("another-replace", Some(rollback), _) => self.run(rollback),
                 ("has-quorum", Some(next), _) if next.contains(" node ") => return self.run(next),
                 ("clusters-differ" | "no-source" | "newer-data-exists", Some(next), _) => {
                     next.clone_into(&mut command)

@@ -204,6 +204,16 @@ impl Evidence {
         if let Some(revision) = restored_revision
             && revision < self.highest_revision()
         {
+            // A conflicting database may have applied entries twice, so its revision proves no loss. The plan
+            // has already asked for consent, because that member counts as ahead of the source.
+            let is_conflicting = |it: &Candidate| it.has_other_database && it.has_own_writes;
+            if self.requested_source.is_some()
+                && source.log.is_some()
+                && self.candidates.iter().any(is_conflicting)
+            {
+                let reason = Uncertainty::DatabasesDisagree;
+                return Loss::Unknown { reason };
+            }
             let revisions = self.highest_revision().abs_diff(revision);
             return Loss::AtLeast { revisions };
         }

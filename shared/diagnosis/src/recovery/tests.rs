@@ -302,3 +302,18 @@ fn the_sound_database_of_a_chosen_history_is_not_salvaged() {
     assert_eq!(evidence.source().unwrap().log, None);
     assert!(!evidence.may_gain_from_salvage());
 }
+
+#[test]
+fn a_conflicting_database_needs_consent_but_proves_no_loss() {
+    let mut evidence = cluster([member(3, 50, Some(45)), member(3, 50, Some(50))]);
+    (evidence.databases_disagree, evidence.requested_source) = (true, Some(0));
+    let restored = &mut evidence.candidates[1];
+    restored.database.as_mut().unwrap().revision = 80;
+    (restored.has_other_database, restored.has_own_writes) = (true, true);
+    assert_eq!(blocker(&evidence), Some(RefusalId::NewerDataExists));
+    let reason = Uncertainty::DatabasesDisagree;
+    assert_eq!(
+        evidence.loss(evidence.source().unwrap(), Some(50)),
+        Loss::Unknown { reason }
+    );
+}

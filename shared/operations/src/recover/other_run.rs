@@ -99,7 +99,7 @@ impl Recovery {
             return with_remedy("Roll that run back first, which may restore the quorum.")
                 .with_commands([options.rollback_command(run)]);
         }
-        with_remedy("That run cannot finish without a quorum. Make sure that it is no longer running, and abandon it.")
+        with_remedy("That run cannot finish while the cluster needs a recovery. Make sure that it is no longer running, and abandon it.")
             .with_commands([
                 self.options_reaching(node).abandon_command(run),
                 self.rerun_command("recover --dry-run", |_| {}),

@@ -145,11 +145,15 @@ impl Recovery {
             Loss::Unknown { .. } => true,
         };
         if !is_loss_accepted {
+            // Only the replay proves the loss, so a new plan would not ask for the flag.
+            let needs_flag = !self.record.promised_no_loss;
+            let dry_run =
+                self.rerun_command("recover --dry-run", |it| it.accept_data_loss |= needs_flag);
             return refuse(Refusal::new(
                 RefusalId::NewerDataExists,
                 format!("the result is worse than the plan that you confirmed. {loss}"),
-                "after the rollback, run `kubectl etcd-replace recover` again to see the new plan",
-            ));
+                "after the rollback, choose another source, or plan again if you accept this result",
+            ).with_commands([dry_run]));
         }
         self.record.data = Some(RecoveredData {
             source: self.describe_source(source),
