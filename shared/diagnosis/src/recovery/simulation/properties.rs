@@ -329,3 +329,33 @@ fn a_choice_that_loses_no_write_keeps_those_of_every_other_choice() {
     assert!(claims > 100, "only {claims} claims were made");
     assert_none(&failures, claims);
 }
+
+#[test]
+fn the_newest_database_is_suspected_if_it_has_more_revisions_than_entries() {
+    let mut cases = 0;
+    for incident in incidents(0..=0).take(300) {
+        let mut survey = survey(&incident.readings);
+        let candidates = survey.evidence().candidates.into_iter().enumerate();
+        let mut verified: Vec<_> = candidates
+            .filter(|(_, member)| member.is_database_verified)
+            .filter_map(|(at, member)| Some((member.database?.applied_index, at)))
+            .collect();
+        verified.sort_unstable();
+        if let [(_, source), .., (_, newest)] = verified[..] {
+            survey.members[newest]
+                .database
+                .as_mut()
+                .unwrap()
+                .state
+                .revision += 1000;
+            assert!(survey.evidence().databases_disagree, "{incident}");
+            survey.requested_source = Some(source);
+            assert!(
+                survey.evidence().candidates[newest].has_own_writes,
+                "{incident}"
+            );
+            cases += 1;
+        }
+    }
+    assert!(cases > 30, "only {cases} incidents had two databases");
+}
