@@ -126,8 +126,8 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Whether an entry that can have written the record's revision asks for this put or deletion. `lease` is
-    /// the key's previous lease, whose revocation also deletes the key.
+    /// Whether the WAL requests the record's put or deletion, in an entry that can have written its revision.
+    /// `lease` is the key's previous lease, whose revocation also deletes the key.
     pub fn confirms(&self, record: &Record, lease: LeaseId) -> bool {
         let window = self.candidate_entries(record.revision.main);
         let has_effect = |effect| {

@@ -11,7 +11,8 @@
 //!
 //! A *revision* here is etcd's counter of authentication changes, which a user's request also carries in its
 //! header. An *anchor* is a WAL entry whose write was found in a database. A database is *comparable* if no
-//! restore separates it from the WALs. The others are *authoritative* only if no comparable one has records.
+//! restore separates it from the WALs. The *authoritative* databases, which can decide the result, are the
+//! comparable ones, or all databases if no comparable one has records.
 
 use std::cmp::Reverse;
 use std::ops::{Range, RangeInclusive};
@@ -125,7 +126,8 @@ struct Candidate<'a> {
     copy: AuthCopy<'a>,
     /// The number of WAL entries that the base contains with this copy.
     applied: usize,
-    /// The WAL positions at which the cluster had this data. `None` if the copy's index cannot show them.
+    /// The WAL positions at which the cluster had this data. The copy is *dated* if its consistent index
+    /// shows these positions. Otherwise, this is `None`.
     dated_range: Option<Range<usize>>,
 }
 
@@ -143,8 +145,9 @@ fn check_against_log<'a>(
     let applied = entries_in_copy.clamp(*applied_range.start(), *applied_range.end());
     // An anchored write took effect, so its header shows the authentication revision of that time.
     let write = anchors.iter().rfind(|a| unchanged.contains(&a.entry));
-    // etcd 3.4 can commit an authentication change without its index. So the index dates the copy
-    // only if no change follows, or if a write comes before the next change.
+    // etcd 3.4 can commit an authentication change without updating the consistent index, so a copy can be
+    // newer than its index. The index is reliable only if no change follows it, or if a write comes before
+    // the next change.
     let is_dated = consistent_index <= log.last_index()
         && (unchanged.end == log.entries.len()
             || write.is_some_and(|write| write.entry >= entries_in_copy));
@@ -168,8 +171,8 @@ fn check_against_log<'a>(
     })
 }
 
-/// Finds the small buckets for a base. `applied_range` limits how many WAL entries the base may contain.
-/// Returns the number of entries after which the authentication data is right, and the buckets.
+/// Finds the small buckets for a base. Also returns how many WAL entries the base must contain to match their
+/// authentication data. That number lies within `applied_range`.
 pub(crate) fn buckets_at(
     inputs: &Inputs,
     log: &Log,
@@ -237,7 +240,7 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
 /// What the files require of the authentication data at the end of a salvage.
 #[derive(Default)]
 pub(crate) struct AuthRequirements {
-    /// If a database is ahead of the result, its buckets. They replace the result's authentication data.
+    /// The buckets of a database that is ahead of the result. They replace the result's authentication data.
     pub newer_buckets: Option<SmallBuckets>,
     /// Whether the data is lost, or a WAL shows a change that the result lacks.
     is_lost: bool,
@@ -316,7 +319,8 @@ impl AuthRequirements {
         }
         let is_enabled = result.is_some_and(SmallBuckets::is_auth_enabled);
         let revision = result.map_or(0, SmallBuckets::auth_revision);
-        // `auth disable` raises the revision, so an enabled copy postdates a disabled one of its revision.
+        // `auth disable` raises the revision, but `auth enable` does not. So if two copies have the same
+        // revision, the one with authentication on is newer.
         let was_on = self.is_enabled_in_log || self.enabled_revision >= Some(revision);
         let has_newer_request = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
         let is_current = !self.is_lost && !has_newer_request;
@@ -378,7 +382,8 @@ fn newest_version(inputs: &Inputs) -> Option<(AuthVersion, PathBuf)> {
     versions.max()
 }
 
-/// The index of the last write that took effect without a user, and so with authentication off, or 0.
+/// Returns the index of the last write that took effect without a user, or 0 if there is none. Such a write
+/// shows that authentication was off.
 pub(crate) fn last_anonymous_write(log: &Log, anchors: &[Anchor]) -> u64 {
     let is_anonymous = |a: &&Anchor| log.entries[a.entry].auth_revision <= REVISION_WITHOUT_USERS;
     let last = anchors.iter().rfind(is_anonymous);

@@ -192,10 +192,11 @@ impl<'a> RecordSelector<'a> {
         (kept.map(BaseRecord::from_found), doubt)
     }
 
-    /// Whether a logged put overrules the pages: it certainly succeeded, or its record may be lost. With
-    /// authentication it never does, because etcd may have denied any put.
+    /// Whether a logged put overrules the pages. It does if it certainly succeeded, or if its record may be
+    /// lost. If authentication may be on, it never does, because etcd may have denied any put.
     fn trusts_put(&self, guess: Guess, put: LoggedPut) -> bool {
-        // etcd rejects a put during an alarm, or if its lease has expired, possibly before the WAL begins.
+        // etcd rejects a put during an alarm, or if its lease has expired. The lease may have expired before
+        // the WAL begins, so a put with a lease is never certain.
         let is_certain = guess.is_certain && !self.may_have_alarms && put.lease == LeaseId::NONE;
         !self.may_use_auth
             && (is_certain || (!self.inputs.is_complete && self.may_be_lost(put.entry)))
@@ -267,7 +268,6 @@ fn expected_revisions(inputs: &BaseKeyInputs<'_>) -> HashMap<KeyId, ExpectedRevi
     expected
 }
 
-/// Why the user should review a record that is kept. `None` if its evidence is sufficient.
 fn reason_to_review(found: FoundRecord<'_>, inputs: &BaseKeyInputs<'_>) -> Option<ReviewReason> {
     // A compaction also removes deletions, so an old record outside the tree may belong to a deleted key.
     let may_be_deleted = !inputs.is_complete

@@ -111,7 +111,7 @@ fn is_valid_record(bucket: &str, key: &[u8], value: &[u8]) -> bool {
             matches!((key, value), (b"authEnabled", [0 | 1]))
                 || (key == b"authRevision" && value.len() == size_of::<u64>())
         }
-        // A user and a role begin with their name, as a record begins with its key.
+        // The first protobuf field of a user or a role is its name, which must equal its key in the bucket.
         "authRoles" | "authUsers" => first_field(value) == Some(key),
         "lease" => Lease::decode(value).is_ok_and(|lease| lease.id.to_be_bytes() == key),
         "members" | "members_removed" => key.iter().all(u8::is_ascii_hexdigit),

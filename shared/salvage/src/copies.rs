@@ -47,7 +47,7 @@ pub(crate) enum CompactionSign {
     InTree,
 }
 
-/// How another copy differs, if neither the WAL nor a majority decides between them.
+/// How another copy differs from the chosen one, if neither the WAL nor a majority decides between them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Dispute {
     None,
@@ -64,7 +64,7 @@ pub(crate) struct FoundRecord<'a> {
     pub record: &'a Record,
     pub evidence: RecordEvidence,
     pub is_damaged: bool,
-    /// Whether a verified tree links a damaged copy, and only an unconfirmed copy has this value.
+    /// Whether this value comes from an unconfirmed copy, because the copy in the verified tree is damaged.
     pub replaces_damaged_copy: bool,
     pub dispute: Dispute,
     /// The best intact copy with another value, if `record` is damaged or disputed.
@@ -137,7 +137,8 @@ impl<'a> Variant<'a> {
             record,
             page_evidence: evidence.fold(RecordEvidence::Fragment, RecordEvidence::max),
             is_logged: is_logged && record.flaw < Flaw::Certain,
-            // A flaw is a sign of overwritten pages. A stronger sign needs stronger evidence.
+            // A flaw is a sign of overwritten pages. The stronger that sign, the more evidence the variant
+            // needs to count as intact.
             is_intact: match record.flaw {
                 Flaw::None => true,
                 Flaw::Possible => {

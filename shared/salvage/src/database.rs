@@ -48,7 +48,8 @@ pub(crate) struct Database {
     /// The versions of the list of buckets: the most trusted first, and then the newest.
     pub bucket_lists: Vec<BucketList>,
     pub verified: VerifiedTrees,
-    /// Whether the file's raft indexes are those of the WALs. A restore starts them again.
+    /// Whether the file's raft indexes can be compared with those of the WALs. They cannot if a restore came
+    /// in between, because a restore restarts the indexes.
     pub has_comparable_indexes: bool,
 }
 
@@ -182,8 +183,8 @@ impl Database {
             .max()
     }
 
-    /// Returns the bucket lists that may be the last commit's. Such a list points to the verified tree,
-    /// unless the store is empty. If a meta page is readable, the newest must also point to the list.
+    /// Returns the bucket lists that the last commit may have written. Such a list points to the verified
+    /// tree, unless the store is empty. The newest readable meta page, if any, must also point to the list.
     pub fn last_commit_lists(&self) -> impl Iterator<Item = &BucketList> {
         let tree = &self.verified.tree;
         self.bucket_lists.iter().filter(|list| {
@@ -205,7 +206,6 @@ impl Database {
         matches!(self.kind, DatabaseKind::Backup { .. })
     }
 
-    /// Whether the backup's checksum proves that some byte has changed.
     pub fn has_checksum_mismatch(&self) -> bool {
         self.kind == DatabaseKind::Backup { is_intact: false }
     }

@@ -132,8 +132,9 @@ impl Salvage {
         Ok(written)
     }
 
-    /// Writes the metadata, with the cluster's members and versions instead of the replay's. Drops the
-    /// alarms, which name members that a restore replaces and would only block its writes.
+    /// Writes the leases and metadata. The members and versions come from the cluster, not from the replay.
+    /// Alarms are dropped: they name members that a restore replaces, and would block the restored cluster's
+    /// writes.
     fn write_small_buckets(
         &self,
         writer: &mut BoltWriter<'_>,

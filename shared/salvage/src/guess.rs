@@ -2,9 +2,10 @@
 
 //! Infers from the WAL what became of each key after its newest record in the damaged databases.
 //!
-//! Kubernetes makes each update conditional on the key's revision. A client can only know a revision that the
-//! key has had, so the last write to succeed is the first of those with the highest expected revision. Other
-//! clients need not work this way, so a guess is certain only if the WAL proves it.
+//! Kubernetes makes each update conditional on the key's revision, and a client can only expect a revision
+//! that the key has had. So among the writes that expect the highest revision, the first one succeeded and is
+//! the key's last write. Other clients need not work this way, so a guess is certain only if the WAL proves
+//! it.
 
 use std::collections::HashMap;
 

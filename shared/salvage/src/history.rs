@@ -27,7 +27,7 @@ use crate::request::{Action, Request};
 /// Unconfirmed records count as a sign of later writes if they continue the history in steps of at
 /// most this many revisions. A record that is further away is taken for part of a value.
 const MAX_REVISION_GAP: i64 = 256;
-/// Each comparison with a further WAL takes a pass over all records.
+/// Limits how many other WALs are compared with the history, because each takes a pass over all records.
 const MAX_OTHER_LOGS: usize = 8;
 
 pub(crate) struct History<'a> {
@@ -211,7 +211,6 @@ impl<'a> History<'a> {
         successors
     }
 
-    /// Whether the copy chosen at `position` has the revision and the key of `record`.
     fn has_record_at(&self, position: usize, record: &Record) -> bool {
         let chosen = self.records.get(position).map(|found| found.record);
         chosen.is_some_and(|chosen| chosen.revision == record.revision && chosen.key == record.key)
@@ -240,13 +239,15 @@ impl<'a> History<'a> {
         }
     }
 
-    /// The last record from `revision` on that the WAL matches, or that closely follows a plausible record.
+    /// Returns the last record at or after `revision` that is probably real. Such a record matches a WAL
+    /// entry, or lies in a leaf and closely follows `revision` or another such record.
     pub fn last_plausible_record(&self, mut revision: i64) -> Option<&FoundRecord<'a>> {
         let mut last = None;
         for found in &self.records[self.position(Revision::first_of(revision))..] {
             let main = found.record.revision.main;
             let is_deletion = found.record.revision.is_tombstone;
-            // Only a put repeats its revision in its value, so a deletion's revision may have a flipped bit.
+            // A deletion must follow without a gap, because a flipped bit in its revision cannot be detected.
+            // Only a put repeats its revision in its value.
             let max_gap = if is_deletion { 1 } else { MAX_REVISION_GAP };
             let is_plausible = found.evidence == RecordEvidence::Logged
                 || (found.evidence != RecordEvidence::Fragment && main - revision <= max_gap);
@@ -299,7 +300,7 @@ impl<'a> History<'a> {
         false
     }
 
-    /// The revisions of which records may be lost, sorted and without overlap.
+    /// Returns the ranges of revisions whose records may be lost, sorted and without overlap.
     pub fn lost_revisions(&self) -> Vec<RangeInclusive<i64>> {
         // Up to the compact revision, missing revisions are normal, so only gaps in the tree show a loss.
         let mut lost = Vec::new();

@@ -41,7 +41,6 @@ pub(crate) struct Inputs {
     pub empty_logs: Vec<Log>,
     /// The newest raft snapshot of each member, with its index.
     pub raft_snapshots: Vec<(PathBuf, u64)>,
-    /// The members that wrote the WALs.
     pub log_member_ids: Vec<u64>,
     pub keys: KeyInterner,
 }

@@ -77,8 +77,8 @@ fn indexes_of_unleased_puts(log: &Log) -> Vec<u64> {
     entries.map(|(index, _)| index).collect()
 }
 
-/// Whether two WALs differ where raft forbids it (within one term, or at a committed index), or both start at
-/// entry 1 and only one begins with a restore.
+/// Whether two WALs record different histories. They do if they differ where raft forbids it: within one
+/// term, or at a committed index. They also do if both start at entry 1 and only one begins with a restore.
 pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
     let both_start_at_first_entry = a.index_before_first == 0 && b.index_before_first == 0;
     if both_start_at_first_entry && a.is_restored != b.is_restored {

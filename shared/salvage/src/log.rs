@@ -23,7 +23,7 @@ use crate::memory::{MemoryBudget, WRITE_BYTES};
 use crate::past_reads::reads_past_revision;
 use crate::request::Request;
 
-/// No WAL gets this far, so a higher index is garbage.
+/// No real WAL reaches this index, so a higher one is invalid.
 const MAX_INDEX: u64 = 1 << 60;
 
 pub(crate) struct Entry {
@@ -34,7 +34,7 @@ pub(crate) struct Entry {
     pub auth_revision: u64,
     /// Whether the request is a transaction that writes, and also reads at a given revision.
     pub reads_past_revision: bool,
-    /// Whether `--force-new-cluster` removed `request`, perhaps after the database applied it.
+    /// Whether `--force-new-cluster` removed `request` from the WAL, perhaps after the database applied it.
     pub is_force_removed: bool,
     /// The position of the entry's file in [`Log::segments`], and its offset there.
     segment: usize,
@@ -87,7 +87,7 @@ impl Log {
         }
         let mut parts = reader.parts;
         parts.retain(|part| !part.entries.is_empty());
-        // An empty part still carries the WAL's commit index and reports its damage.
+        // If no entry is readable, add an empty part, so that the WAL's commit index and damage are reported.
         if parts.is_empty() && !segments.is_empty() {
             parts.push(Self::default());
         }
@@ -115,7 +115,7 @@ impl Log {
         self.entries.last().map_or(0, |entry| entry.term)
     }
 
-    /// Returns the last term and index. The WAL with the higher pair would win an election.
+    /// Of two members, the one whose WAL has the higher pair would win an election.
     pub fn last_term_and_index(&self) -> (u64, u64) {
         (self.last_term(), self.last_index())
     }

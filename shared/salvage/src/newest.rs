@@ -107,8 +107,8 @@ impl<'a> NewestRecords<'a> {
         }
     }
 
-    /// Makes `found` the newest record. That ends the doubts about its key, unless it is a put
-    /// that counts as compacted only because a leaf outside the verified trees skips it.
+    /// Makes `found` the newest record, and clears the doubts about its key. The key stays in doubt if
+    /// `found` is a put that only an unlinked leaf, and no verified tree, shows to be compacted.
     fn accept(&mut self, found: FoundRecord<'a>) {
         let key = found.record.key;
         self.records[key.position()] = Some(found);
@@ -140,8 +140,9 @@ fn may_be_live(found: FoundRecord<'_>) -> bool {
     !found.record.revision.is_tombstone && found.compaction_sign != CompactionSign::InTree
 }
 
-/// A confirmed record yields only to another confirmed one. A record of a tree that is intact up to
-/// the compaction (`Complete`) does not yield to a compacted record with less evidence.
+/// Whether the key must keep its previous record. Only a confirmed record can replace a confirmed one. A
+/// compacted record with less evidence also cannot replace a `Complete` one, whose tree is intact up to the
+/// compact revision.
 fn is_too_weak_to_replace(found: FoundRecord<'_>, previous: RecordEvidence) -> bool {
     let is_weaker_and_compacted = found.evidence < previous && found.is_compacted();
     (previous >= RecordEvidence::Logged && !found.is_confirmed())

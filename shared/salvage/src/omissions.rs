@@ -130,9 +130,10 @@ impl Salvage {
         (writes.len() as u64, omissions.collect())
     }
 
-    /// Whether the indexes of `log` can be compared with those of the result. They can if `log` shares a
-    /// directory or a request with the WAL chosen for replay (`planned_log`). They also can if `log` ends
-    /// before `planned_log` begins, as a lagging member's does, and a newer database holds a put from `log`.
+    /// Whether the raft indexes of `log` can be compared with those of the result. Either of these is enough:
+    /// - `log` shares a directory or a request with the WAL chosen for replay (`planned_log`).
+    /// - `log` ends before `planned_log` begins, as a lagging member's WAL does, and a newer database holds a
+    ///   put from `log`.
     fn shares_history(&self, log: &Log) -> bool {
         let planned_log = &self.inputs.logs[self.plan.log_position.unwrap_or(0)];
         let logs = self.inputs.logs.iter();

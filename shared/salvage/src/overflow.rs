@@ -9,9 +9,10 @@ use etcd_files::format::{PageHeader, PageKind, is_all_zeros};
 
 use crate::fragments::Fragment;
 
-/// A page with at most this many bytes of a record is not judged: Kubernetes objects end with a zero byte.
+/// A page is not checked if it holds at most this many bytes of the record. Kubernetes objects end with a
+/// zero byte, so such a page could look zeroed although it is intact.
 const MAX_IGNORED_BYTES: usize = 2;
-/// This many zeros in a record can be the padding of another leaf.
+/// If a page of a record ends with this many zeros, the padded end of another leaf may have overwritten it.
 const MIN_PADDING: usize = 32;
 
 /// The strongest sign that a copy of a record is damaged.

@@ -10,7 +10,7 @@ use etcd_files::format::Revision;
 use crate::keys::{ContentDigest, KeyId};
 use crate::overflow::Flaw;
 
-/// No cluster gets this far, so a higher revision is garbage.
+/// No real cluster reaches this revision, so a higher one is invalid.
 pub(crate) const MAX_REVISION: i64 = 1 << 50;
 /// No transaction has this many changes.
 pub(crate) const SUB_REVISION_LIMIT: i64 = 1 << 32;
@@ -60,7 +60,6 @@ impl Node {
     }
 }
 
-/// What the pages of one file hold.
 #[derive(Default)]
 pub(crate) struct Pages {
     pub records: Vec<Record>,
@@ -81,7 +80,6 @@ impl Pages {
         })
     }
 
-    /// The records of a leaf, or none for a branch.
     pub fn records_of(&self, node: &Node) -> &[Record] {
         match node {
             Node::Leaf { records, .. } => &self.records[records.clone()],
@@ -89,7 +87,6 @@ impl Pages {
         }
     }
 
-    /// The records of each node, which are none for a branch.
     pub fn records_by_node(&self) -> impl Iterator<Item = &[Record]> {
         self.nodes.values().map(|node| self.records_of(node))
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rewrites logged transactions for a salvage, in which a temporary etcd replays the WAL. A transaction that
-//! read a compacted revision failed in the cluster. The replay skips compactions, so it must be made to fail.
+//! Makes a transaction that read a compacted revision fail in the replay, as it did in the cluster. The
+//! temporary etcd that replays the WAL skips compactions, so the transaction could otherwise succeed there.
 
 use prost::Message;
 
@@ -42,7 +42,8 @@ struct Read {
 }
 
 impl Transaction {
-    /// Keeps only the reads before `revision`, moves them into the future, and returns whether there are any.
+    /// Keeps only the reads of revisions before `revision`, and changes them to read a future revision, which
+    /// etcd rejects. Returns whether any read remains.
     fn keep_reads_before(&mut self, revision: i64) -> bool {
         for branch in [&mut self.success, &mut self.failure] {
             branch.retain_mut(|operation| {
@@ -67,8 +68,9 @@ pub(crate) fn reads_past_revision(request: &[u8]) -> bool {
     transaction.is_some_and(|mut transaction| transaction.keep_reads_before(i64::MAX))
 }
 
-/// If `request` reads before `compact_revision`, returns bytes to append to it. Protobuf merges them
-/// into the transaction, where they add a read of a future revision, which fails, to the same branches.
+/// Returns bytes to append to `request`, so that each branch that reads before `compact_revision` fails.
+/// Protobuf merges the bytes into the transaction, where they add a read of a future revision to those
+/// branches. Returns `None` if there is no such branch.
 pub(crate) fn encode_failing_reads(request: &[u8], compact_revision: i64) -> Option<Vec<u8>> {
     let mut request = Request::decode(request).ok()?;
     let transaction = request.transaction.as_mut()?;

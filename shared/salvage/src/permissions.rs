@@ -70,7 +70,7 @@ struct User {
     roles: Vec<Vec<u8>>,
 }
 
-/// The sender of `request`, if releases check its permissions differently.
+/// Returns the user who sent `request`, if etcd's patch releases check its permissions differently.
 fn affected_user(request: &[u8]) -> Option<Vec<u8>> {
     let request = SentRequest::decode(request).ok()?;
     let Transaction { success, failure } = request.transaction?;

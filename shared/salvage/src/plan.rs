@@ -32,8 +32,8 @@ use crate::request::Request;
 use crate::review::ReviewReason;
 use crate::salvage::Replay;
 
-/// Records beyond the end of a WAL cannot be verified, and are dropped. A WAL is not used if its replay would
-/// drop more revisions than this.
+/// A WAL is not used if its replay would end more than this many revisions before the newest verified record.
+/// Records beyond the end of a WAL cannot be verified, so the result would lose them.
 const MAX_DROPPED_REVISIONS: i64 = 1000;
 /// The most bases that are tried in one WAL. Each has a different version of the authentication data.
 const MAX_BASES: usize = 32;
@@ -135,7 +135,7 @@ impl Planner<'_> {
 
     /// Takes the commit that wrote `list` as the base. If the commit may lack writes, prefers the last anchor
     /// at or before its revision. Returns `None` if the commit is too old, or if the WAL contradicts the
-    /// list's consistent index. That index can be damaged or from another commit.
+    /// list's consistent index, which can be damaged or come from another commit.
     fn base_at_commit(&self, history: &History<'_>, list: &BucketList) -> Option<Plan> {
         let (database, index) = (history.primary, list.consistent_index);
         let revision = database.revision();
@@ -254,7 +254,8 @@ impl Planner<'_> {
         };
         let history = History::build(self.inputs, Some(database), Some(log))?;
         let mut plan = self.add_keys_and_leases(&history, base);
-        // The backup's keys were selected as complete, but another backup may have been restored.
+        // `is_complete` was set only to select the keys. The result counts as incomplete, because the cluster
+        // may have been restored from another backup.
         plan.is_complete = false;
         Ok(Some(plan))
     }

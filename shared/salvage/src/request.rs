@@ -13,7 +13,7 @@ use crate::keys::{ContentDigest, KeyId, KeyInterner, LeaseId};
 use crate::version::MinorVersion;
 
 pub(crate) enum Request {
-    /// Includes both branches of a transaction.
+    /// The puts and deletions of a request. For a transaction, these include both branches.
     Writes(Box<[Write]>),
     Grant {
         lease: LeaseId,
@@ -180,7 +180,8 @@ impl Request {
         }
     }
 
-    /// The puts that state what they store.
+    /// Returns the puts, except those that keep the key's value or lease, whose content the WAL does not
+    /// show.
     pub fn puts(&self) -> impl DoubleEndedIterator<Item = (KeyId, ContentDigest)> {
         self.writes().iter().filter_map(|write| match write.action {
             Action::Put(content) => Some((write.key, content?)),

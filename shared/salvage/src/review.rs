@@ -15,7 +15,7 @@ use crate::salvage::Salvage;
 use crate::snapshot::create_private_file;
 use crate::summary::unconfirmed_file;
 
-/// A wrong object of these resources can grant access.
+/// The review file lists these resources first, because a wrong object among them can grant access.
 const REVIEWED_FIRST: [&str; 7] = [
     "clusterrolebindings",
     "clusterroles",
@@ -26,7 +26,6 @@ const REVIEWED_FIRST: [&str; 7] = [
     "secrets",
 ];
 
-/// Why a key should be reviewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReviewReason {
     /// The only reason that does not make the salvage count as incomplete.

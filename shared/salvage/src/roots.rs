@@ -20,14 +20,14 @@ use crate::tree::{MAX_DEPTH, Tree};
 
 /// The most roots to try in one file. Each commit leaves an old root, but bbolt soon reuses those pages.
 const MAX_ROOTS: usize = 64;
-/// A lower bound on the leaves below a real inner branch, as bbolt keeps branches a quarter full. So a
-/// branch with fewer leaves before it has no left sibling.
+/// A real inner branch has at least this many leaves below it, because bbolt keeps branches a quarter full.
+/// So if fewer leaves come before a branch, that branch cannot have a left sibling.
 const MIN_SIBLING_LEAVES: usize = 16;
 
 /// What the verified trees of one file show.
 #[derive(Default)]
 pub(crate) struct VerifiedTrees {
-    /// The version that has lost the least.
+    /// The *best* tree: the version that covers the most revisions up to the compact revision.
     pub tree: Tree,
     /// Whether a verified tree links the record at each position of [`Pages::records`].
     pub is_linked: Vec<bool>,
@@ -92,7 +92,8 @@ impl RootVerifier<'_> {
         let stored_compaction = self.stored_compaction(&roots);
         // A revision that a leaf skips was compacted too. This becomes `VerifiedTrees::compact_revision`.
         let proven_compaction = stored_compaction.max(total.highest_skipped);
-        // Trees are judged by the worst case, which adds the WAL's requests that may have been applied.
+        // Judge the trees by the highest estimate, which includes logged compactions that may have been
+        // applied.
         let compaction = self
             .possible_compactions(total.highest_put)
             .fold(proven_compaction, i64::max);
@@ -147,8 +148,8 @@ impl RootVerifier<'_> {
         verified
     }
 
-    /// The logged compactions that a damaged file may have applied. The page that records the last
-    /// compaction can be lost.
+    /// Returns the compactions in the WALs that a damaged file may have applied. The file itself may not show
+    /// them, because the page that records the last compaction can be lost.
     fn possible_compactions(&self, highest_put: i64) -> impl Iterator<Item = i64> {
         let records = self.pages.records.iter().zip(self.put_indexes);
         let reached = records
@@ -159,11 +160,11 @@ impl RootVerifier<'_> {
         requested.filter(move |revision| *revision <= reached && !self.is_sound)
     }
 
-    /// Widens the revisions that the tree's last run (consecutive readable records of a leaf) covers. This
-    /// applies only if a list names the root, and the run ends the rightmost leaf. It adds:
+    /// Extends the range of revisions that the tree covers beyond its last record, if a list names the root
+    /// and the end of the rightmost leaf is readable. The range gains:
     /// - The rest of the last revision, because a commit holds only whole transactions.
     /// - All revisions up to the list's compact revision, because a compaction can remove the newest records.
-    ///   A list that may be outdated adds none.
+    ///   These are not added if the list may be outdated.
     fn extend_last_run(&self, tree: &mut Tree, stored_compaction: i64) {
         let lists = self.lists_with_root(tree.top_page);
         let listed_compaction = lists.map(|list| list.compact_revision).max();
@@ -179,8 +180,9 @@ impl RootVerifier<'_> {
         }
     }
 
-    /// Sets `is_linked` for the records of `tree`: all if it is the best tree, or else those that can fill
-    /// the best tree's gaps. Also extends `highest_revision` over consecutive revisions.
+    /// Sets `is_linked` for all records of the best tree. For any other `tree`, sets it only for the records
+    /// that can fill the best tree's gaps. Also raises `highest_revision` for as long as `tree` has a record
+    /// of the next revision.
     fn mark_linked_records(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
         let (records, best) = (&self.pages.records, &verified.tree);
         let (is_best, best_intact_until) = (tree.top_page == best.top_page, best.intact_until());
@@ -249,8 +251,8 @@ impl RootVerifier<'_> {
         let newest_list = self.lists.first();
         let current_list = newest_list.filter(|list| list.trust == Trust::CurrentMeta);
         let current_root = current_list.and_then(|list| list.key_root);
-        // Where the real branches are lost, an imitated one must not win for lack of a rival. So assume
-        // a rival the size of a minimal inner branch, or of half the nodes in a small file.
+        // If the real branches are lost, a small imitated branch could be the largest one left. So compare
+        // each root with at least the size of a minimal inner branch, or with half the nodes in a small file.
         let min_rival_leaves = (self.pages.nodes.len() / 2).min(MIN_SIBLING_LEAVES);
         let most_leaves = most_leaves.max(min_rival_leaves as u64);
         // Keep a root that has at least half as many logged puts or leaves as the best one, holds

@@ -21,7 +21,7 @@ const OLDEST_ETCD: MinorVersion = MinorVersion(3, 4);
 /// The first release that logs a password as its hash.
 pub const FIRST_VERSION_WITH_PASSWORD_HASHES: MinorVersion = MinorVersion(3, 5);
 
-/// Whether an etcd is at hand that can replay the WAL.
+/// Whether an etcd is available to replay the WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replay {
     Possible,

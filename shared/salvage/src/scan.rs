@@ -23,9 +23,9 @@ use crate::memory::{MemoryBudget, RECORD_BYTES};
 use crate::overflow::{Flaw, detect_flaw, ends_leaf, matching_header};
 use crate::pages::{Node, Pages, Record, is_before, parse_plausible_revision};
 
-/// No etcd has more pages, but a sparse file can claim any size.
+/// Limits the scan, because a sparse file can claim any size. No real etcd database has more pages.
 const MAX_PAGES: u64 = 1 << 26;
-/// The most bytes that are read as one page, whose header may be wrong.
+/// Limits the size of a page with its overflow pages, because a damaged header can claim any size.
 const MAX_NODE_BYTES: usize = 128 << 20;
 const PROGRESS_PAGES: u64 = 4096;
 /// Limits the repairs of child pointers, because each one searches all pages.
@@ -134,7 +134,8 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Adds the node or bucket list at `page`. Here and below, `Option<()>` only allows `?` on invalid pages.
+    /// Adds the node or bucket list at `page`. This method and the next three return `Option<()>` only so
+    /// that `?` can skip an invalid page.
     fn read_node(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
         let header = PageHeader::parse(bytes)?;
         let first = LeafElement::parse(bytes, 0)?;
@@ -235,8 +236,8 @@ impl Scan<'_> {
         Some(())
     }
 
-    /// Whether the next key, or zeros at the leaf's end, follow the record. If not, the record's last page
-    /// was overwritten.
+    /// Whether the record is followed by the next key or, at the end of the leaf, by zeros. If it is not, the
+    /// record's last page was overwritten.
     fn has_intact_end(
         &self,
         bytes: &[u8],

@@ -68,7 +68,7 @@ pub fn write_bumped_snapshot(
     })
 }
 
-/// Raises the revision with an empty record, because etcd takes it from the last record.
+/// Appends an empty record to raise the revision, because etcd takes its revision from the last record.
 pub(crate) fn put_revision_bump(
     records: &mut BucketWriter<'_, '_>,
     revision: i64,

@@ -249,8 +249,8 @@ impl Salvage {
     fn requests(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
         let to_replay = self.entries_to_replay().into_iter();
         to_replay.flat_map(move |(log, entries)| {
-            // Track the cluster's compact revision at each entry. etcd rejected a compaction beyond
-            // `reachable`, the highest revision that the cluster can have had by then.
+            // Track the cluster's compact revision at each entry. `reachable` is the highest revision that
+            // the cluster can have had by then. A compaction beyond it is ignored, because etcd rejected it.
             let mut compact_revision = self.compact_revision_before(entries);
             let mut reachable = self.plan.revision;
             log.indexed_entries().filter_map(move |(index, entry)| {
@@ -272,8 +272,9 @@ impl Salvage {
         })
     }
 
-    /// Returns the base's compact revision, or 0 if one of the replayed `entries` requests that compaction.
-    /// The compaction must not affect the reads that come before that entry.
+    /// Returns the compact revision at the start of the replay, which is normally the base's. Returns 0 if
+    /// one of the replayed `entries` requests that compaction, because it must not affect the reads before
+    /// that entry.
     fn compact_revision_before(&self, entries: &[Entry]) -> i64 {
         let stored = self.plan.compact_revision;
         let mut requests = entries.iter().map(|entry| &entry.request);

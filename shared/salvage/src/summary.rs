@@ -33,13 +33,14 @@ pub struct Summary {
     pub highest_revision: i64,
     /// The cluster had at least this many revisions after that of the result.
     pub missing_revisions: u64,
-    /// The requests that can change keys. Those that failed originally count too.
+    /// The number of replayed requests that can change keys, including those that failed in the cluster.
     pub replayed_writes: u64,
     /// The logged requests that can change keys and that the result does not contain.
     pub writes_left_out: u64,
-    /// The records on the pages that the replay wrote again.
+    /// The number of records on the pages that the replay reproduced.
     pub verified_records: u64,
-    /// The records for whose revision the replay wrote another key, or none.
+    /// The number of records that the replay did not reproduce: it wrote another key at their revision, or
+    /// none.
     pub differing_records: u64,
     pub keys_to_review: u64,
     /// The records that were written to a separate file instead of the database.
@@ -61,7 +62,7 @@ pub struct Omission {
     pub reason: String,
 }
 
-/// The file for the unconfirmed records, which belongs to the review file `NAME.review.txt`.
+/// Returns the path `NAME.unconfirmed.txt` for the review file `NAME.review.txt`.
 pub fn unconfirmed_file(review_file: &Path) -> PathBuf {
     review_file
         .with_extension("")
@@ -151,7 +152,6 @@ impl Summary {
     }
 }
 
-/// Counts keys by resource.
 #[derive(Default)]
 pub(crate) struct ResourceKeyCounts(BTreeMap<String, i64>);
 

@@ -16,7 +16,8 @@ pub(crate) const MAX_DEPTH: usize = 16;
 /// The most versions of a lost page that [`Tree::repair_from_other_versions`] tries.
 const MAX_VERSIONS: usize = 8;
 
-/// Consecutive records of one leaf. The run *covers* `first..until`: the tree had no others in between.
+/// Consecutive readable records of one leaf. The run *covers* the revisions `first..until`, which means that
+/// the tree had no other records in that range.
 #[derive(Clone)]
 pub(crate) struct RecordRun {
     /// Positions in [`Pages::records`].
@@ -130,9 +131,9 @@ impl Tree {
         until
     }
 
-    /// Replaces a lost subtree with another version that is intact up to the compact revision. `is_confirmed`
-    /// says whether the WAL confirms a version's top page. A power cut usually damages the pages that lead to
-    /// the newest records, because every commit rewrites them.
+    /// Replaces a lost subtree with another version that is intact up to the compact revision. This helps
+    /// after a power cut, which usually damages the pages that lead to the newest records, because every
+    /// commit rewrites them. `is_confirmed` says whether the WAL confirms a version's top page.
     pub fn repair_from_other_versions(
         mut self,
         pages: &Pages,

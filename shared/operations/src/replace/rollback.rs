@@ -19,8 +19,8 @@ impl Replacement {
         self.context.run().furthest >= Some(step)
     }
 
-    /// Whether the old member is still listed. A run without an `old_id` had no started member to remove,
-    /// so it can be undone until it renames the data.
+    /// Whether the old member can be restored, which requires that etcd still lists it. A run without an
+    /// `old_id` had no started member to remove, so it can be undone until it renames the data.
     fn can_restore_old_member(&self) -> bool {
         let is_data_in_place = !self.has_begun_step(StepId::SetAside);
         let Some(old_id) = self.context.run().old_id else {
@@ -84,7 +84,8 @@ impl Replacement {
         self.observe_uncached(/* with_hashes */ true).await?;
         let name = self.state.target.name.clone();
         if self.can_restore_old_member() {
-            // The old member must stay stopped. `ClosedIncomplete` covers every run that cannot be fully undone.
+            // If its data was deleted or replaced, the old member must stay stopped. The run then cannot be
+            // fully undone, so it ends as `ClosedIncomplete`.
             if let Some(hazard) = self.restart_hazard() {
                 return Ok((Outcome::ClosedIncomplete, format!("withdrawn: {hazard}")));
             }

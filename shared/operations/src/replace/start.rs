@@ -35,7 +35,6 @@ pub const PROCESSES: [ProcessState; 6] = [
     ProcessState::Absent,
 ];
 
-/// Returns the first step, or the refusal, for a state of the member's entry and process.
 pub fn start(entry: EntryState, process: ProcessState) -> Start {
     use EntryState::{ListedStarted, ListedUnstarted, NotListed};
     use ProcessState::{

@@ -13,7 +13,7 @@ use super::{Replacement, api_server};
 use crate::member::state::TargetState;
 use crate::steps::{ClusterOperation as _, disarm_stale_alarms};
 
-/// Allows for an election, and for a new member that serves clients late.
+/// The timeout leaves time for an election, and for a new member that is slow to start serving clients.
 const VERIFY_TIMEOUT_SECONDS: u32 = 30;
 
 pub struct Verify;
@@ -63,7 +63,6 @@ impl Step<Replacement> for Verify {
     }
 }
 
-/// Polls until [`verification_error`] finds nothing, and disarms the alarms of removed members.
 async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
     let progress = replacement.context.progress("checking the members", None);
     engine::poll(replacement, VERIFY_TIMEOUT_SECONDS, async |replacement| {
@@ -79,8 +78,8 @@ async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
     .await
 }
 
-/// Returns the reason that the replacement is not complete, if any. Another member that is down is
-/// no reason, because it can be replaced only after this run has finished.
+/// Returns the reason that the replacement is not complete, if any. Other members may still be down, because
+/// they can be replaced only after this run has finished.
 pub(crate) fn verification_error(state: &TargetState, options: &Options) -> Option<ShownError> {
     new_voter_error(&state.base_candidate(), options)
         .or_else(|| alarm_error(&state.view(), options))

@@ -45,7 +45,6 @@ pub(crate) trait ClusterOperation: Operation {
         Ok(())
     }
 
-    /// Observes without using anything that was cached about the node.
     async fn observe_uncached(&mut self, with_hashes: bool) -> Result<(), Failure> {
         if let Some(node) = &self.context().node {
             node.clear_cache();
@@ -98,14 +97,15 @@ pub(crate) trait MemberOperation: ClusterOperation {
     /// Whether the data on the node already belongs to that successor.
     fn has_successor_data(&self) -> bool;
 
-    /// Why a rollback must leave the member stopped, if it must.
+    /// Returns a warning for the user if a rollback must leave the member stopped.
     fn restart_hazard(&self) -> Option<String> {
         let context = self.context();
         // Nothing is known about the data of a node that was not reached.
         context.node.as_ref()?;
         let reason = reason_not_to_restart(context, self.definition()?, self.node_view())?;
         let (name, options) = (context.run().member, &context.options);
-        // `etcd-health` does not read a stopped member's files, so it would advise starting that member.
+        // Suggest `etcd-health` only for a running member. It does not read a stopped member's files, so it
+        // would advise starting that member.
         let next = match self.node_view().runtime {
             RuntimeState::Running => format!("Check the cluster:\n  {}", options.health_command()),
             _ => format!(

@@ -143,7 +143,8 @@ impl<O: ClusterOperation> Step<O> for MoveLeader {
             let client = context.cluster.client(leader).await?;
             client.move_leader(new_leader.id()).await
         };
-        // The transfer only avoids an election, so a leader that cannot hand over is no obstacle.
+        // A failed transfer does not stop the operation, because the transfer only serves to avoid an
+        // election.
         if let Err(error) = transfer.await {
             context.warn(&format!(
                 "the leader could not be moved, so the other members will elect a leader: {error}"

@@ -17,9 +17,10 @@ use super::{ClusterOperation, MemberOperation};
 
 /// How long a removal is repeated if its response is lost or etcd rejects it.
 const REMOVAL_SECONDS: u32 = 15;
-/// How long the members may take to agree on their list after a removal, which can cause an election: a
-/// leader sends no heartbeats while it closes its connections to a vanished machine. An election that needs
-/// every remaining vote can take several rounds, each of up to 10 s on RKE and kubespray clusters.
+/// How long the members may take to agree on their list after a removal. A removal can cause an election,
+/// because a leader sends no heartbeats while it closes its connections to a vanished machine. If the
+/// election needs every remaining vote, it can take several rounds, each of up to 10 s on RKE and kubespray
+/// clusters.
 const CONFIRMATION_SECONDS: u32 = 60;
 
 /// Stops the member, keeps it from restarting, and locks its database.
@@ -235,7 +236,7 @@ impl<O: MemberOperation> Step<O> for SetAside {
         }
         if context.options.aside_dir.is_some() {
             self.move_to_aside_dir(context).await?;
-            // A full disk had no room for the node's lock file and run record, so write them now.
+            // Write the node's lock file and run record again, in case the disk was too full for them before.
             self.node.lock(&context.lock_holder).await?;
             let definition = operation.definition();
             if let Some(record) = definition.and_then(|saved| operation.node_record(saved)) {

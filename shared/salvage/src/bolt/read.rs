@@ -18,7 +18,7 @@ use crate::overflow::matching_header;
 const SAMPLED_PAGES: u64 = 2048;
 /// No real tree is this deep, but a damaged one can contain a cycle.
 const MAX_DEPTH: usize = 32;
-/// The most bytes that are read as one page, whose header may be wrong.
+/// Limits the size of a page with its overflow pages, because a damaged header can claim any size.
 const MAX_NODE_BYTES: u64 = 256 << 20;
 
 /// The keys and values of a small bucket.
