@@ -190,7 +190,7 @@ pub(crate) fn lock_file_refusal(
         (Some(_), _) => {
             return refusal("That run is closed. Remove its lock.").with_commands(abandon);
         }
-        // The record on the node lets any machine take a replacement over, by the member's name.
+        // Without a local journal, a replacement can be resumed by member name from the record on the node.
         (None, Some(record)) => &record.member,
         (None, None) => {
             let remedy = "Wait for that run, or resume it on the machine that started it. Only if \

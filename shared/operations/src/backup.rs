@@ -90,7 +90,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     let saved = saved
         .await
         .map_err(|failure| to_backup_error(failure, &context))?;
-    // The new name must survive a power failure too.
+    // Sync the directory, so that the file's final name survives a power failure.
     sync_dir(path.parent().unwrap_or(&path)).map_err(|error| {
         let message = format!("cannot sync the directory of \"{}\"", path.display());
         ShownError::failed(message).caused_by(error)

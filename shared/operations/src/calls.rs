@@ -57,8 +57,8 @@ impl<'a> MaintenanceClient<'a> {
         }
     }
 
-    /// Compacts and waits for the member to finish. If the revision is already compacted, the member still
-    /// waits before it rejects the request, so that error counts as success.
+    /// Compacts and waits for the member to finish. An "already compacted" error counts as success, because
+    /// the member also waits for the compaction to finish before it returns that error.
     pub async fn compact(&self, revision: i64) -> Result<(), ShownError> {
         let etcdctl_args = ["compact", "--physical", &revision.to_string()];
         let sent = self.send(&etcdctl_args, async |client| client.compact(revision).await);
@@ -83,7 +83,7 @@ impl<'a> MaintenanceClient<'a> {
             .await
     }
 
-    /// Disarms the alarm. etcdctl disarms all, so the caller must have ruled out a CORRUPT alarm.
+    /// Disarms the alarm. etcdctl disarms every alarm, so the caller must have ruled out a CORRUPT alarm.
     pub async fn disarm(&self, alarm: Alarm) -> Result<(), ShownError> {
         let request = async |client: &EtcdClient| client.disarm(alarm).await.map(drop);
         self.send(&["alarm", "disarm"], request).await

@@ -35,7 +35,8 @@ pub(crate) struct Occurrence {
 }
 
 impl Prefilter {
-    /// Indexes `STRIDE` consecutive samples of each long key, so that a search meets one of them.
+    /// Builds the table of samples. A search samples the text only every `STRIDE` bytes, so the table holds
+    /// `STRIDE` consecutive samples of each long key. One of them is then found wherever the key starts.
     pub(crate) fn new(keys: &[&str]) -> Self {
         let (mut samples, mut short_keys) = (Vec::new(), Vec::new());
         // Words that many keys share are also common in logs, so each key's rarest part is sampled.
@@ -84,7 +85,7 @@ impl Prefilter {
                 self.check_sample(text, start, sample, &mut occurrences);
             }
         };
-        // Four samples in each round share the cost of the loop.
+        // Each iteration looks up four samples, which reduces the overhead of the loop.
         while let Some(chunk) = rest.first_chunk::<{ 3 * STRIDE + SAMPLE_BYTES }>() {
             for offset in [0, STRIDE, 2 * STRIDE, 3 * STRIDE] {
                 look_up(sample(&chunk[offset..]), text.len() - rest.len() + offset);

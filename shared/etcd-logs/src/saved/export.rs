@@ -36,7 +36,6 @@ const LABEL_FIELDS: &[&str] = &[
 /// The bytes kept of the name of a pod, host, container or program.
 const MAX_NAME_BYTES: usize = 256;
 
-/// One entry of an export.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Entry {
     pub(super) message: RankedValue,

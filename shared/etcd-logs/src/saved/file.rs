@@ -30,7 +30,7 @@ use crate::wrapper::{
 const LAST_CSV_HEADER_LINE: u64 = 5;
 const MAX_LABEL_BYTES: usize = 1024;
 
-/// Returns one segment for each member in the file. `template` has read nothing and supplies the settings.
+/// Returns one segment for each member in the file. `template` is an empty scanner, cloned for each label.
 pub(super) fn read_file<'c>(
     catalogue: &'c Catalogue,
     template: Scanner<'c>,
@@ -81,7 +81,6 @@ pub(super) fn read_file<'c>(
 /// Restores the logged lines, by joining terminal rows and unpacking exports.
 struct FileReader<'c> {
     router: Router<'c>,
-    /// The number of the file's lines that have been read.
     lines: u64,
     /// How a terminal changed long lines. It is detected from the first block.
     layout: Option<Layout>,
@@ -163,7 +162,7 @@ impl FileReader<'_> {
             return Ok(());
         }
         let mut unwrapped = unwrap_line(line);
-        // JSON shows by its own syntax whether it is complete.
+        // Do not mark a JSON record as truncated by its width. Parsing it shows whether it is complete.
         unwrapped.meta.truncated = truncated && unwrapped.meta.header.format != Format::ZapJson;
         if self.router.joiner.needs_joining(&unwrapped) {
             return self.router.join_and_route(line, unwrapped);
@@ -244,7 +243,7 @@ struct Router<'c> {
     /// The timeline of the previous line.
     current: usize,
     line_number: u64,
-    /// The number of words, such as a time and a host, before the previous record on its line.
+    /// The number of words in the previous record's prefix, such as a time and a host.
     prefix_words: usize,
     joiner: SplitLineJoiner,
 }
@@ -283,9 +282,10 @@ impl Router<'_> {
         })
     }
 
-    /// Strips as many words from plain text as the previous record had in its prefix, because plain
-    /// text has no recognizable start. After `10:00:01 node1 {"level":…}`, the line
-    /// `10:00:02 node1 some text` becomes `some text` with the label `node1`.
+    /// Strips the prefix from a line of plain text. Nothing marks where such a prefix ends, so it is assumed
+    /// to have as many words as the previous record's prefix. For example, after
+    /// `10:00:01 node1 {"level":…}`, the line `10:00:02 node1 some text` becomes `some text` with the label
+    /// `node1`.
     fn strip_plain_text_prefix<'l>(&self, line: Unwrapped<'l>) -> Unwrapped<'l> {
         let mut rest = &*line.text;
         for _ in 0..self.prefix_words {
@@ -338,7 +338,6 @@ impl Router<'_> {
         })
     }
 
-    /// Splits a line that contains several records, and routes each of them.
     #[cold]
     fn route_each_record(&mut self, line: &Unwrapped<'_>) -> Result<(), LogError> {
         let (mut rest, mut meta) = (&*line.text, line.meta);
@@ -376,7 +375,7 @@ impl Router<'_> {
 /// without candidates is not checked.
 #[inline]
 fn has_lost_line_break(text: &str, candidates: &[Candidate]) -> bool {
-    // The quick search reports a few words outside the catalogue as `ParseTrigger`. One is "panic".
+    // A line that contains the word "panic" always has `ParseTrigger` among its candidates.
     let may_have_panic = candidates.contains(&Candidate::ParseTrigger);
     !candidates.is_empty() && find_next_record(text, may_have_panic).is_some()
 }

@@ -11,7 +11,7 @@ use memchr::{memchr, memchr3, memrchr};
 
 use crate::error::{LogError, MAX_LINE_BYTES};
 
-/// Small enough to stay in the processor's cache between passes.
+/// A block is searched several times, so it is small enough to stay in the processor's cache.
 const BLOCK_BYTES: usize = 192 * 1024;
 
 /// A callback that may return replacement text for a block. It sees only the first and the last block of a

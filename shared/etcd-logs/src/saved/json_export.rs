@@ -26,13 +26,14 @@ type Sink<'s> = &'s mut dyn FnMut(Entry) -> Result<(), LogError>;
 #[derive(Debug, Default)]
 struct Container {
     is_array: bool,
-    /// The container's name in the nearest enclosing object.
+    /// The key under which the nearest enclosing object holds this container.
     name: String,
-    /// The name whose value comes next.
+    /// The key that was just read, until its value is read too.
     key: Option<String>,
     entry: Entry,
-    /// `level`, `time` and `fields` rebuild a zap record that a tool has reformatted. `time` and `fields`
-    /// hold JSON in the form `,"name":value`, and `msg` comes first in `fields`.
+    /// The object may be a zap record that a tool has reformatted. `close_container` rebuilds that record
+    /// from `level`, `time` and `fields`. The last two hold JSON in the form `,"name":value`, and `msg` comes
+    /// first in `fields`.
     level: String,
     time: String,
     fields: String,
@@ -69,7 +70,7 @@ impl JsonExport {
         match line.trim_ascii().as_bytes() {
             [b'{' | b'[', ..] => !expects_key,
             [] | [b'"' | b'}' | b']' | b',', ..] => true,
-            // A number or a literal is one word, unlike the text around the document.
+            // A JSON number or literal has no spaces, so a line with a space is text outside the document.
             word => !word.contains(&b' '),
         }
     }
@@ -139,7 +140,7 @@ impl JsonExport {
         if container.is_array {
             let holds_lines =
                 LINE_ARRAYS.contains(&container.name.as_str()) || container.name.ends_with("lines");
-            // Loki pairs each line with a time that consists of digits.
+            // Skip values that have only digits: they are the timestamps that Loki puts beside each line.
             if holds_lines && !value.bytes().all(|b| b.is_ascii_digit()) {
                 let mut entry = Entry::default();
                 entry.message.offer(BEST_RANK, &unescape(value));
@@ -153,7 +154,8 @@ impl JsonExport {
         };
         // `"pod": {"name": "x"}` is read as `"pod": "x"`.
         let name = if key == "name" { &container.name } else { &key };
-        // A value this long is a whole log, and keeping one per nesting level would take too much memory.
+        // A value this long is a whole log. Emit it at once, because storing one in each open container would
+        // take too much memory.
         if value.len() > MAX_SEARCHED_BYTES {
             let mut entry = Entry::default();
             entry.add_field(name, &unescape(value));

@@ -28,7 +28,7 @@ impl Layout {
     pub(super) fn detect(block: &str) -> Self {
         let lines: Vec<&str> = block.lines().take(2000).map(strip_border).collect();
         let widest = lines.iter().map(|line| width(line)).max().unwrap_or(0);
-        // Journal entries and CSV rows span or fill lines by their own rules, so leave them alone.
+        // Journal and CSV exports have their own line structure, which must not be mistaken for wrapping.
         let starts_export =
             |line: &str| starts_journal_entry(line) || CsvHeader::parse(line).is_some();
         let is_export = lines.iter().copied().take(5).any(starts_export);
@@ -58,7 +58,8 @@ impl Layout {
         }
         message_prefixes.sort_unstable();
         message_prefixes.dedup();
-        // Repeats of one message have the same length anyway. Different messages rarely do.
+        // Three different messages rarely have the same width unless a terminal limited it. Repeats of one
+        // message have the same width anyway, so they count once.
         let has_width_limit = incomplete > 0 || message_prefixes.len() > 2;
         let are_most_continued = continued * 2 > full_width_lines;
         // Only records that are not JSON add to `message_prefixes`.
@@ -89,7 +90,8 @@ pub(super) fn strip_border(line: &str) -> &str {
 
 /// Whether a line can be the rest of the previous line.
 pub(super) fn is_continuation(line: &str) -> bool {
-    // etcd 3.4 starts with a warning that has no time, and etcdctl ends with an error that has none.
+    // Two messages start a new line although they have no time: the warning that etcd 3.4 prints when it
+    // starts, and the error that etcdctl prints when it exits.
     !line.is_empty()
         && !line.contains("[WARNING] ")
         && !line.starts_with("Error: ")
@@ -145,7 +147,7 @@ fn ends_abruptly(message: &str) -> bool {
         && message
             .split_once(" Err: ")
             .is_some_and(|(_, error)| "connection error: desc = ".starts_with(error));
-    // A slow request in 3.4 is the usual long line, and its last words identify it.
+    // etcd 3.4's long lines usually report slow requests. A complete one has "to execute" or "err is".
     let is_cut_request = message.contains("request \"")
         && !message.contains(" to execute")
         && !message.contains("err is");

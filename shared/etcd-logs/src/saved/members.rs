@@ -80,7 +80,6 @@ impl<'c> SavedLogs<'c> {
         stats.any(|stats| stats.recognized_lines > stats.second_hand_lines)
     }
 
-    /// Adds the files that `other` has read.
     pub fn extend(&mut self, other: Self) {
         self.segments.extend(other.segments);
     }

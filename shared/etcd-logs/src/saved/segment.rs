@@ -12,7 +12,7 @@ use crate::wrapper::log_stem;
 pub(super) struct Segment<'c> {
     /// The pod, host or container that wrote the lines. It is empty if unknown.
     pub(super) label: String,
-    /// Empty while its file is being read.
+    /// The names of the files that the lines came from. A file is added only after it has been read.
     pub(super) files: Vec<String>,
     pub(super) scanner: Scanner<'c>,
 }
@@ -22,7 +22,7 @@ impl Segment<'_> {
     fn contains(&self, other: &Self) -> bool {
         let (stats, other_stats) = (&self.scanner.stats, &other.scanner.stats);
         let second = |time: Option<Timestamp>| time.map(Timestamp::as_second);
-        // `files` is empty while one file is being read. Its segments are not treated as copies.
+        // Two segments of the file that is being read never count as copies. Their `files` are still empty.
         !other.files.is_empty()
             && self.scanner.overlaps(&other.scanner)
             && second(stats.first_time) <= second(other_stats.first_time)
@@ -41,11 +41,12 @@ impl Segment<'_> {
         let same_log = self.files.last().map(|file| log_stem(file))
             == later.files.last().map(|file| log_stem(file));
         let overlaps = self.scanner.overlaps(&later.scanner);
-        // Times step back within one member's log, but a process that has exited writes no more lines.
+        // An overlap alone does not prove two members, because times can step back within one member's log.
+        // It does if this segment's process has exited, because that process can write no more lines.
         let outlives_exit = overlaps && self.scanner.has_exited();
         let ran_together = same_id == Some(false) && overlaps;
         if !self.label.is_empty() && !later.label.is_empty() {
-            // Many members can have these labels, so in different logs their names must agree too.
+            // Many members can share a generic label, so across logs their names must match too.
             let is_generic = matches!(self.label.as_str(), "etcd" | "localhost");
             let is_same_across_logs = !ran_together && same_name.unwrap_or(!is_generic);
             return self.label == later.label && (same_log || is_same_across_logs);

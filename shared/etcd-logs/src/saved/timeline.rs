@@ -16,8 +16,9 @@ use crate::wrapper::LineMetadata;
 /// The size of a batch. It may grow to four times this while the direction is unclear.
 const BATCH_BYTES: usize = 96 * 1024;
 
-/// Times are compared only within one *clock*, because formats differ in zone and precision. etcd's own
-/// formats have the first clocks (see `clock_index`). The other two are for times that a log collector added.
+/// A *clock* is one source of timestamps. Times are compared only within one clock, because formats differ in
+/// zone and precision. Clocks 0 to 3 are etcd's own log formats (see `clock_index`). Clocks 4 and 5 are the
+/// times that a log collector added.
 const ETCD_CLOCKS: usize = 4;
 const UNDATED_COLLECTOR_CLOCK: usize = ETCD_CLOCKS;
 const DATED_COLLECTOR_CLOCK: usize = ETCD_CLOCKS + 1;
@@ -35,7 +36,7 @@ pub(super) struct Timeline<'c> {
     is_oldest_first: bool,
     batch: Vec<BufferedLine>,
     batch_bytes: usize,
-    /// Steps forward in time minus steps back, among the lines that were buffered.
+    /// How often time advanced between buffered lines, minus how often it went back.
     time_trend: i64,
     last_buffered_times: [Option<i128>; DATED_COLLECTOR_CLOCK + 1],
     last_scanned_seconds: [i64; ETCD_CLOCKS],
@@ -105,7 +106,7 @@ impl<'c> Timeline<'c> {
             meta,
             candidates: line.candidates.to_vec(),
         });
-        // Ending a batch at a timed line keeps a crash together with its trace.
+        // End a batch at a line with a timestamp, so that a crash is not separated from its stack trace.
         let can_end = time.is_some() && self.time_trend != 0;
         let limit = BATCH_BYTES * if can_end { 1 } else { 4 };
         if self.batch_bytes > limit {
@@ -148,7 +149,7 @@ impl<'c> Timeline<'c> {
                 self.finished.push(newer);
             }
         }
-        // The next batch is older, so it may continue into this batch's oldest segment.
+        // Keep this batch's oldest segment in `newer`, so that it can be appended to the next, older batch.
         self.newer = (batch_start < self.finished.len()).then(|| self.finished.remove(batch_start));
         // Reset to the smallest newest-first trend, so that one oldest-first batch can change the direction.
         self.time_trend = -1;
@@ -159,7 +160,8 @@ impl<'c> Timeline<'c> {
     fn seems_newest_first(&self, batch: &[BufferedLine]) -> bool {
         let elections = Vec::from_iter(batch.iter().filter_map(|line| election_order(&line.text)));
         let term_trend = trend(elections.iter().map(|(term, _)| term));
-        // Without any time, reversed startup lines could be the end of one run and the start of the next.
+        // The stages count only if some line has a time. Otherwise, startup lines that look reversed could be
+        // the end of one run followed by the start of the next.
         let has_time = self.last_buffered_times.iter().any(Option::is_some);
         let steps = batch
             .iter()

@@ -38,7 +38,7 @@ impl Scanner<'_> {
             && self.run.resolution(ResolvingEvent::Consistent).is_some()
     }
 
-    /// The position of a line with these candidates among the lines of a successful start.
+    /// If the candidates include a startup message, returns its position in the order that etcd logs them.
     pub(crate) fn startup_order(&self, candidates: &[Candidate]) -> Option<u8> {
         let orders = candidates.iter().filter_map(|candidate| match *candidate {
             Candidate::Event(event, _) => self.catalogue.event(event)?.startup_order(),
@@ -103,7 +103,7 @@ impl Scanner<'_> {
             return false;
         }
         let values = captured_values(std::slice::from_ref(text), record);
-        // One of etcd's own messages with no time or level shows that this log omits them.
+        // If one of etcd's own messages appears without a time and level, this log is known to omit both.
         self.has_bare_messages |= record.header.format == Format::Plain
             && text.pattern.matches_whole(&record.message, &mut |_, _| ())
             && !line.meta.producer.is_other_program_about_etcd()
@@ -161,7 +161,8 @@ impl Scanner<'_> {
                 self.run.mark_working();
             }
             EventKind::Leaderless => self.count_leaderless(line, record),
-            // A member that is far behind its leader also fails to publish, so a known leader overrules this.
+            // A member fails to publish (register itself) if it has no leader, but also if it is far behind
+            // its leader. The timeout therefore counts only if no leader is known.
             EventKind::PublishTimeout if self.run.leadership.has_leader != Some(true) => {
                 self.count_leaderless(line, record)
             }
@@ -280,13 +281,13 @@ impl Scanner<'_> {
         }
         let leadership = &mut self.run.leadership;
         leadership.mark_leaderless(self.time);
-        // Skip `MsgVote`: it carries the term of the leader that it may elect, not a term without a leader.
+        // Record the term as leaderless, except from a `MsgVote`, which may elect a leader for its term.
         if let Some(term) = parse_term(&record.message)
             && !record.message.contains("MsgVote")
         {
             leadership.leaderless_term = leadership.leaderless_term.max(Some(term));
         }
-        // Count the line as a match of text 0 of the signature for a lost quorum, with no peer.
+        // Count the line as a match of the "no quorum" signature, under that signature's first pattern.
         let active = &mut self.run.active.by_index;
         let tally = active.entry(self.catalogue.no_quorum_index);
         tally
@@ -306,7 +307,8 @@ impl Scanner<'_> {
             let mut previous_run =
                 std::mem::replace(&mut self.run, Run::new(self.stats.starts, line_number));
             self.run.inherit_alarms(self.catalogue, &mut previous_run);
-            // k3s and RKE2 can restart etcd in one process, so only their starts count towards a loop.
+            // k3s and RKE2 can restart etcd without exiting. In their logs, only a start of k3s or RKE2
+            // itself counts towards a restart loop.
             if step == Event::RANCHER_START_STEP || !self.has_rancher_starts {
                 self.run.start = Some(self.evidence(line_number, record));
             }

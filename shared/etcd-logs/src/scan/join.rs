@@ -105,7 +105,7 @@ impl Scanner<'_> {
 
     fn merge_identity(&mut self, newer: Identity) {
         let identity = &mut self.identity;
-        // A start without data clears the flag. If `newer` has it set, entries were discarded after that.
+        // If `newer` has a start without data, the entries that were discarded before it no longer matter.
         identity.has_discarded_entries &= newer.empty_start_id.is_none();
         identity.has_discarded_entries |= newer.has_discarded_entries;
         for (slot, value) in [

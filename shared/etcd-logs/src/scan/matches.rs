@@ -64,7 +64,7 @@ fn is_excluded(text: &MessagePattern, record: &Record<'_>) -> bool {
     };
     let lacks_error = |needed: &String| match record.field("error") {
         Some(error) => !error.contains(needed.as_str()),
-        // A missing `error` field excludes the record only if it may have been cut off.
+        // A record without an `error` field passes, unless it is truncated and may have lost that field.
         None => record.truncated,
     };
     text.fatal_only && !record.header.is_fatal()
@@ -74,8 +74,8 @@ fn is_excluded(text: &MessagePattern, record: &Record<'_>) -> bool {
         || !text.steps.is_empty() && !record.is_mostly_spent_in_steps(&text.steps)
 }
 
-/// Whether a zap record that lost its start or its tabs has `text` as its message. Use this only for
-/// signatures: matching normal events in such fragments could make a garbled log look healthy.
+/// Matches `text` against the message in a fragment: a zap record that lost its start or its tabs. Use this
+/// only for signatures, because matching normal events in fragments could make a garbled log look healthy.
 pub(super) fn matches_fragment(text: &MessagePattern, record: &Record<'_>) -> bool {
     let is_message = |piece: &str| {
         // Drop everything up to the end of a source location such as `server.go:123`.

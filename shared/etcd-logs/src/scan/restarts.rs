@@ -10,9 +10,9 @@ use super::run::Run;
 use super::types::{Evidence, Hit};
 use crate::catalogue::RESTART_LOOP;
 
-/// The kubelet waits up to five minutes before a restart, and kubeadm's startup probe takes four.
+/// The longest time between two starts of one restart loop. The kubelet waits up to five minutes before a
+/// restart, and kubeadm's startup probe takes another four minutes to fail.
 const MAX_RESTART_GAP: SignedDuration = SignedDuration::from_mins(10);
-/// The number of recent starts that are kept.
 const MAX_STARTS: usize = 32;
 
 /// The last starts of the process, oldest first.
@@ -32,7 +32,7 @@ impl Restarts {
         if let Some(line) = run.start.clone() {
             self.push(Start { line, became_ready });
         } else if let Some(last) = self.0.back_mut() {
-            // k3s starts etcd twice in one process, and the second start decides.
+            // k3s starts etcd twice in one process. The two count as one start, with the second's result.
             last.became_ready = became_ready;
         }
     }
@@ -81,7 +81,7 @@ impl Restarts {
             any_ready |= start.became_ready;
             longest_gap = longest_gap.max(gap.unwrap_or_default());
         }
-        // A serving member has left the loop once it has run for longer than between any two starts.
+        // A serving member has left the loop once its uptime exceeds the longest gap between these starts.
         let limit = if is_serving {
             longest_gap
         } else {

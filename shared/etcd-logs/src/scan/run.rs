@@ -18,12 +18,13 @@ use super::types::{Evidence, PanicTrace, RunSummary};
 use super::unknown_errors::UnknownErrors;
 use crate::catalogue::{Catalogue, ResolvingEvent, Signature};
 
-/// How outdated a logged probe can be: etcd probes a peer every four seconds, plus the response time.
+/// The maximum age of a probe result when etcd logs it. etcd probes a peer every four seconds, and the
+/// response takes some time too.
 const PROBE_LAG: SignedDuration = SignedDuration::from_secs(6);
 
 /// The catalogue's group of signatures about performance and peers.
 pub(super) const PEER_GROUP: char = 'H';
-/// Bounds memory, with room for one resolution per peer and for the events that name no peer.
+/// The limit on `Run::resolutions`. It has room for one per peer, and for the events that name no peer.
 const MAX_RESOLUTIONS: usize = 2 * MAX_PEERS;
 
 /// The events that can end an alarm. `Datastore` means that k3s or RKE2 accepted its member, and
@@ -114,7 +115,7 @@ impl Run {
         self.summary.unmatched_error = None;
     }
 
-    /// Notes a line that would not have been written without a leader.
+    /// Records that the member had a leader at `time`, and resolves the problems of having none.
     pub(super) fn mark_leader_seen(&mut self, catalogue: &Catalogue, time: Option<Timestamp>) {
         if self.leadership.is_leaderless() {
             self.resolve(catalogue, ResolvingEvent::Leader, None, time);
@@ -148,7 +149,7 @@ impl Run {
         earlier.active.by_index = rest;
         let newer_tallies = std::mem::replace(&mut self.active, Tallies { by_index: alarms });
         self.active.absorb(newer_tallies);
-        // NOSPACE may also survive if space was freed, but no line shows that it was disarmed.
+        // If the earlier run freed space but logged no disarm, its NOSPACE alarm may still be active too.
         self.summary.awaits_disarm |= earlier.summary.awaits_disarm;
     }
 
@@ -247,8 +248,8 @@ impl Run {
         is_probe && times.is_some_and(|(since, time)| time.duration_since(*since) <= PROBE_LAG)
     }
 
-    /// Marks the problems that `event` ends as resolved. A peer's return resolves only those that name that
-    /// peer or no peer.
+    /// Marks the problems that `event` ends as resolved. If `peer` is given, this affects only the problems
+    /// that name that peer or no peer.
     pub(super) fn resolve(
         &mut self,
         catalogue: &Catalogue,
@@ -288,7 +289,8 @@ impl Run {
             ResolvingEvent::Disarm | ResolvingEvent::Datastore => {
                 self.summary.awaits_disarm = false
             }
-            // etcd 3.4 logs the broken streams of a restarting peer as errors.
+            // Forget unknown errors when a peer returns, because etcd 3.4 logs the broken streams of a
+            // restarting peer as errors.
             ResolvingEvent::Peer => {
                 self.summary.unmatched_error = None;
                 self.unknown_errors.resolve_peer_errors();

@@ -101,11 +101,11 @@ pub(crate) struct Scanner<'c> {
     pub(super) run: Run,
     pub(super) restarts: Restarts,
     pub(super) voters: Vec<u64>,
-    /// Whether the log shows the starts of k3s or RKE2, which then count instead of etcd's.
+    /// Whether the log shows a start of k3s or RKE2. If so, etcd's own starts do not count as a restart loop.
     pub(super) has_rancher_starts: bool,
     /// The time of the current line.
     pub(super) time: Option<Timestamp>,
-    /// Set while the wrappers show when the lines were collected instead of written.
+    /// Whether wrapper times are ignored, because they show when the lines were collected, not written.
     ignores_wrapper_times: bool,
     /// Whether messages lack a time and level, as when systemd starts etcd 3.4.
     pub(super) has_bare_messages: bool,
@@ -158,7 +158,7 @@ impl<'c> Scanner<'c> {
             format => format.is_structured() && !line.meta.truncated,
         };
         let is_routine = header.level.is_some_and(|level| level < Level::Warning);
-        // Count routine lines unparsed. Candidates are the catalogue texts found in the line.
+        // Fast path: a routine line is counted without parsing if no relevant catalogue pattern may match it.
         let mut candidates = line.candidates.iter();
         if is_complete && is_routine && candidates.all(|it| self.can_skip(*it)) {
             self.update_stats_and_time(line);
@@ -245,7 +245,8 @@ impl<'c> Scanner<'c> {
             // etcd's client library writes this in the format of the server.
             return record.message.starts_with("retrying of ");
         }
-        // etcd's own plain lines have a source location, unless this log has bare messages.
+        // etcd's own plain lines have a source location, unless `has_bare_messages` is set. A known message
+        // without one is therefore an error of etcd that another program quotes.
         let is_quoted_error = matched && !self.has_bare_messages && !line.text.contains(".go:");
         line.meta.producer.is_other_program_about_etcd() || is_quoted_error
     }
@@ -261,7 +262,7 @@ impl<'c> Scanner<'c> {
                     || producer.is_other_program_about_etcd();
                 is_known && !line.text.starts_with('{')
             }
-            // Many programs write a date followed by text.
+            // Many programs use this format (a date followed by text), so the format alone is not enough.
             Format::GoLog => record.header.level.is_some() || record.message.starts_with("http"),
             _ => !record.message.is_empty(),
         }
@@ -373,7 +374,8 @@ impl<'c> Scanner<'c> {
             return None;
         }
         let mut crashed_run = self.previous_run.take_if(|run| run.crashed())?;
-        // Move the alarms back to the crashed run, whose older events must not end them.
+        // The new run inherited the crashed run's alarms, so move them back. First clear the crashed run's
+        // events, which are older and must not resolve those alarms.
         crashed_run.resolutions.clear();
         crashed_run.inherit_alarms(self.catalogue, &mut self.run);
         Some(crashed_run)
@@ -395,7 +397,7 @@ impl<'c> Scanner<'c> {
         let mut run = crashed_run.unwrap_or(self.run);
         let is_serving = run.summary.ready_line.is_some() && run.summary.signal.is_none();
         let restart_loop = self.restarts.current_loop(self.stats.last_time, is_serving);
-        // A crash is reported with its own cause instead.
+        // If the run crashed, report the cause of the crash instead of the restart loop.
         let restart_loop = restart_loop.filter(|_| !run.crashed());
         let failure = run.summary.failure.as_mut();
         let crash = failure.and_then(|failure| crash_site::attribute_panic(failure, &run.panics));

@@ -89,7 +89,8 @@ impl Scanner<'_> {
             };
             let signature = &self.catalogue.signatures()[index];
             let text = &signature.texts[text_index];
-            // A fatal problem of Kubernetes, or an OS error with which k3s or RKE2 exits, is not etcd's.
+            // Two kinds of match are not about etcd: a fatal problem in a Kubernetes component's line, and an
+            // OS error with which k3s or RKE2 exits.
             let is_about_etcd = match line.meta.producer {
                 Producer::Kubernetes => signature.severity != Severity::Fatal,
                 Producer::RancherExit => text.kind != TextKind::Os,
@@ -132,7 +133,7 @@ impl Scanner<'_> {
         // An old API server panics like this when etcd does not answer.
         let is_from_kubernetes = line.meta.producer == Producer::Kubernetes
             || self.stats.starts == 0 && record.message == "panic: context deadline exceeded";
-        // Only k3s, a Rancher platform, runs the Kubernetes components in etcd's process.
+        // A Kubernetes component's exit ends etcd only on k3s (`Rancher`), which runs both in one process.
         let shares_process = self.stats.platform == Some(Platform::Rancher);
         record.header.is_fatal() && (!is_from_kubernetes || shares_process)
     }
@@ -181,7 +182,8 @@ impl Scanner<'_> {
             }
         }
         self.forget_superseded_failure(matches);
-        // etcd 3.4 logs a fatal error without a level, so use the line before systemd's exit line.
+        // Under systemd, etcd 3.4 logs its fatal error without a level. When systemd reports the exit, the
+        // message on the previous line is therefore taken as the error.
         let message = &self.last_bare_message;
         let follows_message =
             reporter == ExitReporter::Supervisor && self.last_bare_line + 1 == self.stats.lines;
@@ -207,7 +209,8 @@ impl Scanner<'_> {
 
     /// Forgets the recorded failure if a new line with these `matches` describes the exit better.
     fn forget_superseded_failure(&mut self, matches: &[SignatureMatch]) {
-        // systemd can log an exit before etcd's last lines, so forget a failure without a reason.
+        // Drop a recorded failure that has no reason. systemd can log an exit before etcd's last lines, which
+        // give the reason.
         let lacks_reason = |known: &mut Failure| {
             known.evidence.text.is_empty()
                 || known.reporter == ExitReporter::Supervisor && known.ids.is_empty()
@@ -215,8 +218,8 @@ impl Scanner<'_> {
         self.run.summary.failure.take_if(lacks_reason);
         // The process outlived any earlier failure, so this line begins a new one.
         if std::mem::take(&mut self.run.continued_after_failure) {
-            // etcd 3.5.30 logs "listener failed" after it learns that it was removed. Within a run, an
-            // unexplained failure does not replace an explained one.
+            // Keep an earlier failure that matched a signature if this line matches none. For example, etcd
+            // 3.5.30 logs "listener failed" after it learns that it was removed.
             let explained = |existing: &Failure| !existing.ids.is_empty() && matches.is_empty();
             if !self.run.summary.failure.as_ref().is_some_and(explained) {
                 self.run.summary.failure = None;

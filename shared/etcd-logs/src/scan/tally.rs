@@ -16,7 +16,6 @@ use crate::line::{hide_user_info, sanitize, truncate};
 pub(super) const MAX_PEERS: usize = 32;
 /// How many of its latest lines' timestamps a tally remembers.
 const MAX_RECENT_TIMES: usize = 8;
-/// Bytes kept of a line.
 const MAX_SAMPLE_BYTES: usize = 8 * 1024;
 
 /// A copy of a line. An incident repeats a message millions of times, so evidence and captured values
@@ -55,7 +54,6 @@ pub(super) struct Tally {
     latest: Vec<(usize, Sample)>,
     peers: BTreeSet<String>,
     clients: BTreeSet<String>,
-    /// Whether some lines name no peer.
     has_lines_without_peer: bool,
     /// The indexes of other signatures that matched the same lines.
     pub(super) co_occurring: BTreeSet<usize>,
@@ -177,7 +175,8 @@ impl Tally {
     ) -> Option<Hit> {
         let signatures = catalogue.signatures();
         let signature = signatures.get(signature)?;
-        // A captured value can end inside a URL's password, before the `@` by which that is recognized.
+        // Remove passwords from URLs before capturing values. A password is recognized by the `@` after it,
+        // and a captured value may end before that `@`.
         for (_, sample) in &mut self.latest {
             sample.text = hide_user_info(&sample.text);
         }
@@ -208,7 +207,6 @@ pub(super) struct Tallies {
 }
 
 impl Tallies {
-    /// Adds one tally to that of the same signature.
     pub(super) fn merge(&mut self, signature: usize, tally: Tally) {
         match self.by_index.get_mut(&signature) {
             Some(known) => known.merge(tally),
@@ -218,7 +216,6 @@ impl Tallies {
         }
     }
 
-    /// Calls [`Self::merge`] for every tally of a later part of the log.
     pub(super) fn absorb(&mut self, later: Self) {
         for (signature, tally) in later.by_index {
             self.merge(signature, tally);

@@ -49,7 +49,7 @@ pub struct Hit {
 }
 
 impl Hit {
-    /// A hit that follows from several lines instead of matching a pattern.
+    /// Creates a hit that the scanner infers from several lines, such as a restart loop. It has no pattern.
     pub(super) fn derived(id: &str, count: u64, first: &Evidence, last: &Evidence) -> Self {
         Self {
             id: id.to_owned(),
@@ -98,7 +98,7 @@ pub struct Failure {
 /// One run of the process, from its first lines to its end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunSummary {
-    /// The number of the run, from 1. It is 0 if the log begins after the start.
+    /// The number of the run, from 1. It is 0 if etcd was already running when the log began.
     pub number: u64,
     pub first_line: u64,
     pub last_line: u64,
@@ -108,18 +108,17 @@ pub struct RunSummary {
     pub signal: Option<String>,
     /// How long the member had been serving clients when the signal arrived.
     pub served_seconds: Option<i64>,
-    /// Truncated warnings and errors that matched nothing, since the member became ready.
+    /// The number of truncated warnings and errors that matched no pattern since the member became ready.
     pub unreadable_warnings: u64,
     /// The last error that matched nothing, unless the member was seen working after it.
     pub unmatched_error: Option<String>,
-    /// Warnings with an error that matched nothing, since the member was last seen working.
+    /// The number of unmatched warnings with an `error` field since the member was last seen working.
     pub unmatched_warnings: u64,
     /// Whether a line shows a working member, such as a compaction or an elected leader.
     pub works: bool,
     /// Space was freed after a NOSPACE alarm, but this release does not log whether it was disarmed.
     #[serde(rename = "alarm_unconfirmed")]
     pub awaits_disarm: bool,
-    /// Set if the process exited abnormally.
     pub failure: Option<Failure>,
 }
 
@@ -143,7 +142,7 @@ pub struct Identity {
     /// The member ID of the latest start without data.
     #[serde(skip)]
     pub empty_start_id: Option<String>,
-    /// The member ID of a start without data, if an earlier run had used that ID.
+    /// The member's ID, if it was wiped: it started without data under an ID that an earlier run had used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wiped_member_id: Option<String>,
     /// Whether a forced start discarded WAL entries, and the member has kept its data since.
@@ -189,9 +188,7 @@ pub struct LogStats {
     pub platform: Option<Platform>,
     /// Lines whose end is missing.
     pub cut_lines: u64,
-    /// The time of the first line that has one.
     pub first_time: Option<Timestamp>,
-    /// The time of the last line that has one.
     pub last_time: Option<Timestamp>,
     pub starts: u64,
     /// The number of runs that ended abnormally.

@@ -12,9 +12,9 @@ use crate::line::Level;
 pub(crate) const UNLISTED_ERROR: &str = "unlisted-error";
 
 const MAX_MESSAGES: usize = 16;
-/// Occurrences within a shorter time are one incident.
+/// An error counts as recurring only if its first and last occurrence are at least this far apart.
 const MIN_SPAN: SignedDuration = SignedDuration::from_secs(10);
-/// An error has stopped after three of its usual intervals, but not sooner than this.
+/// An error counts as stopped once it has been absent for this long and for three of its average intervals.
 const MIN_SILENCE: SignedDuration = SignedDuration::from_mins(5);
 
 #[derive(Clone, Debug)]

@@ -76,8 +76,9 @@ fn parse_clock(word: &str) -> Option<u32> {
         })
 }
 
-/// The program in a tag such as `etcd[123]:`. A tag without the pid or the colon could start a
-/// message, so it needs a known name. Classic syslog (`is_syslog`) may omit the pid for any name.
+/// Returns the program's name in a tag such as `etcd[123]:`. A word without the pid or the colon could be the
+/// first word of a message, so it counts as a tag only if it names a known program. The exception is classic
+/// syslog (`is_syslog`), which may omit the pid for any program.
 fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
     let tag = word.strip_suffix(':').unwrap_or(word);
     let has_colon = tag.len() < word.len();

@@ -11,7 +11,7 @@ use crate::format::json::{split_string, unescape};
 use crate::format::{Header, parse_rfc3339, time_of_day};
 use crate::line::{Wrapper, truncate};
 
-/// How far into a line a *record*, the text that the logger itself wrote, may start.
+/// The longest prefix that is recognized before a *record*, which is the text that the logger itself wrote.
 const MAX_PREFIX_BYTES: usize = 1024;
 
 /// Strips `[pod/NAME/CONTAINER] ` from `kubectl logs --prefix`, and `NAME  | ` from Docker Compose.

@@ -22,7 +22,8 @@ pub(super) fn strip_docker_json(line: &str) -> Option<Unwrapped<'_>> {
     let time = parse_rfc3339(time).filter(|_| !rest.contains("kubernetes"))?;
     let complete = log.strip_suffix("\\n");
     let mut unwrapped = Unwrapped::new(Wrapper::DockerJson, unescape(complete.unwrap_or(log)));
-    // Log shippers use the same layout without the line feed, so only a long text counts as a part.
+    // A missing line feed marks a part of a split line only if the text is long, because log shippers write
+    // whole lines in the same layout without a line feed.
     unwrapped.partial = complete.is_none() && log.len() >= DOCKER_PART_BYTES / 2;
     unwrapped.meta.wrapper_time = Some(time);
     Some(unwrapped)
@@ -92,8 +93,8 @@ pub(super) fn is_logrus_on_terminal(line: &str) -> bool {
 /// the server's start, `RancherExit` for any other fatal message, and otherwise `Irrelevant`.
 fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unwrapped<'_> {
     unwrapped.meta.wrapper = Some(Wrapper::Logrus);
-    // RKE1's installer writes this prefix on a workstation. The line stays `MaybeEtcd` and gets no level, so
-    // that it is scanned for problems without being taken for k3s or for an exit of etcd.
+    // `[etcd] ` marks a line of RKE1's installer, which runs on a workstation. Leave it as `MaybeEtcd`
+    // without a level, so that it is scanned for problems but not taken for k3s or for an exit of etcd.
     if unwrapped.text.starts_with("[etcd] ") {
         return unwrapped;
     }

@@ -72,8 +72,9 @@ pub(crate) struct LineMetadata {
 }
 
 impl LineMetadata {
-    /// When the line was written. A wrapper may record when it was collected instead, so its time
-    /// is used only to supply the zone that etcd's text formats lack.
+    /// Returns when the line was written. etcd's text formats lack a zone, so the wrapper's time is preferred
+    /// if the two differ only by a zone offset. Otherwise etcd's time is preferred, because the wrapper may
+    /// have recorded when the line was collected.
     #[inline]
     pub(crate) fn time(&self) -> Option<Timestamp> {
         const ZONE_STEP_SECONDS: u64 = 15 * 60;
@@ -162,7 +163,6 @@ impl<'l> Unwrapped<'l> {
     }
 }
 
-/// Removes every wrapper from `line`.
 #[inline]
 pub(crate) fn unwrap_line(line: &str) -> Unwrapped<'_> {
     unwrap_to_depth(line, MAX_WRAPPERS)
@@ -211,8 +211,8 @@ impl SplitLineJoiner {
 
     /// Returns the complete line if `part` is its last part. `raw` is the part with its wrapper.
     pub(crate) fn join<'l>(&mut self, raw: &str, part: Unwrapped<'l>) -> Option<Unwrapped<'l>> {
-        // The last part starts mid-record, where text can resemble a further wrapper. Start again from
-        // `raw`, and remove only the runtime's wrapper.
+        // Unwrap `raw` again, and remove only the runtime's wrapper. The last part starts in the middle of a
+        // record, so `unwrap_line` may have mistaken some of its text for another wrapper.
         let reparsed = runtime::strip_docker_json(raw).or_else(|| runtime::strip_cri(raw));
         let part = reparsed.map_or(part, |reparsed| reparsed.into_owned());
         let room = MAX_SEARCHED_BYTES.saturating_sub(self.buffered.len());

@@ -111,7 +111,7 @@ impl Defrag {
         let quota = QuotaRecord::open(&context, &view, quota_bytes)?;
         let resumes_quota_change = quota.has_changed_a_member();
         if !resumes_quota_change {
-            // Take a new snapshot before rewriting the databases. An unfinished run's may be days old.
+            // Take a new snapshot before rewriting the databases. This run's earlier one may be days old.
             context.run_mut().snapshot = None;
         }
         let had_alarm = view.has_nospace_alarm();
@@ -254,8 +254,8 @@ async fn connect(
         let observation = cluster.observe_members(/* with_hashes */ true).await?;
         return Ok((cluster, observation));
     }
-    // Only the pods' etcdctl reaches the members, so let a helper pod read a client certificate. That
-    // was ruled out above, because creating a pod is a write to etcd.
+    // Only the pods' etcdctl reaches the members, so connect again and let a helper pod read a client
+    // certificate. The first connection allowed no helper pod, because creating a pod is a write to etcd.
     let cluster = environment.cluster();
     let observation = cluster.observe_fully().await?;
     Ok((cluster, observation))
@@ -275,7 +275,6 @@ impl Operation for Defrag {
         self.describe_plan()
     }
 
-    /// Orders the work: save a snapshot, compact, defragment, raise the quotas, disarm and verify.
     fn steps(&self) -> Steps<Self> {
         if !self.has_work() {
             return Vec::new();
@@ -357,7 +356,7 @@ impl Operation for Defrag {
         if self.quota.has_changed_a_member() && self.context.run().furthest < Some(StepId::Disarm) {
             return Ok(None);
         }
-        // The steps after the analysis change the databases. `ClosedIncomplete` records that those changes stay.
+        // The steps after `Analyze` change the databases. `ClosedIncomplete` means that those changes stay.
         match self.context.run().furthest > Some(StepId::Analyze) {
             true => Ok(Some(Outcome::ClosedIncomplete)),
             false => Ok(Some(Outcome::Refused)),
@@ -375,7 +374,8 @@ impl ClusterOperation for Defrag {
         Candidate::new(self.view(), Target::default())
     }
 
-    /// While a member restarts for a new quota, it is expected to be down, so only its restart is checked.
+    /// Returns the reasons not to continue. A member that is restarting for a new quota is expected to be
+    /// down, so in that case the only check is whether its restart is safe.
     fn refusals(&self) -> Vec<Refusal> {
         let view = self.view();
         if let Some(member) = self.quota.restarting_member() {
@@ -410,7 +410,8 @@ impl ClusterOperation for Defrag {
         self.recheck_space(&self.selected).await
     }
 
-    /// Never asks for hashes, which read the whole database. Steps that need them call `Context::observe`.
+    /// Observes the cluster without hashes, because computing one reads the whole database. Steps that need
+    /// hashes call `Context::observe` directly.
     async fn observe(&mut self, _with_hashes: bool) -> Result<(), Failure> {
         self.observation = self.context.observe(/* with_hashes */ false).await?;
         Ok(())

@@ -149,7 +149,7 @@ impl Defrag {
         let id = change.member.id;
         self.context.lock_locally()?;
         self.observe(/* with_hashes */ false).await?;
-        // The lock in etcd needs a quorum, which may return only when this member starts.
+        // Take the lock in etcd only if there is a quorum, which may be lost until this member starts.
         if self.view().quorum.healthy_voters > 0 {
             self.context.lock().await?;
         }
@@ -188,8 +188,8 @@ impl Defrag {
             Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
             other => other.map_err(|error| self.restart_failure(error.into_shown()))?,
         }
-        // A pod that already had the wanted quota would pass the wait at once, although the kubelet may still
-        // restart it for a manifest that an interrupted attempt wrote.
+        // An interrupted attempt may have written a manifest that the kubelet has not read yet. A pod that
+        // already has the wanted quota may therefore still restart, so wait for the kubelet first.
         let min_wait = match had_wanted_quota && is_pod {
             true => KUBELET_DELAY,
             false => Duration::ZERO,

@@ -20,7 +20,7 @@ use crate::nodes::{self, ReachedNode};
 /// An obstacle is something on a node that blocks a replacement. The two in this list only prevent
 /// moving the data. A quota change moves no data, so it ignores them.
 const DATA_MOVE_OBSTACLES: [RefusalId; 2] = [RefusalId::DataSymlink, RefusalId::DataMountPoint];
-/// Obstacles that stop this tool, but allow a change and a restart by hand.
+/// Obstacles that prevent an automatic change. The user can still change the quota and restart etcd by hand.
 const MANUAL_CHANGE_OBSTACLES: [RefusalId; 5] = [
     RefusalId::ComposeProject,
     RefusalId::ConfigFile,
@@ -134,8 +134,9 @@ impl Defrag {
             return self.refuse_unsafe_restart(voter, &why);
         }
 
-        // Matching ids do not prove that etcd runs on this database, which may be a restored copy. Only its
-        // file lock does. Check the lock before the obstacles, some of which advise a manual restart.
+        // Check that etcd holds the file lock of this database. Matching ids do not prove that etcd uses it,
+        // because it may be a restored copy. This check comes before the obstacles, because some of them
+        // advise a manual restart.
         if node.manager.is_database_unused().await? {
             let sentence = format!(
                 "{} cannot be restarted safely: it is not using the database in \"{}\"",
@@ -211,7 +212,8 @@ impl Defrag {
             .mark_overridden(blockers.unwrap_or_default())
     }
 
-    /// Fills `checked_changes` and `quota_refusals` up front, so that no member restarts if another cannot.
+    /// Checks every node before the first restart, so that no member restarts if another cannot. The results
+    /// go to `checked_changes` and `quota_refusals`.
     pub(super) async fn check_nodes(&mut self) -> Result<(), Failure> {
         let view = self.view();
         // A blocked cluster is refused anyway, so its nodes need no check.

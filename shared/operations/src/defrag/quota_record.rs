@@ -49,8 +49,9 @@ impl QuotaRecord {
         }
     }
 
-    /// Plans a quota of `wanted` bytes, or continues an unfinished change to it. Refuses any other
-    /// unfinished change, even if `wanted` is `None`: a `defrag` from cron must not restart etcd.
+    /// Plans a change to a quota of `wanted` bytes, or continues an unfinished change to that quota. Refuses
+    /// if an unfinished change has another quota. It also refuses to continue one if `wanted` is `None`,
+    /// because a plain `defrag` from cron must not restart etcd.
     pub(super) fn open(
         context: &Context,
         view: &ClusterView<'_>,

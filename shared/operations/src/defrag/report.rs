@@ -148,7 +148,6 @@ impl Defrag {
         notes
     }
 
-    /// Builds the final report, with each member's size before and after.
     pub(super) fn describe_result(&self) -> Report {
         let view = self.view();
         let schema = "kubectl-etcd/defrag-report/v1";
@@ -198,7 +197,6 @@ impl Defrag {
         (!self.quota.members.is_empty()).then_some(self.quota.bytes)
     }
 
-    /// Lists the plan's notes on the quota change. There are none without `--quota`.
     fn quota_notes(&self) -> Vec<String> {
         let (view, bytes) = (self.view(), self.quota.bytes);
         if self.quota.members.is_empty() {
@@ -231,7 +229,6 @@ impl Defrag {
             report.warnings.push(warning);
         }
         let done_steps = self.context.run().done;
-        // The sizes before and after are only reported if a member was defragmented.
         if done_steps.iter().all(|(id, _)| *id != StepId::Defragment) {
             report.facts.retain(|(label, _)| *label != "size");
         }

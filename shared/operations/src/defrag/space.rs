@@ -89,7 +89,6 @@ impl MemberDiskSpace {
         (free < needed + snapshot).then(|| Refusal::new(RefusalId::NoRoom, sentence, remedy))
     }
 
-    /// The refusal if the free space was known at the `earlier` measurement, but is not known now.
     pub fn refusal_if_now_unreadable(self, earlier: Self, name: &str) -> Option<Refusal> {
         let sentence = format!("the free disk space of {name} can no longer be read");
         let remedy = "Check the connection to its node, and run the command again.";
@@ -98,7 +97,7 @@ impl MemberDiskSpace {
     }
 }
 
-/// Asks the member's manager (Docker, static pod or systemd). `None` if the space is unknown.
+/// Returns the free space that the member's manager (Docker, static pod or systemd) reports, if any.
 async fn free_on_node(
     context: &Context,
     observation: &Observation,
@@ -112,7 +111,7 @@ async fn free_on_node(
     (data.total_bytes > 0).then_some(data.free_bytes)
 }
 
-/// Measures through `/proc`, for a process that no supported manager runs.
+/// Measures the free space through `/proc`, for an etcd process that no supported manager runs.
 async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<u64> {
     let process = member.observed.process.as_ref()?;
     let machine = context.cluster.settings().nodes.machine(&process.seen_on)?;

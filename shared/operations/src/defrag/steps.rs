@@ -22,8 +22,8 @@ const COMPARE_SECONDS: u32 = 10;
 /// How often [`test_writes`] writes to a large database, which may grow with each of its first commits.
 const TEST_WRITE_COUNT: u32 = 4;
 
-/// Discards old revisions, but only during a NOSPACE alarm. Normally the API server compacts,
-/// because watchers that lag behind a compaction must list everything again.
+/// Discards old revisions, but only during a NOSPACE alarm. At other times compaction is left to the API
+/// server, because watchers that lag behind a compaction must list everything again.
 pub struct Compact;
 
 #[async_trait(?Send)]
@@ -107,8 +107,9 @@ impl Step<Defrag> for Defragment {
         Some(self.0.name.clone())
     }
 
-    /// A small database is not proof, because a member reports too little free space after a compaction.
-    /// The journal must show the step too. A member that only needs the new quota is skipped.
+    /// The step is done if the journal records it and the database has little left to reclaim. The sizes
+    /// alone do not prove it, because a member reports too little free space after a compaction. The step is
+    /// also skipped for a member that only needs the new quota.
     fn is_done(&self, defrag: &Defrag) -> bool {
         let (view, done) = (defrag.view(), defrag.context.run().done);
         let is_small = view

@@ -50,7 +50,8 @@ impl TargetState {
             let logs = compare_logs(context, observation, &resolved, identity.member, node).await;
             let logs = logs.unwrap_or_default();
             self.unreplicated_writes = logs.own_writes;
-            // A difference in the data can stem from any part of the history.
+            // If the member has wrong data, the difference can stem from any past write, so the compared WALs
+            // must cover the whole history. Otherwise a voter's WAL only has to cover the member's.
             is_compared &= logs.covers_history || (logs.covers_log && !may_have_rejoined);
         }
         self.comparison_note = (!is_compared).then_some(
@@ -59,7 +60,8 @@ impl TargetState {
         );
     }
 
-    /// Whether the member has its listed id, and only its files can show that its data differs.
+    /// Whether the member's data may differ from the cluster's although its member and cluster ids match.
+    /// Only its files can show such a difference.
     fn may_hide_other_data(&self) -> bool {
         let view = self.view();
         let member = view.member_of(&self.target);
@@ -70,7 +72,8 @@ impl TargetState {
         // the leader reaches it.
         let may_have_run_alone =
             !is_healthy && view.initial_peers(&self.node.settings) == InitialPeers::NoPeers;
-        // A crash loop is exempt only if damaged files explain it, and nothing shows that its data differs.
+        // A member that cannot or must not start may have different data too. That includes a member in a
+        // crash loop, unless damaged files explain the crashes.
         let is_damaged = member.is_some_and(|member| member.has_logged_damaged_files());
         let is_kept_down = (self.process_state() == ProcessState::CrashLooping && !is_damaged)
             || member.is_some_and(|member| {

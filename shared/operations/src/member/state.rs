@@ -61,7 +61,6 @@ impl UnfinishedRun {
     }
 }
 
-/// The state of the target's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProcessState {
@@ -137,7 +136,8 @@ impl TargetState {
     pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
         // Whether the data belongs to a member that is not listed and that this run did not remove.
         let has_unlisted_data = self.node.data.identity.is_some_and(|identity| {
-            // A member that was wiped and started alone usually gets another cluster id.
+            // Data with another cluster id counts too, if the run is new and the target is not listed. A
+            // member that was wiped and started alone usually gets such an id.
             let is_new_run_without_entry = self.unfinished_run.is_none() && self.entry().is_none();
             (Some(identity.cluster) == self.observation.cluster_id || is_new_run_without_entry)
                 && self.view().member(identity.member).is_none()
@@ -242,8 +242,8 @@ impl TargetState {
         self.id_to_remove().is_none() && self.data_matches_entry()
     }
 
-    /// The id of the target's entry, unless the entry can be reused. Two kinds can: an entry that has never
-    /// started, and a successor that passes [`Self::can_keep_id`].
+    /// Returns the id to remove from the member list. `None` if the target has no entry, or if its entry can
+    /// be reused: it has never started, or it is a successor that passes [`Self::can_keep_id`].
     pub(crate) fn id_to_remove(&self) -> Option<MemberId> {
         let entry = self.entry()?;
         if !entry.is_started() || (self.entry_is_successor() && self.can_keep_id(entry)) {
@@ -252,7 +252,8 @@ impl TargetState {
         Some(entry.id)
     }
 
-    /// Whether a started member answers with the right data, or has the data that it started with.
+    /// Whether a member that has started can keep its id. It can if it answers with the right data, or still
+    /// has the data that it started with.
     ///
     /// A member that restarts under the same id without its data forgets its vote and the entries that
     /// it acknowledged, which can lose committed writes. etcd then panics with "tocommit is out of range".
@@ -262,7 +263,8 @@ impl TargetState {
             return self.node.data.in_container_layer || !view.has_wrong_data(entry.id);
         }
         if self.node.data.in_container_layer {
-            // A WAL outside any volume is unreadable, but a re-created container has only new data.
+            // The WAL cannot be read, because it is not on a volume. If the container has the join settings,
+            // it was re-created and holds only the new member's data.
             return self.has_join_settings();
         }
         self.data_matches_entry() && !self.has_crashed()
@@ -311,7 +313,6 @@ impl TargetState {
         initial_cluster(&self.candidate(options))
     }
 
-    /// The settings with which the successor starts.
     pub(crate) fn join_settings(&self, options: &Options) -> node::JoinSettings {
         node::JoinSettings {
             initial_cluster: self.initial_cluster(options),

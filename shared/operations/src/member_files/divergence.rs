@@ -27,7 +27,7 @@ pub struct DivergedFileSummary {
     pub is_alone_in_log: bool,
     pub revision: Option<i64>,
     pub is_database_sound: bool,
-    /// Whether the WAL lacks the history from an empty database, as it does after a restore.
+    /// Whether the member seems to have been restored: its WAL does not reach back to an empty database.
     pub is_restored: bool,
     /// Whether HashKV results showed that the running cluster has all of the member's writes.
     pub is_contained_in_cluster: bool,
@@ -106,7 +106,8 @@ pub async fn compare_logs(
     let mut result = LogComparison::default();
     let may_use_pod = false;
     let view = ClusterView::new(observation);
-    // Read every healthy voter: only the voter that ran `--force-new-cluster` may have logged `id`'s removal.
+    // Read the WAL of every healthy voter. If one of them ran `--force-new-cluster`, its WAL may be the only
+    // one that records the removal of `id`.
     for member in view
         .voters()
         .filter(|it| it.health.is_healthy() && it.id() != id)

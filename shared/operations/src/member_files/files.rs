@@ -72,13 +72,11 @@ pub(crate) struct ListedFile {
     pub metadata: Metadata,
 }
 
-/// The outcome of an attempt to check a member's files on its node.
 pub(crate) enum NodeCheck {
     Done,
     NeedsCopy { reason: String },
 }
 
-/// The list of one member's files, and the result of checking them.
 #[derive(Default)]
 pub(crate) struct MemberFiles {
     /// Whether the files are checked as copies in the local `directory`, which `Recovery::add_members` sets.
@@ -184,7 +182,8 @@ impl MemberFiles {
         Ok(())
     }
 
-    /// Makes the next check reread the last WAL segment, whose coarse modification time can hide a write.
+    /// Makes the next check reread the last WAL segment. Modification times are coarse, so the segment may
+    /// have been written to although its metadata is unchanged.
     pub(crate) fn forget_last_segment(&mut self) {
         // The listing is sorted by path, so the newest file in `wal/` comes last.
         self.listing.pop_last();

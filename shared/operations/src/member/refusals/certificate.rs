@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Refuses a member whose certificate is outside its validity, lacks its address or has another CA.
+//! Refuses a member whose certificate is expired or not yet valid, lacks its address, or is from another CA.
 
 use diagnosis::model::RefusalId;
 use diagnosis::view::Target;

@@ -43,7 +43,8 @@ fn describe_diverged_data(state: &TargetState) -> Option<String> {
         ));
     }
     if is_same_cluster {
-        // Equal ids do not rule out a separate cluster: a wiped founder starts a new one with the same ids.
+        // The member may have run as a separate cluster despite the equal cluster id. If the member that
+        // founded the cluster is wiped, it starts a new cluster with the same ids.
         let lists_only_itself = matches!(&files.members[..], [only] if only.id == member);
         let is_list_reliable = files.is_database_sound || files.is_alone_in_log;
         let has_split_off = (lists_only_itself && is_list_reliable)

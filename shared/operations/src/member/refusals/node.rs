@@ -101,8 +101,8 @@ pub(super) fn check_disk_space(state: &TargetState) -> Option<Refusal> {
     {
         return refusal(data.wal_dir.as_deref().unwrap_or_default(), free, WAL_BYTES);
     }
-    // The free space is unknown inside a container or if the disk reported no size. It is also not final
-    // while a resumed run is moving the old data away.
+    // Skip the check if the free space is unknown (the data is in the container's own layer, or the disk
+    // reported no size), or may still grow because a resumed run is moving the old data away.
     if data.in_container_layer
         || data.total_bytes == 0
         || (!data.member_present && state.unfinished_run.is_some())

@@ -14,7 +14,7 @@ use crate::member::state::{ProcessState, TargetState};
 pub(super) fn check(state: &TargetState, candidate: &Candidate<'_>) -> Option<Refusal> {
     let (node, target) = (&state.node, &state.target);
     if state.process_state() == ProcessState::Absent {
-        // A healthy member runs somewhere else and must not be removed.
+        // Suggest a removal only for an unhealthy member. A healthy one must be running on another node.
         let member = candidate.member().filter(|m| !m.health.is_healthy());
         let removal = member.and_then(|m| candidate.remove_command(m.listed()?.id));
         let sentence = format!(
@@ -64,8 +64,9 @@ fn was_checked_by_this_run(state: &TargetState) -> bool {
     lock.is_some_and(|(lock, earlier)| lock.run == earlier.run)
 }
 
-/// Describes why the process seems to belong to another cluster. A matching peer URL or cluster id rules
-/// that out. Next, `--initial-cluster` decides. If it names no peers, the token and the peer port decide.
+/// Describes why the process seems to belong to another cluster. Returns `None` if its peer URL or cluster id
+/// matches this cluster. Otherwise it compares the peers in `--initial-cluster` with the member list or, if
+/// there are none, compares the cluster token and the peer port with those of the members.
 fn evidence_of_other_cluster(state: &TargetState, view: &ClusterView<'_>) -> Option<String> {
     let (node, cluster) = (&state.node, state.observation.cluster_id?);
     let listed_urls = Vec::from_iter(view.listed().flat_map(|(e, _)| e.peer_urls.clone()));
