@@ -18,8 +18,8 @@ use crate::replace::promote::Promotion;
 /// An unfinished run, as the user named it.
 pub struct Unfinished<'a> {
     pub name: &'a str,
-    /// `None` if this machine has no journal of it. A replacement can then be taken over with the
-    /// record on its node.
+    /// `None` if this machine has no journal of the run. A replacement can still be continued, because it
+    /// also keeps a record on the member's node.
     pub run: Option<&'a Run>,
     /// The machines that were lost since the run began.
     pub destroyed: &'a [String],

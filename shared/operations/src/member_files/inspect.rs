@@ -52,7 +52,8 @@ impl Workspace {
         Ok(result.and_then(|json| serde_json::from_slice(&json).map_err(|e| e.to_string())))
     }
 
-    /// Returns the inspector for the node's architecture, which an ELF header from the node shows.
+    /// Returns the inspector for the node's architecture. The architecture is read from the ELF header of a
+    /// program that runs on the node.
     #[cfg(feature = "inspector")]
     async fn inspector_binary(&self) -> Option<Vec<u8>> {
         let header = (self.machine).read_range("/proc/self/exe", 0, inspector::ELF_HEADER_BYTES);

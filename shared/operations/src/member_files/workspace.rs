@@ -20,7 +20,7 @@ use super::files::local_error;
 
 /// Files are transferred in parts of this size, which bounds the memory that is used.
 const PART_BYTES: u64 = 8 << 20;
-/// A copy within a node is synced after each part, so its parts are larger.
+/// The part size for a copy within one node. It is larger because each part is synced to disk.
 const COPY_PART_BYTES: u64 = 128 << 20;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -30,7 +30,8 @@ pub(crate) struct Workspace {
     pub machine: Arc<dyn Machine>,
     pub is_container: bool,
     pub paths: DataPaths,
-    /// Its name ends in `.before-TIMESTAMP`, because the node helper deletes no other directory.
+    /// The directory in which a recovery prepares the new data. Its name must end in `.before-TIMESTAMP`,
+    /// because the node helper refuses to delete any other directory.
     pub scratch_dir: String,
 }
 
@@ -97,7 +98,6 @@ impl Workspace {
         Ok(segments.map(|(_, metadata)| metadata.modified()).max())
     }
 
-    /// Runs one command of the node helper and returns its standard output.
     async fn helper_stdout(&self, command: &[&str], input: &[u8]) -> io::Result<Vec<u8>> {
         let output = with_io_timeout(self.machine.run_helper(command, input)).await?;
         if output.code == Some(0) {

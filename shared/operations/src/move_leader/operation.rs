@@ -27,11 +27,13 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// A run that was interrupted within this time is resumed, because its lock could still block a new run.
 const RESUME_WITHIN: Duration = Duration::from_secs(60);
 
-/// The successor's id is stored in `Run::old_id`, the journal's field for the member that a run acts on.
+/// Moves the leadership to the successor. The successor's id is stored in `Run::old_id`, which is the
+/// journal's field for the member that a run acts on.
 pub struct LeadershipTransfer {
     pub(super) context: Context,
     pub(super) record: Option<TransferRecord>,
-    /// Set by `TransferStep` when this process requests the transfer. An earlier process's result is unknown.
+    /// Whether this process has requested the transfer. A request from before an interruption does not count,
+    /// because its result is unknown.
     pub(super) has_requested: bool,
     observation: Observation,
     /// The leader when this process began.
@@ -78,8 +80,9 @@ impl LeadershipTransfer {
             old_id: successor.map(MemberView::id),
             ..Run::new(Kind::MoveLeader, "move-leader")
         };
-        // If no member is named, resume a recent run even if another follower is now the fastest. An older
-        // run's choice is outdated, so resume it only if it may have isolated a voter that is now unhealthy.
+        // If the user names no member, resume a recently interrupted run, even if another follower is now the
+        // fastest. An older run chose its successor from outdated measurements. Resume such a run only if a
+        // voter is unhealthy, because its transfer may have cut that voter off from the leader.
         let has_unhealthy_voter = view.voters().any(|voter| !voter.health.is_healthy());
         let should_resume = |other: &Run| {
             let is_recent = other.last_at > Some(Timestamp::now() - RESUME_WITHIN);
@@ -363,8 +366,9 @@ impl ClusterOperation for LeadershipTransfer {
         blocker.into_iter().chain(lock).collect()
     }
 
-    /// Observes the cluster. Once a HashKV request has timed out, it is omitted to spare the slow cluster.
-    /// The exception is a `HashUnequal` refusal, which would disappear without new hashes.
+    /// Observes the cluster. After one HashKV request has timed out, later observations omit HashKV to spare
+    /// the slow cluster. They still request it while the members' hashes differ, because the `HashUnequal`
+    /// refusal would otherwise disappear.
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
         let members = self.observation.members.iter();
         let mut hash_errors = members.filter_map(|member| member.hash_kv.error());

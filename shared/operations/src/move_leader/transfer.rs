@@ -172,7 +172,7 @@ pub(super) fn describe_removed_voters(
     let which = match (gone.is_empty(), view.quorum.voters) {
         (_, 0) => return None,
         (false, _) => gone.join(", "),
-        // A run never begins with a single voter.
+        // A run never begins with a single voter, so the other voters have left since then.
         (true, 1) => "all but one".to_owned(),
         (true, _) => return None,
     };

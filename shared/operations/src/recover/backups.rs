@@ -32,8 +32,8 @@ const SNAPSHOT_DIRECTORIES: [&str; 4] = [
     "/var/lib/rancher/k3s/server/db/snapshots",
     "/home/core/assets/backup",
 ];
-/// kubespray and `kubeadm upgrade` make a directory for each backup: its parent, the start of its
-/// name, and the file in it.
+/// kubespray and `kubeadm upgrade` make a new directory for each backup. Each entry holds the parent of those
+/// directories, the prefix of their names, and the path of the backup inside them.
 const DATED_DIRECTORIES: [(&str, &str, &str); 2] = [
     ("/var/backups", "etcd-", "snapshot.db"),
     ("/etc/kubernetes/tmp", "kubeadm-backup-etcd-", KUBEADM_DB),
@@ -227,7 +227,8 @@ impl Recovery {
         }
         let command = self.rerun_command("recover", |flags| {
             flags.snapshot = Some(path);
-            // These flags applied to the members' files. The user has not yet seen what the backup loses.
+            // Drop the flags that the user gave for a recovery from the members' files. They include the
+            // consent to a loss, because the user has not yet seen what restoring the backup would lose.
             flags.salvage = false;
             flags.auth_was_off = false;
             flags.accept_data_loss = false;
@@ -301,14 +302,13 @@ impl Recovery {
         summary.identity.as_ref().is_some_and(|identity| {
             let mut members = self.members.iter();
             members.any(|member| {
-                // `is_of_this_cluster` accepts every database if no log was read.
+                // Require a WAL, because `is_of_this_cluster` accepts every database if no WAL was read.
                 (member.files.log_owner().is_some() && self.is_of_this_cluster(identity))
                     || member.is_listed_in(&identity.members)
             })
         })
     }
 
-    /// Returns file access to each node whose machine was reached.
     fn nodes_to_search(&self) -> Vec<Rc<Workspace>> {
         let nodes = self.context.cluster.settings().nodes.all().into_iter();
         let workspaces = nodes.filter_map(|node| {

@@ -111,7 +111,7 @@ impl Recovery {
                 "follow the manual procedure in `kubectl etcd-health explain quorum-lost`, or change the members to the latest patch release of 3.4 or 3.5 first",
             )));
         }
-        // If systemd may manage a container, a new run also prints the command that overrides this.
+        // If the refusal is that systemd may manage a container, add the command that overrides it.
         let is_about_systemd = |refusal: &&mut Refusal| refusal.id == RefusalId::HeldByAService;
         if !self.is_resumed
             && let Some(refusal) = refusals.iter_mut().find(is_about_systemd)

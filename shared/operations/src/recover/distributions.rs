@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Refuses to recover a cluster whose distribution would undo that, and gives its own procedure.
+//! Some distributions manage etcd themselves, and would undo a recovery by this tool. This module refuses to
+//! recover their clusters, and gives the distribution's own procedure instead.
 
 use cluster::access::DiscoveredNode;
 use etcd_api::Endpoint;

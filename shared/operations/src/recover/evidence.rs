@@ -30,7 +30,7 @@ impl Recovery {
     /// this repeats until none is new. Then it sets each member's id and role after the recovery.
     pub(crate) async fn read_members(&mut self) -> Result<(), Failure> {
         let mut unread_members = self.unread_observed_members();
-        // The files may have changed since an earlier call rebuilt a database from them (`--salvage`).
+        // Discard the `--salvage` plan of an earlier call, because the files may have changed since then.
         self.salvage = None;
         loop {
             let progress = self.context.progress("checking the members' files", None);
@@ -196,7 +196,8 @@ impl Recovery {
             snapshot: self.snapshot_summary.as_ref().and_then(database_facts),
             salvage: self.salvage_facts(),
             live_list: match self.observation.list_source {
-                // A member without a quorum serves its local list. A configured or cached list may be wrong.
+                // A member without a quorum still serves its own copy of the member list. Use only that,
+                // because a list from a configuration or from the cache may be wrong.
                 ListSource::Serializable { .. } => self.observed_list(),
                 _ => Vec::new(),
             },
@@ -333,7 +334,8 @@ fn earliest_replay_start(log: &LogSummary, version: Option<Version>) -> Option<u
 fn database_facts(summary: &DatabaseSummary) -> Option<DatabaseFacts> {
     let identity = summary.identity.as_ref()?;
     let members = identity.members.iter().map(|member| ListedMember {
-        // Most 3.5 releases do not store a promotion in the member's own entry.
+        // Prefer raft's configuration. In most 3.5 releases, a member's stored entry still marks it as a
+        // learner after its promotion.
         is_learner: match &identity.conf_state {
             Some(state) => state.learners.contains(&member.id),
             None => member.is_learner,

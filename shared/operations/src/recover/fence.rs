@@ -38,7 +38,7 @@ impl Recovery {
                     || self.record.choices.source.is_some()
             }
         };
-        // A cluster of one keeps its quorum when its address changes, but may still be recovered.
+        // Allow the recovery of a single-voter cluster whose address has changed, although it has a quorum.
         let has_moved_alone = view.quorum.voters == 1 && view.have_all_moved();
         if !has_quorum(&self.observation) || may_be_split || has_moved_alone {
             return Ok(());
@@ -118,7 +118,8 @@ impl Recovery {
         }
     }
 
-    /// Checks whether a member responds. Only a member that the observation lacks is dialed.
+    /// Checks whether a member responds. Uses the observation if it includes the member, and otherwise
+    /// connects to the member's ports.
     async fn probe(&self, member: &Member) -> Response {
         if let Some(observed) = member.find_in(&self.observation) {
             let is_running = observed.answered()

@@ -84,7 +84,7 @@ impl Recovery {
         (!choices.is_empty()).then(|| refusal.with_choices(choices))
     }
 
-    /// Adds the command that accepts the loss which a refusal describes.
+    /// If the refusal says that newer data would be lost, adds the command with `--accept-data-loss`.
     pub(super) fn with_consent_command(&self, refusal: Refusal) -> Refusal {
         let needs_consent = refusal.id == RefusalId::NewerDataExists
             && refusal.commands.is_empty()

@@ -25,8 +25,8 @@ use super::Recovery;
 use super::member::{Member, Node};
 use crate::replace::{Joiner, Replacement};
 
-/// If the download of the recovered snapshot takes longer than this, `wait_ready` runs alongside it. That
-/// call ends the API server's crash-loop back-off, if necessary by restarting the kubelet.
+/// How long the recovered snapshot may download before `wait_ready` is started alongside the download.
+/// `wait_ready` ends the API server's crash-loop back-off, if necessary by restarting the kubelet.
 const WAIT_READY_DELAY: Duration = Duration::from_secs(2);
 
 impl Recovery {
@@ -109,7 +109,8 @@ impl Recovery {
             // The defragmentation needs the space of the scratch directory.
             self.save_and_remove_scratch().await?;
             let _progress = self.context.progress("defragmenting the database", None);
-            // This only waits for the compaction that the restore scheduled. etcd rejects it as a duplicate.
+            // Wait for the compaction that the restore has scheduled. The result is ignored, because etcd
+            // rejects this request as a duplicate of that compaction.
             let _ = client.compact(revision).await;
             client.defragment().await?;
         }
@@ -119,7 +120,8 @@ impl Recovery {
                 id: alarm.member_id,
             })?;
         }
-        // Test a write by taking this tool's lock in etcd. `release` also drops a lock in the restored data.
+        // Test a write by taking and releasing this tool's lock in etcd. The restored data may contain the
+        // lock of an earlier run, so the lock is released whoever holds it.
         let written = async {
             lock::take(client, &self.context.lock_holder, &[]).await?;
             lock::release(client, |_| true).await
@@ -161,7 +163,8 @@ impl Recovery {
         let mut options = self.context.options.clone();
         options.choices.snapshot_dir = Some(options.snapshot_dir());
         options.runs_dir = self.member_runs_dir(position);
-        // Join as a learner even beside a single voter: a second voter halts the cluster until it starts.
+        // Join as a learner even if this etcd release has defects in learner promotion. Adding a second voter
+        // directly would halt the cluster until that voter has started.
         options.choices.overridden.push(RefusalId::VoterBesideOne);
         let earlier_run = load_runs(&options.runs_dir)?.pop();
         // Each join has its own journal. Skip a join that finished before an interruption.

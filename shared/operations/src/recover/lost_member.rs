@@ -20,7 +20,6 @@ use super::member::Member;
 /// was restarted without a quorum answers no request, and so cannot report the loss.
 const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The result of the attempt to remove the destroyed members.
 enum Removal {
     Done,
     /// Too few voters remain in this member list to agree on a removal.
@@ -174,7 +173,8 @@ impl Recovery {
         let member = &self.members[position];
         let (node, _) = member.node_and_workspace()?;
         node.manager.stop().await?;
-        // The run's timestamp is already in the name of the old data, so new data needs another.
+        // Data is set aside under a name with a timestamp. If the member has the new cluster's data, its old
+        // data has already taken the name with the run's timestamp, so use the current time.
         let stamp = match self.has_new_data(node) {
             true => engine::stamp(jiff::Timestamp::now()),
             false => self.record.stamp.clone(),

@@ -89,7 +89,7 @@ impl Member {
                 ..Self::default()
             });
         };
-        // With `is_node`, an unobserved member has no process instead of causing an error.
+        // `is_node` makes `find` return an empty result instead of an error if the member was not observed.
         let process = target::find(observation, url, /* is_node */ true)?.process;
         let resolved = target::ResolvedTarget {
             target: record.target.clone(),
@@ -150,7 +150,8 @@ impl Member {
         let container = request.process.filter(|process| {
             process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
         });
-        // Without a machine or a Docker engine, only the API server is left, and it needs a quorum.
+        // The node counts as unreachable without a machine or a Docker engine. The only other way to reach it
+        // is the Kubernetes API, which does not work while etcd has no quorum.
         let address = match (&machine, container) {
             (Some(machine), _) => machine.name().to_owned(),
             (None, Some(container)) => container.seen_on.clone(),
@@ -233,7 +234,6 @@ impl Member {
             || ids.into_iter().flatten().any(|id| id.to_string() == name)
     }
 
-    /// Formats this member's part of an `--initial-cluster` value.
     pub fn initial_cluster_entries(&self) -> String {
         let urls = self.record.target.peer_urls.iter();
         let pairs = urls.map(|url| format!("{}={url}", self.name()));
@@ -259,7 +259,6 @@ impl Member {
         self.record.target.has_any_peer_url(peer_urls)
     }
 
-    /// Whether a database's member list has one of this member's peer URLs.
     pub fn is_listed_in(&self, list: &[etcd_files::Member]) -> bool {
         list.iter().any(|m| self.has_any_peer_url(&m.peer_urls))
     }
@@ -279,7 +278,6 @@ impl Member {
         })
     }
 
-    /// Returns the node and the workspace, or an error if the node is unreachable.
     pub fn node_and_workspace(&self) -> Result<(&Node, &Workspace), ShownError> {
         let reached = self.node.as_ref().zip(self.workspace.as_ref());
         reached.ok_or_else(|| self.unreachable_error())

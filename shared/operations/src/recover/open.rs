@@ -83,7 +83,7 @@ impl Recovery {
             let mut member = member?;
             let position = self.members.len().to_string();
             member.files.directory = self.copy_directory.path.join(position);
-            // A salvage searches the files of all members together.
+            // A salvage searches the files of all members together, so it needs copies on this machine.
             member.files.uses_local_copy = self.record.choices.salvage;
             self.members.push(member);
         }

@@ -90,7 +90,8 @@ impl Operation for Recovery {
     }
 
     fn rollback_refusal(&self) -> Option<Refusal> {
-        // If `Start` was interrupted, `roll_back` itself decides, from the new cluster's WAL.
+        // Do not refuse yet if `Start` was interrupted. `roll_back` then reads the new cluster's WAL, and
+        // refuses unless it shows that nothing was written.
         self.too_late_refusal()
             .filter(|_| !self.is_start_unfinished())
     }

@@ -20,9 +20,9 @@ impl Recovery {
     /// Continuing or undoing it would then change members that somebody else has repaired.
     pub(super) fn check_not_superseded(&self) -> Result<(), ShownError> {
         let mut nodes = self.reached_nodes();
-        // Look for a node that is still as this run left it. After the new cluster has started, that takes a
-        // voter with the restored data: a lock file would outlast a manual restore, and a member that was
-        // still joining cannot run the cluster alone.
+        // Look for a node that is still as this run left it. Once the new cluster has started, only a voter
+        // with the restored data counts. A lock file is not enough then, because it would survive a manual
+        // restore. Nor is a member that was still joining, because it cannot run the cluster alone.
         let has_lock_or_data = nodes.any(|(position, node)| {
             if !self.has_new_cluster_started() {
                 return self.has_new_data(node) || self.has_locked(node);
@@ -82,8 +82,9 @@ impl Recovery {
         Ok(())
     }
 
-    /// Builds the refusal for a node that another run has locked. Only a recovery can be resumed without a
-    /// quorum. For other runs, advises a rollback if the member list is unchanged, and otherwise `--abandon`.
+    /// Builds the refusal for a node that another run has locked. Unless that run is a recovery, it cannot be
+    /// resumed without a quorum. The refusal then advises a rollback if the local journal shows that the run
+    /// has not begun to remove a member, and otherwise `--abandon`.
     fn lock_refusal(&self, holder: &LockHolder, node: &Node) -> Refusal {
         let (options, run) = (&self.context.options, &holder.run);
         let refusal = lock_file_refusal(holder, &node.view, options);

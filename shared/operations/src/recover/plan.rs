@@ -107,7 +107,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// The members' files can have different cluster ids. Prefers that of the member named by `--source`.
+    /// Returns the cluster id in the members' files. If their ids differ, the `--source` member's is used.
     fn cluster_id_in(&self, candidates: &[Candidate]) -> Option<ClusterId> {
         let source_name = self.record.choices.source.as_ref();
         let requested = candidates.iter().filter(|m| Some(&m.name) == source_name);
@@ -176,7 +176,6 @@ impl Recovery {
             .ok_or_else(|| Failure::failed("there is no data to restore"))
     }
 
-    /// Returns a refusal if the `--snapshot` file belongs to another cluster.
     fn foreign_snapshot_refusal(&self) -> Option<Refusal> {
         let identity = self.snapshot_summary.as_ref()?.identity.as_ref()?;
         // Skip members that are only known from the snapshot, because they would always match it.
@@ -199,7 +198,6 @@ impl Recovery {
         ))
     }
 
-    /// Returns a refusal if a member's database belongs to another cluster than the WALs.
     fn foreign_database_refusal(&self) -> Option<Refusal> {
         let is_foreign = |database: &DatabaseSummary| {
             let has_data = state_if_sound(database).is_some_and(|state| state.applied_index > 0);

@@ -70,7 +70,8 @@ pub(crate) struct ReplayRequirements {
     pub oldest_etcd: Option<MinorVersion>,
 }
 
-/// A program at `path` on the node or, if `path` is `HELPER_INPUT`, a `binary` that runs from memory there.
+/// A program to run on the node. Normally `path` is its file there. If `path` is `HELPER_INPUT`, the bytes in
+/// `binary` are sent to the node and run from memory.
 #[derive(Default)]
 pub(crate) struct Program {
     path: String,
@@ -196,7 +197,8 @@ fn can_restore_for(tool: Option<Version>, server: Option<Version>) -> bool {
     tool.map(Version::minor_pair) >= server.map(Version::minor_pair)
 }
 
-/// Whether the tool can bump the revision. Late 3.4 releases have the flag, but keep the old members.
+/// Whether the tool can bump the revision. Late 3.4 releases have the flag but are excluded, because their
+/// restore keeps the old members.
 fn can_bump(help: &str, tool: Option<Version>) -> bool {
     help.contains("--bump-revision") && tool >= Some(Version::new(3, 5, 0))
 }
@@ -298,8 +300,9 @@ fn too_old_refusal(
     ))
 }
 
-/// Keeps the replay from reaching an old member, with a network namespace. If none can be created,
-/// as in a system container, peer TLS is enough: the replay has neither the CA nor a certificate.
+/// Gives the replaying etcd its own network namespace, so that it cannot reach an old member. Some nodes,
+/// such as system containers, cannot create a namespace. That is accepted if the peers use TLS, because the
+/// replaying etcd has neither their CA nor a certificate.
 async fn isolate(
     program: Program,
     workspace: &Workspace,

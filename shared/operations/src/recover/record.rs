@@ -77,7 +77,7 @@ impl MemberRecord {
 pub(crate) struct RecoveredData {
     /// A description for the report, such as "the log of a, replayed on the database of b".
     pub source: String,
-    /// A verified copy on this machine. It may be saved only after the new cluster has started.
+    /// A verified copy on this machine. The file might not exist until the new cluster has started.
     pub snapshot: PathBuf,
     /// The revision of the data before the restore adds `REVISION_BUMP`.
     pub revision: i64,

@@ -63,7 +63,7 @@ impl Recovery {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let flush_database = async |client: EtcdClient| {
             let revision = client.status().await?.header.revision;
-            // etcd commits its database before it sends the first part of a snapshot.
+            // Request a snapshot only to flush the database. etcd commits it before sending the first part.
             client.snapshot().await?.next().await?;
             Ok(revision)
         };
@@ -171,7 +171,8 @@ impl Recovery {
     ) -> Result<i64, ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let data_dir = format!("--data-dir={}", workspace.scratch_dir);
-        // etcd stores its name in the member list, from which a later recovery takes the members.
+        // Run etcd under the name of the member that owns the WAL. etcd writes its name to the stored member
+        // list, and a later recovery reads the members from that list.
         let log_owner = self.source.and_then(|source| source.log);
         let name = log_owner.map(|owner| format!("--name={}", self.members[owner].name()));
         let mut arguments: Vec<&str> = REPLAY_FLAGS.to_vec();

@@ -63,7 +63,6 @@ impl Recovery {
         }
     }
 
-    /// Reports what was restored, which members joined, and what the user should do next.
     pub(super) fn describe_result(&self) -> Result<Report, ShownError> {
         let data = self.recovered_data()?;
         let cluster_id = self.record.new_cluster.unwrap_or_default();
@@ -145,7 +144,6 @@ fn salvage_lines(salvaged: &Salvaged) -> [(&'static str, String); 2] {
     [("salvage", claims.join(" ")), ("keys", keys.join(", "))]
 }
 
-/// Formats a member's row in the table of the plan.
 fn row(member: &Candidate) -> Vec<String> {
     let cell = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
     let files = match (member.log, member.database) {

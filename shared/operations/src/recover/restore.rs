@@ -69,7 +69,6 @@ impl Recovery {
         Ok((path, base.revision))
     }
 
-    /// Where this run keeps a snapshot on this machine.
     pub(crate) fn snapshot_path(&self, suffix: &str) -> PathBuf {
         let name = format!("etcd-{}{suffix}.db", self.context.lock_holder.run);
         self.context.options.snapshot_dir().join(name)
@@ -118,7 +117,8 @@ impl Recovery {
     /// Restores the data as a cluster of one member, and returns the new cluster id. The revision
     /// is bumped far above any that clients may have seen, so that it never goes backwards.
     pub(crate) async fn restore(&self, data: &RecoveredData) -> Result<ClusterId, ShownError> {
-        // Clients may have seen the revision of a damaged database, unless that number is garbage.
+        // Include the revisions of damaged databases, because clients may have seen them too. Skip a revision
+        // that is so high that the number itself must be damaged.
         let revisions = self.databases().filter_map(|database| database.revision);
         let highest_seen = revisions
             .filter(|revision| *revision < IMPLAUSIBLE_REVISION)
@@ -250,7 +250,7 @@ impl Recovery {
             &format!("--name={}", target.name),
             &format!("--initial-advertise-peer-urls={peer_urls}"),
             &format!("--initial-cluster={initial_cluster}"),
-            // With the old token, the old members could take the new cluster for their own.
+            // Use a new token, so that the old members cannot mistake the new cluster for their own.
             &format!("--initial-cluster-token=recovered-{token}"),
         ];
         let arguments = [&arguments, flags].concat();

@@ -25,8 +25,9 @@ impl Recovery {
         self.record.step >= StepId::Start
     }
 
-    /// Refuses a rollback from step `Start` on, unless the new cluster's only member was destroyed. For an
-    /// unfinished start without writes, `undo_as_requested` resets the step before it calls this.
+    /// Refuses a rollback from step `Start` on, unless the new cluster's only member was destroyed. An
+    /// unfinished start without writes also passes, because `undo_as_requested` first sets the recorded step
+    /// back to `Swap`.
     pub(super) fn too_late_refusal(&self) -> Option<Refusal> {
         (self.has_new_cluster_started() && !self.is_new_cluster_destroyed()).then(|| {
             Refusal::new(
@@ -151,8 +152,9 @@ impl Recovery {
         Ok(changed_members)
     }
 
-    /// Undoes the swap unless the new cluster has started. Then unlocks each node, after restoring its saved
-    /// container, manifest or unit if a restart is safe. Returns the members whose data others changed.
+    /// Returns the locked nodes to their state before the recovery, and unlocks them. The first member gets
+    /// its old data back unless the new cluster has started. Each member gets its saved container, manifest
+    /// or unit back if a restart is safe. Returns the members whose data was changed outside this run.
     pub(crate) async fn undo(&mut self) -> Result<Vec<String>, Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;

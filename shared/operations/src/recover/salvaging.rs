@@ -63,7 +63,8 @@ impl Recovery {
             if !is_selected || files.summary.is_none() || candidate.history == Lineage::Different {
                 continue;
             }
-            // `candidate` omits a sound-looking database that has a CORRUPT alarm. Use only the WAL then.
+            // If the database has a CORRUPT alarm, use only the member's WAL. Such a database passes the file
+            // check, but is missing from `candidate`.
             let looks_sound = files.database().and_then(state_if_sound).is_some();
             let has_corrupt_alarm = looks_sound && candidate.database.is_none();
             if !has_corrupt_alarm {
@@ -89,7 +90,6 @@ impl Recovery {
         (salvage.map(|salvage| self.write_review_file(salvage, salvage.summary()))).transpose()
     }
 
-    /// Writes the list of keys to review, if there are any, and returns its path with the summary.
     fn write_review_file(
         &self,
         salvage: &Salvage,
@@ -118,8 +118,9 @@ impl Recovery {
         summary
     }
 
-    /// Chooses the refusal to show, in this order: a `blocker` that is not about missing data, the refusal of
-    /// a failed salvage, and a `blocker` about missing data. The last suggests `--salvage` if it could help.
+    /// Chooses the refusal to show. A `blocker` that is not about missing data comes first, and then the
+    /// refusal of a failed salvage. Otherwise returns `blocker`, with the advice to add `--salvage` if that
+    /// could recover the missing data.
     pub(super) fn with_salvage_advice(
         &self,
         blocker: Option<Refusal>,

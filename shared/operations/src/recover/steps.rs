@@ -145,7 +145,8 @@ impl Recovery {
             Loss::Unknown { .. } => true,
         };
         if !is_loss_accepted {
-            // Only the replay proves the loss, so a new plan would not ask for the flag.
+            // Add `--accept-data-loss` to the printed command unless the plan promised no loss. A new plan
+            // would not ask for the flag, because only the replay proves the loss.
             let needs_flag = !self.record.promised_no_loss;
             let dry_run =
                 self.rerun_command("recover --dry-run", |it| it.accept_data_loss |= needs_flag);
@@ -266,7 +267,6 @@ impl Recovery {
         members.filter_map(|(position, member)| Some((position, member.node.as_ref()?)))
     }
 
-    /// Whether the node's lock file belongs to this run.
     pub(crate) fn has_locked(&self, node: &Node) -> bool {
         let lock = node.view.lock.as_ref();
         lock.is_some_and(|lock| lock.run == self.context.lock_holder.run)
@@ -297,7 +297,7 @@ impl Recovery {
     }
 
     pub(crate) fn save_record(&mut self) -> Result<(), ShownError> {
-        // `was_reached_at_lock` relies on no address being added in a later step.
+        // Record addresses only in step `Lock`, because `was_reached_at_lock` tests whether one is recorded.
         if self.record.step == StepId::Lock {
             for member in &mut self.members {
                 if let Some(node) = &member.node {

@@ -65,7 +65,7 @@ impl Removal {
                 endpoints.extend(node::kubeconfig_server(&config).map(|url| (url, source)));
             }
         }
-        // Without any control-plane endpoint, the clients are unknown.
+        // Return `None` if no control-plane endpoint was found.
         endpoints.first()?;
         for (url, source) in endpoints {
             if node::leads_to_node(&url, &hosts_files, &node, server.port()).await {

@@ -26,7 +26,8 @@ pub struct Request<'a> {
     pub name: &'a str,
     /// The values of `--destroyed`.
     pub destroyed: &'a [String],
-    /// Whether the user must type the member's name to confirm. That declares an unreachable node destroyed.
+    /// Whether the user must type the member's name to confirm the plan. If the node is unreachable, that
+    /// confirmation also declares it destroyed, as `--destroyed` does.
     pub is_prompted: bool,
 }
 
@@ -120,7 +121,7 @@ impl Removal {
         let record: Record = run.read_json(Record::FILE)?;
         environment.add_ssh_destination_of(run);
         let cluster = environment.cluster();
-        // After the removal, a member that is gone cannot be found any more.
+        // The lookup can fail if the run has already removed the member. `record` still describes it.
         let (observation, resolved) =
             match target::locate(&cluster, &run.named, Some(run), |_| None).await {
                 Ok((observation, _, resolved)) => (observation, resolved),
@@ -153,7 +154,7 @@ impl Removal {
         snapshot.take_if(|path| is_listed || !path.is_file());
         let mut removal = Self::new(context, observation, record).await;
         removal.state.continue_run(run);
-        // The journal has a restart policy only once the step `Save` has finished.
+        // Use the saved definition only if the step `Save` has finished, which sets `restart_policy`.
         removal.definition = load_definition(&run.folder)?.filter(|_| run.restart_policy.is_some());
         if removal.record.stops_member {
             let (may_use_pod, is_node_optional) = (destroyed.is_empty(), false);
@@ -196,8 +197,8 @@ impl Removal {
         }
     }
 
-    /// Opens the member's node and marks it `Reached`. A node without etcd stays `Unreachable`.
-    /// With `is_node_optional`, so does a node whose etcd this tool cannot manage because of an obstacle.
+    /// Opens the member's node, and sets `access` to `Reached`. `access` stays `Unreachable` if the node has
+    /// no etcd, or if `is_node_optional` is set and an obstacle keeps this tool from managing its etcd.
     /// `may_use_pod` allows a helper pod, provided that the node is Ready.
     async fn open_node(
         &mut self,

@@ -20,7 +20,7 @@ use crate::steps::{
     Snapshot, Stop, disarm_stale_alarms,
 };
 
-/// The remaining members may need an election after the removal.
+/// How long `Verify` retries, because the remaining members may need an election after the removal.
 const VERIFY_SECONDS: u32 = 30;
 
 pub struct Removal {
@@ -167,7 +167,6 @@ impl ClusterOperation for Removal {
         }
     }
 
-    /// Returns the cluster's blockers, and those of the node and of whatever manages it.
     fn refusals(&self) -> Vec<Refusal> {
         let (candidate, options) = (self.candidate(), &self.context.options);
         // If a new member has taken the old one's place, nothing is left to remove or to block.

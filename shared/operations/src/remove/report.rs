@@ -13,7 +13,6 @@ use super::Removal;
 use crate::steps::ClusterOperation as _;
 
 impl Removal {
-    /// Builds the summary to confirm, with the failures tolerated before and after the removal.
     pub(super) fn describe_plan(&self) -> Summary {
         let (run, candidate, node) = (self.context.run(), self.candidate(), &self.state.node);
         let (name, member) = (&run.member, candidate.member());
@@ -50,7 +49,7 @@ impl Removal {
             notes.push("The members' metrics could not be read, so it is unknown whether one of them is still connected to it.".to_owned());
         }
         notes.extend(self.dependents_warning());
-        // `is_shrink`: a healthy voter is removed. `joins_itself`: it is a k3s or RKE2 server.
+        // Advise a drain if removing a healthy voter also stops an API server, or a k3s or RKE2 server.
         if self.record.is_shrink && (node.joins_itself || node.dependent_api_server.is_some()) {
             notes.push(
                 "Drain the node first, because its kubelet may not report afterwards.".to_owned(),
@@ -80,7 +79,6 @@ impl Removal {
         }
     }
 
-    /// Reports the remaining members, and what the user must still change outside etcd.
     pub(super) fn describe_result(&self) -> Report {
         let (run, candidate, options) =
             (self.context.run(), self.candidate(), &self.context.options);

@@ -23,7 +23,6 @@ use crate::steps::{ClusterOperation as _, MemberOperation as _};
 /// How long to retry. etcd adds a member only after its peer connections have lasted five seconds.
 const ADD_SECONDS: u32 = 20;
 
-/// Adds the new member to the member list.
 pub struct Add;
 
 #[async_trait(?Send)]
@@ -252,7 +251,8 @@ fn start_warning(view: &NodeView, wait_text: &str, waited: Duration) -> Option<S
     let log_line = log_line.unwrap_or_default();
     let is_overdue = waited > START_WARNING_DELAY;
     match view.runtime {
-        // A new pod can inherit the restart count of the old one before it has logged anything.
+        // Warn early only if there is a log line. A new pod can inherit the old pod's restart count, so it
+        // can seem to be crash-looping before it has logged anything.
         RuntimeState::CrashLooping if is_overdue || !log_line.is_empty() => Some(format!(
             "{wait_text}; {place} is {}: {log_line}",
             view.runtime_text
@@ -298,8 +298,9 @@ pub(crate) fn waiting_message(state: &TargetState) -> String {
     }
     let status_of = |id: Option<_>| state.view().member(id?)?.observed.status.value().cloned();
     let Some(new_status) = status_of(Some(entry.id)) else {
-        // A member serves clients once its name is published. If that entry arrives inside the leader's
-        // snapshot, it publishes again after 5 s plus twice the election timeout (publishV3 in etcd).
+        // A member serves clients only after it has published its name through raft. If that entry reaches it
+        // inside the leader's snapshot, the member waits for 5 s plus twice the election timeout, and then
+        // publishes again (`publishV3` in etcd).
         return "waiting for the new member to serve clients, which may take half a minute after it has \
                 received the data"
             .to_owned();
@@ -315,7 +316,6 @@ pub(crate) fn waiting_message(state: &TargetState) -> String {
     )
 }
 
-/// Builds the timeout error, with every known reason why the member is not in sync.
 fn timeout_failure(
     Replacement { state, context, .. }: &Replacement,
     wait_text: &str,

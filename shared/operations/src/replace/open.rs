@@ -25,7 +25,7 @@ use crate::Continuation;
 use crate::member::state::TargetState;
 use crate::replace::promote::Promotion;
 
-/// A compaction or a lagging member can prevent the comparison of the members' data for a moment.
+/// How often to try comparing the members' hashes. A compaction or a lagging member can briefly prevent it.
 const HASH_ATTEMPTS: u32 = 3;
 
 /// How long a local journal must be idle before its run can count as finished by another machine.
@@ -45,8 +45,8 @@ pub enum Repair {
 }
 
 impl Repair {
-    /// A working learner is promoted, unless it is part of an unfinished replacement or the user
-    /// insists on replacing it.
+    /// Opens a promotion for a working learner, and a replacement for any other member. A learner is replaced
+    /// too if it is part of an unfinished replacement, or if the user insists.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
         let is_reopen = false;
         let located = LocatedMember::locate(environment.clone(), name, is_reopen).await?;
@@ -82,8 +82,8 @@ struct LocatedMember {
 }
 
 impl LocatedMember {
-    /// Finds the member. `is_reopen` is true for the commands `resume` and `rollback`. If an unfinished run
-    /// is called `name`, they use that run's member.
+    /// Finds the member `name`. For the commands `resume` and `rollback` (`is_reopen`), `name` can also
+    /// identify an unfinished run, in which case that run's member is found.
     async fn locate(
         mut environment: Environment,
         name: &str,
@@ -135,7 +135,6 @@ impl Replacement {
             .await
     }
 
-    /// If another machine has finished this run, closes it and opens a new run. Otherwise returns `self`.
     async fn begin_anew_if_finished_elsewhere(
         self,
         environment: Environment,
@@ -219,7 +218,8 @@ impl Replacement {
             run.member.clone_from(&state.target.name);
             let cluster_id = state.observation.cluster_id.map(|id| id.to_string());
             run.cluster = cluster_id.unwrap_or_default();
-            // Only `rejoin` sets `unfinished_run` before the run begins, and it has no old member to remove.
+            // A member that rejoins a recovered cluster has no old id to remove. That is the only case in
+            // which `unfinished_run` is set before the run begins.
             run.old_id = state
                 .id_to_remove()
                 .filter(|_| state.unfinished_run.is_none());
@@ -384,8 +384,8 @@ fn update_run(run: &mut Run, state: &TargetState) -> Result<Option<MemberDefinit
         || (run.old_id.is_none() && run.furthest < Some(StepId::SetAside));
     run.snapshot
         .take_if(|path| is_nothing_removed || !path.is_file());
-    // The journal has a restart policy once the step `Save` has finished. Until then, the local definition is
-    // ignored, because the step may still have to write the record on the node.
+    // Use the local definition only if the step `Save` has finished, which sets `restart_policy`. An
+    // unfinished `Save` must run again, because it may still have to write the record on the node.
     let stored = match run.restart_policy {
         Some(_) => load_definition(&run.folder)?,
         None => None,
@@ -511,7 +511,7 @@ mod tests {
         assert_eq!(saved_for("another", 0xa1), None);
     }
 
-    /// Otherwise a rollback could start the old process after the other machine has moved its data.
+    /// If the local journal were trusted, a rollback could start etcd after another machine moved its data.
     #[test]
     fn a_run_that_another_machine_continued_may_have_reached_any_step() {
         let run = Run {

@@ -31,7 +31,7 @@ pub struct Replacement {
     pub state: TargetState,
     /// The container, manifest or unit that ran the old member, once it is saved.
     pub(super) definition: Option<MemberDefinition>,
-    /// Whether the member joins a recovered cluster, so that it must never run its old settings again.
+    /// Whether the member joins a recovered cluster. If so, it must never run with its old settings again.
     pub(super) is_rejoin: bool,
     /// The timestamp in the name of the snapshot that this process takes.
     pub(super) snapshot_stamp: String,
@@ -85,8 +85,8 @@ impl Operation for Replacement {
         ]
     }
 
-    /// Saves the old member's definition in the local journal. The journal lacks a definition that was read
-    /// from the `RunRecord` on the node.
+    /// Saves the old member's definition in the local journal if it is not there yet. That is the case if the
+    /// definition was read from the `RunRecord` on the node.
     fn checkpoint(&mut self, _: StepId) -> Result<(), ShownError> {
         let run = self.context.run();
         // `restart_policy` is set once the definition is saved. For a rejoin, the recovery has saved it.

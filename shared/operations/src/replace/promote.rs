@@ -32,7 +32,8 @@ pub struct Promotion {
 }
 
 impl Promotion {
-    /// Returns the member's unfinished promotion, or a new run if it awaits promotion. It must be healthy.
+    /// Returns the member's unfinished promotion, or a new run if the member awaits promotion. Returns `None`
+    /// if the member is unhealthy or has wrong data.
     pub(crate) fn find_or_create_run(
         candidate: &Candidate<'_>,
         given_name: &str,
@@ -85,7 +86,6 @@ impl Promotion {
         self.candidate().member().is_some_and(MemberView::is_voter)
     }
 
-    /// Warns of an etcd release that may lose a promotion, and of an even number of voters.
     fn notes(&self) -> Vec<String> {
         let candidate = self.candidate();
         let fixed_version = candidate
@@ -237,7 +237,8 @@ impl Step<Promotion> for Promote {
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
         engine::poll(promotion, RETRY_SECONDS, async |promotion| {
-            // etcd also promotes a learner that has just stopped, which can cost the quorum.
+            // Check the learner before each attempt. etcd would promote even a learner that has just stopped,
+            // and the cluster could then lose its quorum.
             promotion.recheck().await?;
             // The response to an earlier attempt may have been lost.
             if promotion.is_voter() {

@@ -14,7 +14,6 @@ use super::start::start;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
 
 impl Replacement {
-    /// Builds the plan's summary, with the member failures tolerated before, during and afterwards.
     pub(super) fn describe_plan(&self) -> Summary {
         let (state, candidate, join_settings) =
             (&self.state, self.candidate(), self.join_settings());
@@ -103,7 +102,6 @@ impl Replacement {
         }
     }
 
-    /// Reports the new member, the place of the old data, and the members that still need repair.
     pub(super) fn describe_result(&self) -> Report {
         let (state, options, run) = (&self.state, &self.context.options, self.context.run());
         let schema = "kubectl-etcd/replace-report/v1";
