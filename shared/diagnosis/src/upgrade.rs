@@ -205,7 +205,7 @@ fn check_flags(report: &mut UpgradeReport, assessment: &Assessment, target: Upgr
     }
 }
 
-/// Whether the usual settings are visible, and not in an unread file or environment.
+/// Whether `config` has any of the usual flags. If not, the settings are in an unread file or environment.
 fn has_settings(config: &EtcdConfig) -> bool {
     ["name", "data-dir", "listen-client-urls"]
         .iter()
@@ -258,7 +258,8 @@ pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> Upgr
 }
 
 impl UpgradeTarget {
-    /// 3.6 is the last release that loads the v2 store, and the first that takes its members from v3.
+    /// Whether the v2 store's keys and members matter for this target. They do only for 3.6, which is the
+    /// last release that loads the v2 store, and the first that takes its members from the v3 store.
     fn checks_v2_store(self) -> bool {
         self.version.minor_pair() == (3, 6)
     }
@@ -281,7 +282,7 @@ impl UpgradeReport {
         self.blockers.push(item);
     }
 
-    /// Adds to `not_checked` an item so essential that the verdict is at best unknown.
+    /// Records that an essential check could not run, which makes the verdict `Unknown` or worse.
     fn add_inconclusive(&mut self, item: UpgradeItem) {
         self.verdict = self.verdict.max(UpgradeVerdict::Unknown);
         self.not_checked.push(item);

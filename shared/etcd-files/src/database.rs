@@ -21,7 +21,6 @@ pub struct CheckOptions {
 }
 
 impl CheckOptions {
-    /// Uses one thread per processor, up to eight.
     pub fn for_this_machine() -> Self {
         let threads = std::thread::available_parallelism().map_or(2, |count| count.get().min(8));
         Self {
@@ -106,7 +105,7 @@ pub fn check_source(
     }
     report.faults = faults.into_faults();
     if let Some(walk) = newest_walk {
-        // Predict etcd's error message for each fault. Some depend on knowing all used pages.
+        // Add the predictions of etcd's error messages that can be made only once all used pages are known.
         walk.add_old_bbolt_messages(&mut report.faults);
     }
     report.update_verdict();

@@ -59,8 +59,8 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
     });
 }
 
-/// Returns the finding that explains why no member serves clients. Every voter must have one of the
-/// `OUTAGE_CAUSES`, still answer, or be waiting for a quorum.
+/// Returns the finding that explains why no member serves clients. Returns `None` unless every voter has one
+/// of the `OUTAGE_CAUSES`, still answers, or is waiting for a quorum.
 pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Option<&'f Finding> {
     let first_cause = findings.iter().find(|it| is_outage_cause(it))?;
     let is_explained = |it: &MemberView<'_>| {
@@ -83,8 +83,9 @@ fn works_once_fixed(member: &MemberView<'_>, findings: &[Finding]) -> bool {
     has_data && own_findings.any(|it| is_outage_cause(it) && !stays_down(it))
 }
 
-/// The id is not enough: a rule in `OUTAGE_CAUSES` lowers its finding's rank if the fault does not explain
-/// why a member fails, such as an expired client certificate on a member that answers.
+/// Whether the finding comes from one of the `OUTAGE_CAUSES` and is ranked as a cause. Those rules lower the
+/// rank if the fault does not explain why a member fails, as with an expired client certificate on a member
+/// that answers.
 pub(super) fn is_outage_cause(finding: &Finding) -> bool {
     OUTAGE_CAUSES.contains(&finding.id.as_str()) && finding.rank >= rank::CAUSE
 }

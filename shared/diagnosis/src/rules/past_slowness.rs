@@ -50,7 +50,8 @@ const PAST_TENSE_TEXTS: &[(&[&str], &str)] = &[
 pub(super) const CURRENT_LINE_SECONDS: f64 = 45.0;
 /// A comparison with a cached sample that is older than this does not describe the present.
 const CURRENT_SAMPLE_SECONDS: f64 = 60.0;
-/// In a shorter measurement, one brief delay would decide a percentile or a rate.
+/// A measurement must last this long to be reliable. In a shorter one, a single brief delay would decide a
+/// percentile or a rate.
 const SHORTEST_RATE_SECONDS: f64 = 10.0;
 
 fn past_tense_text(id: &str) -> Option<&'static str> {
@@ -70,7 +71,8 @@ pub(super) fn from_log(
     let symptom = past_tense_text(&log_finding.id)?;
     let is_old = age_seconds(view, member, log_finding) > Some(CURRENT_LINE_SECONDS);
     let is_current = match log_finding.id.as_str() {
-        // A measured fsync overrules the log. Unmeasured, the line counts if recent or if the member is slow.
+        // If the fsync latency was measured, the measurement describes the present and the log does not.
+        // Otherwise the line is current if it is recent, or if the member still responds slowly.
         "slow-fsync" => {
             Latency::from_member(member).is_none_or(|latency| latency.fsync.is_none())
                 && (!is_old || member.responds_slowly())
@@ -120,7 +122,7 @@ pub(super) fn check_each_period(
 fn downgrade_if_brief_or_old(finding: &mut Finding, member: &MemberView<'_>, period: &Metrics) {
     let measurement = member.observed.measurement.as_ref();
     if let Some(measurement) = measurement.filter(|it| it.has_metrics) {
-        // These two rules keep their severity, because one brief delay cannot reach their event counts.
+        // These two rules keep their severity: they need more events than one brief delay can cause.
         let counts_events = finding.id == "leader-changes" || finding.id == "proposals-failed";
         if measurement.seconds < SHORTEST_RATE_SECONDS && !counts_events {
             (finding.severity, finding.rank) = (Severity::Info, rank::INDEPENDENT);
@@ -134,7 +136,8 @@ fn downgrade_if_brief_or_old(finding: &mut Finding, member: &MemberView<'_>, per
     }
 }
 
-/// Restates a finding as `slow-earlier`. `None` for info, or without a past-tense text or times.
+/// Restates a finding as `slow-earlier`. Returns `None` if its severity is only info, if it has no entry in
+/// `PAST_TENSE_TEXTS`, or if the start or end of `period` is unknown.
 fn as_past_finding(finding: &Finding, period: &Metrics) -> Option<Finding> {
     let symptom =
         past_tense_text(finding.id.as_str()).filter(|_| finding.severity > Severity::Info)?;

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Adds the steps that must precede a *repair*, which fixes a fault of a member's node, such as a full disk.
-//! They stop a member that must not start, and give etcd access to its data. This runs after merging.
+//! Adds precautions to advice that *repairs* a member's node, for example by freeing a full disk. A repair
+//! can let etcd start, so a member that must not start is stopped first. Another precaution gives etcd access
+//! to its data directory. Both are added after the findings are merged.
 
 use super::family::quorum_loss::LOST;
 use super::family::storage::advise_ownership;
@@ -38,7 +39,8 @@ impl ClusterView<'_> {
         Some(Remedy::new(text, if is_stopped { None } else { stop }))
     }
 
-    /// Extends a refusal that advises repairing the member's node, because the repair can start the member.
+    /// Adds a precaution or a warning to a refusal that advises repairing the member's node. The member may
+    /// start by itself after the repair, which is not always safe.
     pub fn with_repair_precaution(&self, member: &MemberView<'_>, mut refusal: Refusal) -> Refusal {
         let precaution = self.repair_precaution(member);
         if let Some(precaution) = precaution.or_else(|| self.start_precaution(member)) {
@@ -61,7 +63,7 @@ impl ClusterView<'_> {
             return None;
         }
         let (name, storage) = (member.label(), member.storage());
-        // The member list may be a cached one, so even a hazard in the files is not certain.
+        // A hazard is only a doubt here, because the files may have been compared with a cached member list.
         let has_hazard = storage.is_some_and(|it| self.hazard_in_files(member, it).is_some());
         (has_hazard || storage.is_none() || self.quorum.unknown_voters > 0).then(|| {
             format!(" If any member was wiped, restored or forced, stop {name} before the repair and leave it stopped.")
@@ -130,8 +132,8 @@ fn warn_if_data_is_doubtful(
     }
 }
 
-/// Prepends `chown` and `chmod` to the first remedy for each down member with unwritable data. Such a member
-/// logs no error until it runs again, but no other repair can start it.
+/// Prepends `chown` and `chmod` to the first remedy of each member that is down and cannot write its data.
+/// The member cannot start without them, but its log shows no permission error until it runs again.
 pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Finding]) {
     postpone_recovery(view, findings);
     for member in view.members.iter().filter(|it| it.is_down()) {
@@ -172,8 +174,9 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
     }
 }
 
-/// Advises waiting instead of recovering while a member is denied access. A recovery refuses until
-/// the member has restarted with access, and that can bring the quorum back.
+/// Replaces the advice to recover with advice to wait, if a member keeps restarting because it cannot access
+/// its data. `recover` refuses to run until that member has restarted with access, and the restart alone may
+/// bring the quorum back.
 fn postpone_recovery(view: &ClusterView<'_>, findings: &mut [Finding]) {
     let names = labels(view.members.iter().filter(|member| {
         let is_denied = |it: &Finding| it.id == "perm" && it.subject == member.subject();

@@ -15,11 +15,13 @@ use crate::model::{MemberObservation, Metrics, Observation, Probe, ProbeErrorKin
 /// etcd's default and highest `--election-timeout`.
 const DEFAULT_ELECTION_MS: u64 = 1000;
 const MAX_ELECTION_MS: u64 = 50_000;
-/// Allows for etcd's startup, and for the timeouts that pass between a probe and the end of a check.
+/// A member counts as just started for this long beyond the time that an election takes. The margin covers
+/// etcd's startup, and the timeouts that pass between a probe and the end of the check.
 const START_MARGIN: Duration = Duration::from_secs(15);
 
 /// Returns how long to wait before observing again, if a majority runs but may not have had time to elect a
-/// leader. This goes by the processes' start times, because a restarted member is silent without a leader.
+/// leader. A restarted member does not answer until it has a leader, so the wait is computed from the start
+/// times of the processes.
 pub fn election_wait(observation: &Observation) -> Option<Duration> {
     let view = ClusterView::new(observation);
     let running_voters = view.voters().filter(|it| {
@@ -64,7 +66,7 @@ fn has_leader_or_peer_change(view: &ClusterView<'_>, metrics: &Metrics) -> bool 
     };
     let series = metrics.now.values.keys();
     let mut peers = series.filter(|it| it.starts_with("etcd_network_active_peers"));
-    // Only its peers can show that a silent member has returned.
+    // If a member did not answer, only its peers' connection metrics can show that it has returned.
     let has_silent_member = view.listed().any(|(_, it)| !it.observed.answered());
     differs(ELECTIONS_METRIC)
         || differs("etcd_server_has_leader")

@@ -138,7 +138,8 @@ impl Finding {
         self
     }
 
-    /// Adds an alternative to the commands so far, which become the first choice under `label`.
+    /// Adds `other` as a choice. If the remedy has no choices yet, its commands become the first choice,
+    /// which is named `label`.
     pub(crate) fn with_alternative(mut self, label: &str, other: Choice) -> Self {
         let mut choices = std::mem::take(&mut self.remedy.choices);
         if choices.is_empty() {

@@ -13,12 +13,14 @@ use crate::view::{ClusterView, MemberView, labels, process_state};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Hazard {
     NoData,
-    /// The member would tell its former peers that they were removed, and they would exit.
+    /// The member was run with `--force-new-cluster`. It would tell its former peers that they were removed,
+    /// and they would exit.
     Forced,
     OtherIdentity,
-    /// The member would apply the leader's entries to a database that may already have them.
+    /// The member's write-ahead log is new, as after a restore. The member would apply the leader's entries
+    /// to a database that may already have them.
     NewLog,
-    /// The majority has gone back to older data.
+    /// The member has entries that the leader lacks, because the majority has gone back to older data.
     Ahead,
 }
 
@@ -73,7 +75,8 @@ impl ClusterView<'_> {
             && self.may_start_members()
     }
 
-    /// A crash loop can be observed during one of its brief runs, so a very recent restart counts too.
+    /// Whether the member keeps restarting. A very recent restart counts too, because the check may have seen
+    /// the process during one of its brief runs.
     fn is_crash_looping(&self, member: &MemberView<'_>) -> bool {
         let process = member.observed.process.as_ref();
         process_state(member.observed) == Some(ProcessState::Restarting)
@@ -159,7 +162,8 @@ impl ClusterView<'_> {
                 Hazard::Ahead,
                 "has a committed entry that the leader's log lacks",
             ),
-            // A restarting member may have received entries after the leader reported its status.
+            // Skip this comparison for a member in a crash loop. It may have received entries after the
+            // leader reported its status, and would then only seem to be ahead.
             LogContent::Used if !self.is_crash_looping(member) => {
                 let leader = self.leader()?.observed.status.value()?;
                 let fact = format!(
@@ -234,7 +238,8 @@ pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut 
         }
         let unsafe_start = view.unsafe_start(member);
         if already_rejects_data(member, finding) {
-            // After the others were restored, they list a member that has data as never started.
+            // Still warn if the member is listed as never started. If the other members were restored, they
+            // can list it that way although it has data.
             let is_unstarted = member.listed().is_some_and(|entry| !entry.is_started());
             if let Some(found) = unsafe_start.filter(|_| is_unstarted && finding.id != COPIED.id) {
                 finding.evidence.insert(0, found.evidence);
@@ -258,7 +263,8 @@ pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut 
 fn already_rejects_data(member: &MemberView<'_>, finding: &Finding) -> bool {
     let is_replacement = |command: &String| command.contains("etcd-replace node");
     let is_replace_plugin = |command: &String| command.starts_with("kubectl etcd-replace ");
-    // The log signature's command counts too, because the finding omits a replacement that is blocked.
+    // Also check the command that the log signature advises. If a replacement is blocked, the finding omits
+    // that command, although the member still needs other data.
     let logged = member
         .log()
         .and_then(|log| log.diagnosis.cause.as_ref()?.command.as_ref());
@@ -282,7 +288,8 @@ fn forbid_start(
         let remedy = &mut finding.remedy;
         remedy.commands.retain(|command| *command != health);
         remedy.text += " Afterwards, replace the member instead of starting it.";
-        // A replacement refuses while the member's log shows the fault, which only a start would clear.
+        // Add the override flag, because a replacement is refused while the member's log shows the fault.
+        // Only a start would clear the fault from the log, and this member must not start.
         let mut replace = view.replace_command(member, &[]);
         if let Some(flag) = would_fail(view, member).and_then(|it| it.id.override_flag()) {
             replace += &format!(" {flag}");

@@ -5,7 +5,7 @@
 use super::roster::{Roster, SavedMember, SavedState};
 use crate::model::{Alarm, ListedMember, MemberId, Status};
 
-/// Stands for the leader in a follower's row of a status table, which does not name it.
+/// A placeholder for the leader's ID. In etcdctl's status table, a follower's row does not name the leader.
 pub const UNNAMED_LEADER: MemberId = MemberId(u64::MAX);
 
 /// The saved output of etcdctl on one node. Nodes are kept apart, because each has its own loopback address.

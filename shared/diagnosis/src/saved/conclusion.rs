@@ -177,12 +177,12 @@ fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> 
         Some(Vec::from_iter(members.map(|member| member.name.as_str())).join(", "))
             .filter(|names| !names.is_empty())
     };
-    // Fall back to members without an ID only if no voter matches, as they are probably voters' other names.
+    // Name members without an ID only if no voter matches. They are probably voters under other names.
     names_with_role(/* is_voter */ true).or_else(|| names_with_role(/* is_voter */ false))
 }
 
-/// Returns the verdict and summary. Only complete, consistent input can show a healthy cluster. In `roster`,
-/// `split` describes two sides that each have a leader, and `is_complete` means that all voters are listed.
+/// Returns the verdict and summary for input that shows a leader. The verdict is healthy only if the input is
+/// consistent and seems to cover every voter.
 fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
     if let Some(summary) = &roster.split {
         return (Verdict::Degraded, summary.clone());

@@ -53,7 +53,8 @@ fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
     lost_peers(log).any(|(id, _)| peer.id.is_none_or(|peer| peer == id.0))
 }
 
-/// Whether the writer of `log` has a leader and no longer lists `peer`, while `peer` still tries to reach it.
+/// Whether the writer of `log` has split from the writer of `peer`: it no longer lists the peer as a voter,
+/// while the peer still tries to reach it. The caller has checked that both have a leader.
 fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
     let lists_as_voter =
         |log: &MemberLog, id: Option<u64>| id.is_some_and(|id| log.voters.contains(&id));
@@ -69,8 +70,8 @@ fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
         && lost_peers(peer).any(|(id, loss)| log.id == Some(id.0) && are_concurrent(loss))
 }
 
-/// Whether the writer of `log` seems dead when `witness` logs its `failure` to reach a peer. A running member
-/// would have reported `witness` as lost in turn, or gone on logging after the failure.
+/// Whether the writer of `log` seems to have been dead when `witness` logged `failure`, a failed connection.
+/// Had it been running, it would have logged the loss of `witness`, or gone on logging after the failure.
 fn is_silent_about(log: &MemberLog, witness: &MemberLog, failure: &Finding) -> bool {
     !cannot_reach(log, witness) && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
 }
@@ -213,7 +214,7 @@ impl Roster {
     /// they were still running.
     fn mark_unreachable(&mut self, latest: &LatestLogs<'_>) {
         for (witness_position, witness) in latest {
-            // A learner or a former member is no witness. A log without an ID may be a voter's.
+            // Ignore the log of a learner or a former member. Keep a log without an ID: it may be a voter's.
             if !self.members[*witness_position].is_voter && witness.id.is_some() {
                 continue;
             }
@@ -245,8 +246,8 @@ impl Roster {
         }
     }
 
-    /// No log has the ID `lost_peer`, so any of `silent_logs` without an ID may be the log of that peer.
-    /// Changes the writers of such logs from `Working` to `Unknown`.
+    /// Changes the state from `Working` to `Unknown` for each writer of `silent_logs` that has no ID. The
+    /// member `lost_peer` is unreachable and no log has its ID, so any of these writers may be that member.
     fn doubt_members_without_id(&mut self, silent_logs: &LatestLogs<'_>, lost_peer: MemberId) {
         for position in silent_logs.keys() {
             let member = &mut self.members[*position];

@@ -44,8 +44,8 @@ fn answered<T>(value: T) -> Probe<T> {
 impl Roster {
     /// Builds an observation with made-up probes. A member without an ID is given a serial number.
     pub(super) fn observation(&self, alarms: &[Alarm]) -> Observation {
-        // Without a member list, an unknown ID does not show that the alarm's member was removed. Such an
-        // alarm gets the ID 0, which names no member.
+        // Clear an alarm's member ID (0 means no member) if the ID is unknown and the input has no member
+        // list. Otherwise the member would seem to have been removed, which such input cannot show.
         let is_known =
             |id| self.is_complete || self.members.iter().any(|member| member.id == Some(id));
         let mut alarms = alarms.to_vec();

@@ -84,7 +84,8 @@ pub(super) struct Roster {
 
 impl Roster {
     /// Returns the position of the member with this ID, or else this name, and fills in its missing name or
-    /// ID. Adds an unknown member, which counts as a voter only while the list of voters is incomplete.
+    /// ID. If there is no such member, one is added. It counts as a voter unless all voters are already
+    /// known.
     pub(super) fn index_or_insert(&mut self, id: Option<MemberId>, name: &str) -> usize {
         let known = self.members.iter().position(|it| it.matches(id, name));
         let position = known.unwrap_or(self.members.len());

@@ -58,8 +58,8 @@ impl<'a> ClusterView<'a> {
         if is_loopback(new) || advertised.iter().any(|host| listed.contains(host)) {
             return None;
         }
-        // Case 2: the listed and advertised addresses differ. That alone is no move: etcd ignores the
-        // advertised URL once it has data, so the flag may be wrong. The listed address must be outdated too.
+        // Case 2: the member advertises another address than the listed one. This is a move only if the
+        // listed address is outdated. The flag may simply be wrong, because etcd ignores it once it has data.
         let is_outdated = |old: &String| member.is_listed_address_outdated(old, new);
         listed.iter().all(is_outdated).then(|| AddressChange {
             old: old.clone(),
@@ -69,7 +69,8 @@ impl<'a> ClusterView<'a> {
         })
     }
 
-    /// The members that have moved. Members that were restored separately need a recovery instead.
+    /// Returns the members that have moved. Returns none if members were restored as separate clusters,
+    /// because they need a recovery instead.
     pub(crate) fn moved_members(&self) -> Vec<(&MemberView<'a>, AddressChange)> {
         if !self.separately_restored().is_empty() {
             return Vec::new();

@@ -98,7 +98,8 @@ impl ClusterView<'_> {
                 group.push(member);
             }
         }
-        // Keep a single compact revision. Prefer differing hashes, and then the largest number of members.
+        // Hashes are comparable only at the same compact revision, so keep the groups of just one. Prefer a
+        // compact revision at which the hashes differ, and then the one that most members have.
         let chosen = by_compaction.into_values().max_by_key(|groups| {
             let compared: usize = groups.values().map(|(_, group)| group.len()).sum();
             (groups.len() > 1, compared)

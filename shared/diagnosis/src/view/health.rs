@@ -148,7 +148,8 @@ fn health_after_error(
     }
 }
 
-/// A protocol error on one member is that member's fault. On all members, the client's settings may be wrong.
+/// Judges a TLS or protocol error. The member is at fault if any listed member answers. If none does, this
+/// tool's own settings may be wrong, so the member's health is unknown.
 fn health_after_protocol_error(
     observation: &Observation,
     member: &MemberObservation,

@@ -19,7 +19,7 @@ pub(crate) const EMPTY_REVISION: i64 = 1;
 /// suggests: a week at 1500 writes a second.
 pub const REVISION_BUMP: i64 = 1_000_000_000;
 
-/// Running members whose data is not known to differ, the highest revision first. There is at least one.
+/// One or more running members whose data is not known to differ. They are sorted by descending revision.
 #[derive(Clone, Debug)]
 pub struct History<'v> {
     members: Vec<&'v MemberView<'v>>,
@@ -56,7 +56,8 @@ impl<'v> History<'v> {
         let (Some(ours), Some(theirs)) = (self.hash_at(revision), other.hash_at(revision)) else {
             return false;
         };
-        // Without a quorum, a member's log can hold acknowledged writes that it has not applied.
+        // `other` must have a quorum. Without one, its log can hold acknowledged writes that it has not
+        // applied, and the hash does not cover those.
         let quorum_read = &other.most_advanced().observed.linearizable_read;
         let has_quorum = quorum_read.value().is_some();
         let is_equal = ours.hash == theirs.hash && ours.compact_revision == theirs.compact_revision;
@@ -70,9 +71,10 @@ impl<'v> History<'v> {
     }
 }
 
-/// Whether a member `list` that was found on one node was made for the observed cluster's nodes. It must name
-/// a peer URL of the `others`, or have a single entry, on a host of the node's `own` peer URLs. A loopback
-/// host, which a restore writes by default, counts as the node's own.
+/// Whether `list`, a member list found on one node, was made for the observed cluster's nodes. `own` holds
+/// that node's peer URLs, and `others` holds those of the other nodes. The list matches if it has a URL from
+/// `others`, or if its only entry is on the node's own host. A loopback host, which a restore writes by
+/// default, counts as the node's own.
 pub fn list_matches_nodes(list: &[ListedMember], own: &[String], others: &[String]) -> bool {
     let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
     let mut listed_urls = list.iter().flat_map(|entry| &entry.peer_urls);
@@ -185,7 +187,8 @@ impl<'a> ClusterView<'a> {
         }
         let process = member.observed.process.as_ref();
         let ids_from_flags = process.and_then(|p| bootstrap_ids(&p.config));
-        // A start with empty data derives the cluster id from the flags, so only another id shows a restore.
+        // A member that starts without data derives its cluster id from its flags. The logged id therefore
+        // shows a restore only if it differs from both that id and the observed cluster's.
         member.logged_cluster().is_some_and(|logged| {
             Some(logged) != self.observation.cluster_id
                 && Some(logged) != ids_from_flags.map(|ids| ids.cluster)
@@ -219,8 +222,9 @@ impl<'a> ClusterView<'a> {
         }
     }
 
-    /// Whether the member runs alone while a related member is silent, and is listed at a loopback peer URL
-    /// that its flags do not give. A restore writes that URL by default, and no peer can join through it.
+    /// Whether the member seems to have been restored without its peers: it runs alone, a related member does
+    /// not answer, and its listed peer URL is a loopback URL although its flags give another. A restore
+    /// writes a loopback URL by default, and no peer can join through it.
     fn is_restored_alone(&self, member: &MemberView<'_>) -> bool {
         let is_local = |urls: &[String]| hosts(urls).iter().all(|host| is_loopback(host));
         lists_only_itself(member.observed)

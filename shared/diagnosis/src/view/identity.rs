@@ -125,7 +125,7 @@ impl<'a> ClusterView<'a> {
     /// The only voter, if it is also the member that bootstrapped the cluster alone. Such a cluster
     /// looks the same whether it was scaled down or this member lost its data and started over.
     pub(crate) fn sole_bootstrap_member(&self) -> Option<&MemberView<'a>> {
-        // A revision this high shows a recovery, which also starts with one member but keeps the data.
+        // Exclude a recovered cluster. A recovery also starts with one member, but it keeps the data.
         if self.is_recovered() {
             return None;
         }

@@ -9,8 +9,8 @@ use super::{ClusterView, MemberView};
 use crate::model::{MemberObservation, ProbeError, ProbeErrorKind, Refusal, RefusalId};
 
 impl MemberObservation {
-    /// Whether the member is running and requires a login, but cannot confirm the read that a login needs: it
-    /// rejects a serializable read as unauthenticated, and a linearizable read gets no answer or no leader.
+    /// Whether the member requires a login but cannot process one. Such a member rejects a serializable read
+    /// as unauthenticated, while a linearizable read times out or fails for lack of a leader.
     pub fn cannot_serve_login(&self) -> bool {
         use ProbeErrorKind::{Auth, NoAnswer, NoLeader};
         let reads = [&self.serializable_read, &self.linearizable_read];
@@ -48,8 +48,8 @@ impl<'a> MemberView<'a> {
 }
 
 impl<'a> ClusterView<'a> {
-    /// Whether logins fail for lack of a leader. That needs a member that cannot serve a login and
-    /// whose metrics show no leader, and no member whose metrics show one.
+    /// Whether logins fail for lack of a leader. This is the case if no member's metrics show a leader, and a
+    /// member that cannot process a login reports in its metrics that it has none.
     pub(super) fn has_no_leader_for_login(&self) -> bool {
         let members = self.members.iter().map(|member| member.observed);
         members
@@ -85,7 +85,7 @@ impl<'a> ClusterView<'a> {
         error.filter(|_| !is_accepted)
     }
 
-    /// A learner's rejection of a read, if no voter is known. A learner cannot supply the member list.
+    /// Returns a learner's error if only learners were reached. A learner cannot supply the member list.
     pub(crate) fn learner_only_error(&self) -> Option<&'a ProbeError> {
         let error = self.members.iter().find_map(|m| m.observed.learner_error());
         // Only a voter checks a password or waits for a quorum, so either failure proves that a voter exists.

@@ -90,7 +90,7 @@ impl ClusterView<'_> {
             .rsplit_once(':')
             .and_then(|(_, port)| port.parse::<u16>().ok());
         let port = port.map(|port| format!(":{port}")).unwrap_or_default();
-        // An ssh configuration that knows one node by name knows the others by name too.
+        // If the known node was reached by its member's name, assume that the other node can be too.
         let new_host = if host(authority) == Some(known_member.label()) {
             name
         } else {

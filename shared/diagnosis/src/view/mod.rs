@@ -82,7 +82,8 @@ impl<'a> ClusterView<'a> {
             quorum,
         };
         if view.quorum.tolerance > 0 {
-            // A broken link counts as one failure: a quorum can avoid it by leaving out either follower.
+            // Two followers that cannot reach each other count as one failure, because a quorum can avoid the
+            // broken link by leaving out either of them.
             let broken_links = view.disconnected_followers().len() as i64;
             // A voter whose open database was moved or deleted would not survive a restart.
             let displaced = view
@@ -344,7 +345,6 @@ pub fn format_member_list(list: &[ListedMember]) -> String {
     texts.join("; ")
 }
 
-/// Joins the members' labels with commas.
 pub fn labels<'v, 'a: 'v>(members: impl IntoIterator<Item = &'v MemberView<'a>>) -> String {
     let labels: Vec<_> = members.into_iter().map(MemberView::label).collect();
     labels.join(", ")

@@ -45,10 +45,10 @@ pub(crate) fn quorum_facts<'a>(
     facts
 }
 
-/// Returns the leader that a majority of the voters report in the same term. That shows a quorum even if
-/// reads time out: without one, followers forget their leader and the leader steps down (raft's
-/// CheckQuorum) within an election timeout. The status is requested again after failed reads, by which
-/// time that timeout has passed.
+/// Returns the leader that a majority of the voters report in the same term. Such a leader shows a quorum
+/// even if reads time out. Within an election timeout of losing the quorum, followers forget their leader and
+/// the leader steps down (raft's CheckQuorum). The statuses are recent enough to show that, because they are
+/// requested again after failed reads, when the election timeout has passed.
 pub fn majority_leader(observation: &Observation) -> Option<MemberId> {
     let voters = Vec::from_iter(observation.listed().filter(|(entry, _)| !entry.is_learner));
     let statuses = voters
@@ -73,7 +73,8 @@ fn credible_status<'a>(
     let has_listed_identity = super::health::answers_as_listed(observation, member);
     let earlier_read = member.serializable_read.value();
     let is_term_stable = earlier_read.is_none_or(|read| read.header.raft_term == status.raft_term);
-    // A rejected read, for example without a login, is no evidence of slowness.
+    // The read may have timed out, but must not have been rejected. A rejection, for example for a missing
+    // login, does not show that the cluster is merely slow.
     let read_error = member.linearizable_read.error();
     let was_rejected = read_error.is_some_and(|it| !matches!(it.kind, NoAnswer | NoLeader));
     (has_leader && has_listed_identity && is_term_stable && !was_rejected).then_some(status)

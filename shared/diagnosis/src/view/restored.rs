@@ -28,7 +28,7 @@ impl<'a> ClusterView<'a> {
         restored
     }
 
-    /// Lists the separately restored members and their configured peers, for a recovery to join.
+    /// Lists the separately restored members and their configured peers. A recovery makes them one cluster.
     pub fn members_to_reunite(&self) -> Vec<ListedMember> {
         let restored = self.separately_restored();
         let related = self.members.iter().filter(|member| {

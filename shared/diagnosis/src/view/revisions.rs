@@ -81,9 +81,11 @@ fn lacks_writes_of(member: &MemberView<'_>, other: &MemberView<'_>) -> bool {
         return false;
     };
     let revision = match &member.observed.hash_kv {
-        // The hash is requested after the status, so its header includes every applied entry.
+        // Prefer the revision in the HashKV response. It was requested after the status, so it reflects every
+        // entry that the status counts as applied.
         Probe::Answered { value, .. } => value.header.revision.max(ours.header.revision),
-        // A member that lost everything after a compaction restarts at the compact revision.
+        // Use the status's revision if HashKV failed as compacted. That can itself result from lost writes: a
+        // member that lost every write since a compaction restarts at the compact revision.
         Probe::Failed { error } if error.kind == ProbeErrorKind::Compacted => ours.header.revision,
         _ => return false,
     };

@@ -29,8 +29,9 @@ impl ClusterView<'_> {
             || self.has_diverged()
     }
 
-    /// Whether the running members have a quorum, even a slow one, so that starting a stopped member cannot
-    /// outvote them. `Self::unsafe_start` separately checks the stopped member's own files.
+    /// Whether stopped members may be started. They may if the running members have a quorum, because a wiped
+    /// member then cannot outvote them. A cluster that is too slow to serve reads still has its quorum.
+    /// `Self::unsafe_start` separately checks the stopped member's own files.
     pub(crate) fn may_start_members(&self) -> bool {
         self.quorum_holds() || self.is_slow()
     }
@@ -43,9 +44,11 @@ impl ClusterView<'_> {
         revisions.into_iter().take(self.quorum.quorum).next_back()
     }
 
-    /// Reports a member that never joined the running cluster, but may have older data. Its entry has a name
-    /// (so `is_started` is true) but no client URLs: a bootstrap names all founding members at once, and each
-    /// publishes its client URLs only when it joins.
+    /// Reports a member that never joined the running cluster and may have data. If the others were wiped and
+    /// started over without it, this member still holds the data from before the wipe.
+    ///
+    /// Such a member is listed with a name (so `is_started` is true) but no client URLs. A bootstrap names
+    /// all founding members at once, but each publishes its client URLs only when it joins.
     fn never_joined_evidence(&self, member: &MemberView<'_>) -> Option<String> {
         let listed = member.listed()?;
         let has_not_joined =
@@ -68,7 +71,8 @@ impl ClusterView<'_> {
         // If hashes differ, a small lead may be this member's own corruption, and is ignored. If no hash
         // differs, any lead counts: the member may have been restored from a later backup than the others.
         let margin = match behind.iter().any(|other| hashes_differ(member, other)) {
-            // In a young cluster, the margin is only a tenth of the revision.
+            // Limit the margin to a tenth of the member's revision. In a cluster with few writes, the full
+            // margin would hide the loss of much of the data.
             true => CORRUPTION_MARGIN.min(revision / 10),
             false => 0,
         };

@@ -16,7 +16,8 @@ const MAX_SCANNED_PAGES: u64 = 262_144;
 pub(crate) struct OpenPage {
     pub(crate) header: PageHeader,
     pub(crate) offset: u64,
-    /// The size of the page and its overflow pages, up to the first that was already claimed.
+    /// The size of the page and its overflow pages. It ends before any overflow page that was already
+    /// claimed.
     pub(crate) bytes: u64,
 }
 
@@ -48,8 +49,8 @@ pub(crate) fn claim_page(
     };
     let offset = context.page_offset(id);
     let (high_water, file_pages) = (context.high_water, context.file_pages);
-    // Reject a page past the end of the file, or an unallocated one (from the high-water mark on).
-    // etcd reads an unallocated page anyway, so its header decides the message.
+    // Reject a page that is past the end of the file or unallocated (at or above the high-water mark). etcd
+    // does read an unallocated page, so the predicted message depends on that page's header.
     if id >= context.page_limit() {
         let messages = if id >= file_pages {
             EtcdMessage::page_beyond_file(id, context.page_bytes)
@@ -109,8 +110,9 @@ pub(crate) fn claim_page(
     // Claim the overflow pages.
     let end = id + u64::from(header.overflow) + 1;
     if end > context.page_limit() {
-        // bbolt marks overflow pages without a bounds check, so it reports a page as referenced twice. If the
-        // walk has claimed none of them yet, bbolt fails later, at a page that cannot be predicted here.
+        // The overflow pages are out of bounds. bbolt does not check that, and marks them all as used, so it
+        // reports one of them as referenced twice. If this walk has claimed none of them yet, bbolt fails
+        // later, and the predicted message cannot name the page.
         let scan_end = end.min(id + MAX_SCANNED_PAGES);
         let shared_page = context.visited.first_set(id + 1, scan_end);
         let messages = shared_page.map_or_else(

@@ -80,7 +80,6 @@ impl<'a> WalkContext<'a> {
     }
 }
 
-/// Describes a page's location for a report.
 pub(crate) fn fault_location(
     bucket: &str,
     path: &[TreePathStep],

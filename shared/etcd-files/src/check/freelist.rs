@@ -8,7 +8,7 @@ use crate::fault::{EtcdMessage, Fault, FaultKind, FaultLog};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind, page_type_name, u64_at};
 use crate::read_ahead::ReadAheadBuffer;
 
-/// This header count means that the first entry holds the real count.
+/// If the page header's `count` has this value, the list's first entry holds the real count.
 const COUNT_FOLLOWS: u16 = 0xFFFF;
 const ENTRY_BYTES: u64 = 8;
 /// Pages 0 and 1 are bbolt's meta pages.
@@ -106,7 +106,7 @@ fn check_entries(
     }
 }
 
-/// Records a fault of `page`, or only counts it once `faults` is full, because every page may be faulty.
+/// Records a fault of `page`. Every page may be faulty, so once `faults` is full, the fault is only counted.
 fn report_page(context: &WalkContext<'_>, faults: &mut FaultLog, page: u64, kind: FaultKind) {
     match faults.is_full() {
         true => faults.count_only(&kind),

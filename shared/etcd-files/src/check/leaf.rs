@@ -25,7 +25,6 @@ pub(crate) trait Sink: Send {
     /// only the start, and [`Sink::continue_value`] receives the remainder.
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind>;
 
-    /// Receives the next piece of the current value.
     fn continue_value(&mut self, _piece: &[u8]) {}
 
     /// Called after each record, with the subtree's running CRC-32C and byte count.

@@ -38,7 +38,7 @@ pub(crate) fn walk_subtrees<K: Sink>(
     if mode == Mode::Reread {
         context.revisited.clear();
     }
-    // Batch adjacent subtrees, so that one thread's read-ahead is not read again by another.
+    // Give each thread adjacent subtrees, so that the pages it reads ahead are not read again by another.
     let batch_size = (subtrees.len() / (threads.max(1) * BATCHES_PER_THREAD)).max(1);
     let next = AtomicUsize::new(0);
     let work = || {

@@ -70,7 +70,7 @@ pub(crate) fn truncated_page_messages(
             }
             // A zeroed element points to page 0, which is a meta page.
             predictions.extend(panic_messages::child_on_meta_page());
-            // Read as a branch, page 0 has a first child far beyond the end of the file.
+            // If bbolt reads page 0 as a branch, it follows a child id far beyond the end of the file.
             predictions.extend(EtcdMessage::beyond_file());
             predictions.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
         }
@@ -83,8 +83,8 @@ pub(crate) fn truncated_page_messages(
     predictions
 }
 
-/// The messages that zeroed records cause, in the order of etcd's start: the page walk, decoding,
-/// and the first write.
+/// The messages that zeroed records cause. They are ordered by the stage of etcd's startup that prints them:
+/// walking the pages, decoding the records, and making the first write.
 const ZEROED_RECORD_MESSAGES: &[&str] = &[
     "than previous element",
     "than key of the next element in ancestor",

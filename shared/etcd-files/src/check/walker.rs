@@ -514,7 +514,6 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.mark_lost(site);
     }
 
-    /// Records the page's key range as unreachable.
     fn mark_lost(&mut self, site: &PageSite<'_>) {
         let (page, range) = (site.id, site.range);
         // Record a page only once, even if many of its elements are damaged.
@@ -534,7 +533,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    /// Logs a fault with etcd's predicted `messages`, except in a reread, which would repeat it.
+    /// Records a fault. Does nothing in `Mode::Reread`, because the first walk has already recorded it.
     fn report_fault(
         &mut self,
         site: &PageSite<'_>,

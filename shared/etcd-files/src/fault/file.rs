@@ -39,7 +39,6 @@ pub enum FileFaultKind {
         stored: u32,
         computed: u32,
     },
-    /// A record cannot be decoded, or is of no known type.
     RecordBroken {
         why: String,
     },
@@ -62,9 +61,7 @@ pub enum FileFaultKind {
     NoReservedSpace,
     /// The last segment is full. etcd starts a new one at that point, so a newer one is probably missing.
     LastSegmentFull,
-    /// Non-zero bytes follow the end of the WAL.
     BytesBehindEnd,
-    /// A segment is missing between two others.
     SequenceGap {
         expected: u64,
         found: u64,
@@ -76,26 +73,21 @@ pub enum FileFaultKind {
         /// The first index of the first segment.
         first_index: u64,
     },
-    /// Two segments belong to different members or clusters.
     MetadataConflict,
-    /// Entry `found` directly follows entry `after`, and those between are missing.
     EntryGap {
         after: u64,
         found: u64,
     },
-    /// The hard state's commit index is beyond the last entry.
     CommitPastEnd {
         commit: u64,
         last_index: u64,
     },
-    /// The database holds entries that the WAL no longer has.
     DatabaseAheadOfWal {
         /// The last entry applied to the database.
         consistent_index: u64,
         last_index: u64,
     },
     WalMissing,
-    /// A raft snapshot's checksum does not match its data.
     SnapshotCrc {
         stored: u32,
         computed: u32,
@@ -103,12 +95,10 @@ pub enum FileFaultKind {
     SnapshotBroken {
         why: String,
     },
-    /// The name and the content of a raft snapshot disagree.
     SnapshotName {
         index: u64,
         term: u64,
     },
-    /// The WAL has no record of the raft snapshot.
     SnapshotNotInWal {
         index: u64,
         /// Whether etcd skips the snapshot, because it can start from an older one or from the first entry.
@@ -126,7 +116,6 @@ pub enum FileFaultKind {
         /// The first fault in it.
         why: String,
     },
-    /// There is a WAL but no database.
     DatabaseMissing,
     /// A temporary or `.broken` file that etcd left behind.
     LeftOver,
@@ -271,8 +260,8 @@ impl FileFault {
         Self::new(FileFaultKind::Unreadable { error }).in_file(file)
     }
 
-    /// Marks the fault as preceding the member's starting segment. It still stops etcd 3.4.8 and
-    /// later, which search all segments for snapshots (`wal.ValidSnapshotEntries`).
+    /// Marks the fault as lying in a segment before the one that the member starts from. The fault still
+    /// stops etcd 3.4.8 and later, which search all segments for snapshots (`wal.ValidSnapshotEntries`).
     pub(crate) fn set_before_start(&mut self) {
         self.is_before_start = true;
         self.words

@@ -38,19 +38,15 @@ pub enum FaultKind {
         expected_bytes: u64,
     },
     ZeroedPage,
-    /// The header holds the id of another page.
     WrongPageId {
         found: u64,
     },
-    /// The type is neither branch nor leaf.
     WrongPageType {
         flags: u16,
     },
-    /// A reference at or past the high-water mark.
     AboveHighWater {
         high_water: u64,
     },
-    /// A reference past the end of the file.
     BeyondFile {
         file_pages: u64,
     },
@@ -58,7 +54,6 @@ pub enum FaultKind {
     ReservedPage,
     /// The page has two parents, or is its own ancestor.
     MultipleReferences {
-        /// Whether the page is its own ancestor.
         cycle: bool,
     },
     /// The overflow pages extend past the high-water mark or the end of the file.
@@ -87,23 +82,19 @@ pub enum FaultKind {
         /// The number of elements in the page header.
         count: u16,
     },
-    /// A key is smaller than the one before it.
     KeyOrder {
         index: u16,
     },
-    /// A key is the same as the one before it.
     DuplicateKey {
         index: u16,
     },
     /// A key is outside the range that the parent assigns to this page.
     KeyOutOfRange {
         index: u16,
-        /// True if the key is below the range, and false if it is above.
         is_below: bool,
     },
     EmptyBranch,
     TooDeep,
-    /// A bucket's value is shorter than a bucket header.
     BucketTooShort {
         bytes: u64,
     },
@@ -125,7 +116,6 @@ pub enum FaultKind {
     },
     /// A page in use is also in the stored free list.
     ReachableFreed,
-    /// A page appears twice in the stored free list.
     DoubleFreed,
     /// Some pages are neither in a tree nor in the stored free list.
     Leaked {
@@ -160,8 +150,8 @@ pub enum FaultKind {
         /// 0 if the database was never compacted.
         compact_revision: i64,
     },
-    /// The tree ends before the compact revision, and an unlinked page shows that the compaction
-    /// kept a later record.
+    /// The tree has lost its newest records. Its last record is older than the compact revision, but an
+    /// unlinked page shows that the compaction kept a newer one.
     EndsBeforeCompaction {
         /// The revision of the newest record in the tree, or 1 (that of an empty store) if there is none.
         last_revision: i64,
@@ -182,7 +172,6 @@ pub enum FaultKind {
         /// The last entry that the database counts as applied.
         consistent_index: u64,
     },
-    /// The snapshot's SHA-256 trailer does not match its data.
     SnapshotHash {
         stored: String,
         computed: String,

@@ -68,7 +68,6 @@ impl EtcdMessage {
         }
     }
 
-    /// Predicts the same message for all bbolt versions.
     pub(crate) fn for_all_versions(text: &str) -> Vec<Self> {
         vec![Self::for_old_bbolt(text), Self::for_new_bbolt(text)]
     }
@@ -87,8 +86,9 @@ impl EtcdMessage {
         Self::for_all_versions(FAULT_ADDRESS)
     }
 
-    /// Predicts the crash for a page beyond the end of the file. bbolt indexes an array of the
-    /// maximum map size, so a still larger offset fails Go's bounds check instead.
+    /// Predicts the crash for a page beyond the end of the file. It is usually a memory fault. But bbolt
+    /// treats its memory map as an array of `MAX_MAP_BYTES`, so an offset beyond that fails Go's bounds
+    /// check.
     pub(crate) fn page_beyond_file(id: u64, page_bytes: u64) -> Vec<Self> {
         let offset = id.wrapping_mul(page_bytes);
         if offset >= MAX_MAP_BYTES {

@@ -178,7 +178,8 @@ fn check_wal_from_snapshot(
     let mut wal = check(start)?;
     let wal_snapshot_index = wal.committed_snapshots().max();
     // etcd 3.7 ignores `.snap` files and starts from the WAL's latest snapshot record, so repeat the check
-    // from that record. Damage may hide later records, so a damaged WAL's record counts only after `start`.
+    // from that record. In a damaged WAL, the latest record may be unreadable. The record that was found is
+    // then used only if it is newer than `start`.
     let is_record_trusted = wal_snapshot_index > start || wal.verdict != Verdict::Damaged;
     if !etcd_reads_snap_files(report) && wal_snapshot_index != start && is_record_trusted {
         snapshot_index = wal_snapshot_index;

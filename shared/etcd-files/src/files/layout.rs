@@ -10,7 +10,6 @@ use crate::report::FilesKind;
 use crate::snapshot::has_trailer;
 use crate::wal::{parse_hex, parse_segment_name};
 
-/// The etcd files at a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Files {
     pub kind: FilesKind,

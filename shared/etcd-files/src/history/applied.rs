@@ -24,8 +24,8 @@ use crate::wal::{WalReport, Write, parse_segment_name, read_requests};
 /// writes, which shows in the last applied entries.
 const COMPARED_ENTRIES: u64 = 1000;
 
-/// Adds a fault to `report`, the check of `database`, if the WAL shows that its latest writes are
-/// lost. `open` returns a segment of `wal` by its name. A WAL that cannot be read proves nothing.
+/// Adds a fault to `report` if the WAL shows that `database` has lost its latest writes. `open` returns a
+/// segment of `wal` by its name. If the WAL cannot be read, no fault is added.
 pub fn compare_with_log<S: Source>(
     database: &dyn Source,
     report: &mut DbReport,
@@ -71,7 +71,8 @@ fn find_lost_write<S: Source>(
     if tail.applied().is_empty() {
         return None;
     }
-    // This also marks the tree's pages as visited, which the search of unlinked pages below relies on.
+    // Find an applied entry that should have written a record. The search walks the tree and marks its pages
+    // as visited, which `entry_with_unlinked_record` needs in order to tell which pages are unlinked.
     let writing_entry = first_entry_that_must_write(&context, bucket, &tail);
     // `writing_entry` proves a loss only if no alarm or authentication could have made etcd reject it. The
     // fallback proof is an applied entry whose record lies in an unlinked page.
@@ -83,8 +84,8 @@ fn find_lost_write<S: Source>(
             (entry, Some(page))
         }
     };
-    // If an entry after the consistent index wrote the tree's last record, the tree is ahead of the index.
-    // The disk then lost the page that stores the index, and not the records.
+    // If an entry after the consistent index wrote the tree's last record, the records are current and the
+    // consistent index is outdated. The disk has then lost the write of the page that stores that index.
     if let Some(entry) = tail.replayed_last_write_index {
         let kind = FaultKind::IndexBehindRecords {
             entry,
@@ -126,8 +127,8 @@ fn read_tail<S: Source>(
     Some(tail)
 }
 
-/// Finds the tree's last write by reading only its last subtree. Records that end before the compact revision
-/// mean that the compaction removed the last write's record, so the result is `Compacted`.
+/// Finds the tree's last write by reading only its last subtree. Returns `Compacted` if the newest record is
+/// older than the compact revision, because the compaction has then removed the record of the last write.
 fn last_write(
     context: &WalkContext<'_>,
     bucket: &BucketTree,
@@ -154,8 +155,9 @@ fn last_write(
     change.map(LastWrite::Record)
 }
 
-/// Returns the first applied entry with a single-key write (`simple_write`) whose condition holds in the
-/// tree. Unless etcd rejected that entry, it wrote a record, which the tree lacks.
+/// Returns the first entry of `tail.applied()` that should have written a record. Such an entry writes a
+/// single key (`simple_write`), either unconditionally or on a condition that the tree satisfies. It follows
+/// the tree's last write, so unless etcd rejected the entry, its record is lost.
 fn first_entry_that_must_write(
     context: &WalkContext<'_>,
     bucket: &BucketTree,
