@@ -35,7 +35,7 @@ pub(crate) const SINGLE_VOTER_ACKNOWLEDGES_EARLY: Releases =
     Releases(&[v3(0, 0)..v3(4, 21), v3(5, 0)..v3(5, 5)]);
 /// `--force-new-cluster` panics if the log adds a learner after the raft snapshot it starts from.
 pub const FORCE_PANICS_ON_LEARNER: Releases = Releases(&[v3(4, 0)..v3(4, 14)]);
-/// Starts from the log's last snapshot record, even if there are older `.snap` files.
+/// etcd can replay the WAL only from its last snapshot record, even if there are older `.snap` files.
 pub const IGNORES_SNAPSHOT_FILES: Releases = Releases(&[v3(7, 0)..v3(u32::MAX, 0)]);
 /// A crash during defragmentation can leave a member at a different revision.
 pub(crate) const INCONSISTENT_AFTER_DEFRAG_CRASH: Releases = Releases(&[v3(5, 0)..v3(5, 6)]);

@@ -30,7 +30,8 @@ impl Survey<'_> {
         }
     }
 
-    /// Whether all clusters in the WALs were made for these nodes. One member's files suffice for a cluster.
+    /// Whether every cluster id in the WALs belongs to a cluster that was set up on the surveyed nodes. It is
+    /// enough that the files of one member with that id name these nodes.
     pub(super) fn are_clusters_related(&self) -> bool {
         let cluster_id = |member: &MemberFacts<'_>| member.log.map(|log| log.cluster_id);
         let related_ids: Vec<_> = (0..self.members.len())
@@ -69,7 +70,8 @@ impl Survey<'_> {
         have_conflicting_revisions(one_db.state, other_db.state) || one.differs_from.contains(&b)
     }
 
-    /// Whether members of one history, whose databases show no fault, answered with different data.
+    /// Whether two members served different data while they ran, although they share a raft history and their
+    /// databases show no fault.
     pub(super) fn have_reported_different_data(&self, candidates: &[Candidate]) -> bool {
         let trusted = self.member_indexes_where(|index, _| {
             candidates[index].history == Lineage::Same && candidates[index].database.is_some()
@@ -92,7 +94,6 @@ impl Survey<'_> {
     }
 }
 
-/// The number of writes since a member's restore, and the revision that it has now.
 struct SinceRestore {
     writes: i64,
     revision: i64,
@@ -106,7 +107,8 @@ impl MemberFacts<'_> {
         })
     }
 
-    /// `None` without a sound database, or without all entries from index 1, where a restore starts the WAL.
+    /// Counts the writes since the restore. A restore starts the WAL at index 1, so this returns `None`
+    /// unless the WAL has every entry from there on. It also needs a sound database.
     fn since_restore(&self) -> Option<SinceRestore> {
         let log = self
             .log

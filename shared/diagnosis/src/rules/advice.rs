@@ -24,8 +24,8 @@ impl<'a> ClusterView<'a> {
         mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        // `is_former_member` looks for peers in the member's settings, and the cluster's founder may name
-        // none. `is_related` also detects that the peers' settings name this member.
+        // `is_former_member` can miss a removed member that founded the cluster, because its settings may
+        // name no peers. `is_related` recognises that member, because the peers' settings name it.
         let is_removed_peer = member.was_removed() && self.is_related(member);
         let is_unrelated = member.listed().is_none()
             && !is_removed_peer
@@ -36,8 +36,9 @@ impl<'a> ClusterView<'a> {
             return finding
                 .with_remedy("Do not replace it: nothing shows that it belonged to this cluster.");
         }
-        // An unreachable member may still be working, with two exceptions. If its kubelet depends on it, its
-        // failure explains why the node is unreachable. If it logs another cluster id, it has left ours.
+        // An unreachable member may still be working, with two exceptions. If its node's kubelet depends on
+        // it, the member's failure explains why the node is unreachable. If it logs another cluster id, it is
+        // not running as a member of this cluster.
         let may_be_running = member.listed().is_some()
             && member.health.is_unknown()
             && !self.kubelet_depends_on(member)
@@ -199,9 +200,9 @@ impl<'a> ClusterView<'a> {
         candidate
     }
 
-    /// Returns the text and commands that replace several members, because older releases add no
-    /// member while another is down. `None` unless the other unhealthy voters have all lost their
-    /// data and nothing else blocks the sequence. Every member's finding shows the same sequence.
+    /// Returns the text and commands that replace several members together. Older releases need this, because
+    /// they add no member while another is down. Returns `None` unless the other unhealthy voters have all
+    /// lost their data and nothing else blocks it. Every member's finding shows the same commands.
     fn joint_replacement(&self, blocked: &Candidate<'_>) -> Option<(String, Vec<String>)> {
         let member = blocked.member()?;
         let mut broken: Vec<_> = blocked.unhealthy_voters().collect();
@@ -252,8 +253,8 @@ impl<'a> ClusterView<'a> {
         }
     }
 
-    /// The ssh destination of an unlisted member that the user did not name. This check found its
-    /// node, but a later command may not, once the member list has changed.
+    /// Returns the `--ssh` destination to add for an unlisted member whose node the user's flags do not name.
+    /// This health check found the node, but a later command may not, once the member list has changed.
     fn unnamed_ssh_destination<'m>(&self, member: &MemberView<'m>) -> Option<&'m str> {
         let (access, process) = (&self.observation.access, member.observed.process.as_ref()?);
         let destination = process.seen_on.strip_prefix("ssh://")?;

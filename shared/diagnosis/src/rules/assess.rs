@@ -51,7 +51,8 @@ fn verdict_of(view: &ClusterView<'_>, findings: &[Finding]) -> Verdict {
     if view.quorum_is_lost() {
         return Verdict::QuorumLost;
     }
-    // Slowness or a known cause explains why no member serves, so the verdict is not `Unknown`.
+    // If slowness or another known cause explains why no member serves reads, the verdict is `Degraded` and
+    // not `Unknown`.
     if view.is_slow() || outage::cause(view, findings).is_some() {
         return Verdict::Degraded;
     }

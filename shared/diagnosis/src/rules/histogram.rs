@@ -85,7 +85,8 @@ pub(super) fn timing(metrics: &Metrics, name: &str, labels: &str) -> Option<Timi
     };
     let (count, seconds) = (total("count").filter(|it| *it > 0.0)?, total("sum")?);
     let buckets = buckets(metrics, name).remove(labels).unwrap_or_default();
-    // The operations that only the next bucket counts took longer than this bucket's bound.
+    // Counts are cumulative, so `next.count - bucket.count` operations fell between the two bounds. Each of
+    // them took longer than `bucket.upper_bound`.
     let stalled_seconds = std::iter::zip(&buckets, buckets.iter().skip(1))
         .filter(|(bucket, _)| bucket.upper_bound >= 0.128)
         .map(|(bucket, next)| bucket.upper_bound * (next.count - bucket.count))

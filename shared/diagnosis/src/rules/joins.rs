@@ -89,8 +89,9 @@ impl ClusterView<'_> {
         (!has_unique_name).then(|| format!("name={}", quote(name)))
     }
 
-    /// Decides whether to advise adding an unlisted etcd to this cluster, and returns the finding's cause if
-    /// so. A join sets the etcd's data aside, so it must have no data, or have been a member of this cluster.
+    /// Returns the reason to add an unlisted etcd to this cluster, worded as a finding's cause, or `None` if
+    /// that should not be advised. A join sets the etcd's data aside, so the etcd must either have no data or
+    /// have been a member of this cluster.
     pub(super) fn reason_to_join(&self, member: &MemberView<'_>) -> Option<&'static str> {
         let config = &member.observed.process.as_ref()?.config;
         let cluster = self.observation.cluster_id?;
@@ -106,14 +107,16 @@ impl ClusterView<'_> {
                 "etcd is installed there without data, and it is not in the member list",
             );
         }
-        // Case 2: a recovery gave this cluster a new id, so even a former member would fail the id test of
-        // case 3. Its peers suffice here, because `etcd-replace node` checks the member list in its files.
+        // Case 2: the cluster was recovered, and the etcd's `--initial-cluster` names current members. The
+        // cluster ids are not compared, because the recovery gave this cluster a new one. That is safe,
+        // because `etcd-replace node` later checks the member list in the etcd's files.
         if self.is_recovered() && peers == InitialPeers::SomeAreMembers {
             return Some(
                 "its settings name members of this cluster, but it is not in the member list",
             );
         }
-        // Case 3: its peers are members, and its cluster id (logged, or else derived from its flags) matches.
+        // Case 3: its `--initial-cluster` names current members, and it has this cluster's id. The id is
+        // taken from its log, or else derived from its flags.
         let logged_cluster = member
             .log()
             .and_then(|log| log.diagnosis.identity.cluster_id.as_ref()?.parse().ok());

@@ -27,7 +27,8 @@ pub(super) struct Latency<'v, 'a> {
     pub node: Option<&'a NodeLoad>,
     /// `None` unless the metrics were sampled both before and after the measurement.
     pub metrics: Option<&'a Metrics>,
-    /// The time between the two samples, which starts before the reads. Without `metrics`, `read_seconds`.
+    /// The time between the two samples of the metrics, the first of which is taken before the reads begin.
+    /// If `metrics` is `None`, this equals `read_seconds`.
     pub seconds: f64,
     /// The WAL syncs between the two samples. `None` without `metrics`, or if no sync finished.
     pub fsync: Option<Timing>,
@@ -99,8 +100,8 @@ impl<'v, 'a> Latency<'v, 'a> {
         delays.filter(|it| *it >= SLOW_SECONDS).sum::<f64>() >= (self.read_seconds / 2.0).max(1.0)
     }
 
-    /// Whether reads waited for raft for half of the time. Only the linearizable read of each pair needs
-    /// raft, so the difference excludes the connection to the member.
+    /// Whether reads waited for raft for half of the time. The wait is a linearizable read's time minus that
+    /// of the serializable read paired with it. Both include the network time, but only the first needs raft.
     pub fn waits_for_raft(&self) -> bool {
         self.was_slow_half_the_time(self.reads.iter().map(raft_wait_seconds))
     }
@@ -140,7 +141,6 @@ impl<'v, 'a> Latency<'v, 'a> {
             || counters.iter().any(|it| *it > Some(0.0))
     }
 
-    /// Formats this member's line in the comparison of the members.
     pub fn summary_line(&self) -> String {
         let figures = [
             self.fsync

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Tells `cluster::observe` whether to follow its first observation with a *measurement*: a few seconds of
-//! timed reads and of samples of the metrics and nodes. That takes time, so it needs a *sign*, which suggests
-//! slowness or growth but is too weak to be a finding.
+//! timed reads and of samples of the metrics and nodes. A measurement delays the report, so it is made only
+//! if there is a *sign*: something that suggests slowness or growth, but is too weak to be a finding.
 
 use super::family::growth::may_be_growing;
 use super::family::{consistency, disk, learners, links, load, quorum_loss};
@@ -37,7 +37,8 @@ pub fn needs_measurement(view: &ClusterView<'_>) -> bool {
     has_sign && !has_known_fault(view)
 }
 
-/// Whether to test the peer connections too. That adds lines to etcd's log, so a member must seem to lag.
+/// Whether to test the peer connections too. The test adds lines to etcd's log, so it runs only if a member
+/// seems to lag.
 pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
     has_sign_of_lag(view) && !has_known_fault(view)
 }
@@ -49,7 +50,7 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
     let shows_cause = |latency: &Latency<'_, '_>| {
         latency.slow_fsync().is_some() || latency.member.leader().is_none()
     };
-    // If the delay already has an explanation, no unfinished sync is needed to explain it.
+    // There is no need to wait for an unfinished sync if something else already explains the delay.
     if view.quorum_is_lost()
         || latencies.iter().any(shows_cause)
         || !links::findings(view).is_empty()
@@ -155,8 +156,9 @@ fn has_logged_lag(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     is_flapping || recent.iter().any(|it| is_lag(&it.id) && it.count >= 3)
 }
 
-/// Whether the member `responds_slowly`, or its local (serializable) read stands out: the read was much
-/// faster than a request that needs a quorum, or at least 250 ms slower than on another member.
+/// Whether the member `responds_slowly`, or its response times show one of two delays. Either a request that
+/// needs a quorum took `SLOW_SECONDS` longer than the member's serializable read, or that read took 250 ms
+/// longer than on another member.
 fn has_delayed_answer(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     // Through `kubectl exec`, the time of a request is mostly that of starting a process.
     if view.observation.access.via == Via::ApiExec {
@@ -182,7 +184,6 @@ fn has_delayed_answer(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
         || others.any(|other_ms| local_ms - other_ms >= 250.0)
 }
 
-/// Whether any member's metrics show queued proposals, slow syncs or slow requests.
 fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
     view.responding_members().any(|member| {
         let Some(metrics) = member.observed.metrics.value() else {

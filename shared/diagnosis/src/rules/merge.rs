@@ -19,7 +19,7 @@ use super::{ClusterView, outage, rank};
 /// Limits the evidence of one finding, to keep the report readable.
 const MAX_EVIDENCE: usize = 8;
 
-/// A cause explains its symptom even if the two findings have different subjects.
+/// Pairs of finding ids: a cause, and a symptom that is merged into it even if their subjects differ.
 const CAUSES_AND_SYMPTOMS: &[(&str, &str)] = &[
     (quorum_loss::LOST.id, consistency::NO_LEADER.id),
     (quorum_loss::LOST.id, consistency::LEADERS_DIFFER.id),
@@ -167,7 +167,6 @@ fn unhealthy_member_on(view: &ClusterView<'_>, node: &Subject) -> Option<Subject
     })
 }
 
-/// Moves the evidence of `symptom` to `cause`, and adds its id to the cause's `symptoms`.
 fn absorb(cause: &mut Finding, symptom: Finding) {
     cause.severity = cause.severity.max(symptom.severity);
     cause.evidence.extend(symptom.evidence);
@@ -187,7 +186,6 @@ fn deduplicate_and_limit(finding: &mut Finding) {
     finding.symptoms.retain(|e| *e != finding.id);
 }
 
-/// Sorts by severity and rank, highest first, and then by subject and id.
 fn sort(findings: &mut [Finding]) {
     findings.sort_by_key(|finding| {
         let subject_order = match finding.subject {

@@ -139,7 +139,6 @@ const FROM_CACHE: Rule = Rule {
     reference: "docs/guides/access.md",
 };
 
-/// Failures that indicate an access problem if no member responds.
 const RULES_BY_ERROR_KIND: &[(ProbeErrorKind, &Rule)] = &[
     (ProbeErrorKind::ClientCertificate, &CLIENT_CERT),
     (ProbeErrorKind::UnknownCa, &WRONG_CA),
@@ -169,7 +168,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(no_endpoint_connects(view));
 }
 
-/// `None` unless a login failed. It is only a warning if the quorum could still be confirmed.
+/// Reports a failed login. The finding is only a warning if the quorum could still be confirmed.
 fn rejected_user(view: &ClusterView<'_>) -> Option<Finding> {
     view.login_error()?;
     let mut finding = if view.quorum_holds() {
@@ -246,7 +245,6 @@ fn no_endpoint_connects(view: &ClusterView<'_>) -> Option<Finding> {
         .or_else(|| failure_of_all(&[Refused], &ALL_REFUSED, refused))
 }
 
-/// Quotes the error of each endpoint that fails with one of `kinds`.
 fn errors_of_kind(view: &ClusterView<'_>, kinds: &[ProbeErrorKind]) -> Vec<Evidence> {
     let error_of = |member: &MemberView<'_>| {
         Some(Evidence {

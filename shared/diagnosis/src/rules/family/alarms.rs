@@ -60,7 +60,6 @@ const UNKNOWN_TYPE: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/",
 };
 
-/// Reports each alarm against the member that raised it, or else against the cluster.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for Alarm { member_id, kind } in view.alarms() {
         let member = view.member(member_id);

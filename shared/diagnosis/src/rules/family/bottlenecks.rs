@@ -206,7 +206,8 @@ fn disk_contention(latency: &Latency<'_, '_>) -> Option<Finding> {
     Some(CONTENDED.finding(latency.member.subject(), cause))
 }
 
-/// Formats the clauses, each starting with "; ", about causes of slow writes other than the disk.
+/// Says which causes of slow writes, other than the disk, are possible, ruled out or not checked. The text is
+/// appended to a finding's cause, so each clause starts with "; ".
 fn describe_other_causes(latency: &Latency<'_, '_>) -> String {
     let mut checks = node_checks(latency).to_vec();
     if let Some(writer) = latency.node.and_then(heavy_writer).map(describe_writer) {
@@ -217,9 +218,14 @@ fn describe_other_causes(latency: &Latency<'_, '_>) -> String {
     describe_exclusions(&checks)
 }
 
-/// Whether a lack of CPU explains slow writes that took `share` of the measurement. The CPU wait is summed
-/// over all threads, of which only one syncs, so the wait must be three times the write time. Time that the
-/// hypervisor steals slows all work evenly, so it must reach 50% to explain half of a write's duration.
+/// Whether a lack of CPU explains slow writes. One of these must hold:
+///
+/// - etcd waited for a CPU for three times as long as the writes took. The factor is needed because the wait
+///   is summed over all threads, and only one of them syncs.
+/// - The hypervisor withheld 50% of the CPU time. That slows all work evenly, so a smaller share would
+///   explain less than half of a write's duration.
+///
+/// `share` is the part of the measured time that the writes took.
 fn cpu_explains_writes(node: &NodeLoad, share: f64) -> bool {
     node.cpu_wait_share >= Some((share * 3.0).max(1.0)) || node.steal_share >= Some(0.5)
 }
@@ -262,7 +268,8 @@ fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Opti
     let is_frequent = slow_count >= (latency.seconds / 2.0).max(3.0);
     let is_large =
         sent_per_second >= 5.0 * MIB && sent_per_second * latency.seconds >= slow_count * MIB;
-    // Require three traces: one large LIST is normal, and so are requests that were slow only from waiting.
+    // The log must have three traces of expensive reads. A single large LIST is normal, and so is a request
+    // that was slow only because it had to wait.
     let is_traced = trace.is_some_and(|trace| trace.count >= 3);
     let signs = [is_frequent, is_large, is_traced];
     if signs.iter().filter(|is_present| **is_present).count() < 2 {

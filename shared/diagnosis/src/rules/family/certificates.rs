@@ -14,7 +14,7 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-/// Also covers the log signature for unknown authorities.
+/// The `logs` family also reports this rule, if etcd logs an unknown certificate authority.
 pub(super) const FOREIGN_CA: Rule = Rule {
     id: "cert-foreign",
     title: "the member's certificate is from another CA",
@@ -41,7 +41,7 @@ pub(crate) const MISSING_ADDRESS: Rule = Rule {
     remedy: "Reissue the certificate with this address as a subject alternative name.",
     reference: "https://github.com/etcd-io/etcd/issues/13485",
 };
-/// A missing address that already makes the member unreachable.
+/// The form of `MISSING_ADDRESS` for a member that is already unreachable because of the missing address.
 pub(super) const ADDRESS_REFUSED: Rule = Rule {
     severity: Severity::Degraded,
     rank: rank::CAUSE + 18,
@@ -74,7 +74,6 @@ pub(crate) const EMPTY_FILE: Rule = Rule {
     reference: "docs/guides/certificates.md",
 };
 
-/// One port of one member.
 struct Port<'a> {
     member: &'a MemberView<'a>,
     /// Either "client" or "peer".

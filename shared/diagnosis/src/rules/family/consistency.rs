@@ -25,8 +25,8 @@ pub(crate) const FAMILY: Family = Family {
 /// (server/etcdserver/v3_server.go, maxGapBetweenApplyAndCommitIndex).
 const MAX_APPLIED_LAG: u64 = 5000;
 /// The number of entries by which a follower may lag. etcd keeps this many for catching up
-/// (server/etcdserver/server.go, DefaultSnapshotCatchUpEntries). Calls are not made at the same
-/// instant, so a busy cluster always shows some lag.
+/// (server/etcdserver/server.go, DefaultSnapshotCatchUpEntries). This tool does not query all members at the
+/// same instant, so a busy cluster always shows some lag.
 const MAX_RAFT_LAG: u64 = 5000;
 
 pub(crate) const HASH_MISMATCH: Rule = Rule {

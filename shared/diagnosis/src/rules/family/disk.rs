@@ -14,7 +14,7 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-/// Also covers the log signatures for a slow disk.
+/// The `logs` family also reports this rule, if etcd logs slow syncs.
 pub(crate) const SLOW: Rule = Rule {
     id: "disk-slow",
     title: "the disk is too slow for etcd",
@@ -55,7 +55,8 @@ pub(crate) const SPACE_LOW: Rule = Rule {
     reference: "docs/guides/replace.md",
 };
 
-/// A histogram, and the severity for each limit (in seconds, highest first) that its p99 may exceed.
+/// The limits for the 99th percentile of one histogram. Each list pairs a limit in seconds with the severity
+/// of exceeding it, and starts with the highest limit.
 struct Thresholds {
     rule: &'static Rule,
     metric: &'static str,
@@ -106,7 +107,6 @@ pub(in crate::rules) fn check_latencies(
         .collect()
 }
 
-/// Reports the highest threshold that the histogram's 99th percentile exceeds, if any.
 fn latency_finding(
     member: &MemberView<'_>,
     metrics: &Metrics,

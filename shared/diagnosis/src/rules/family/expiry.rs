@@ -19,7 +19,7 @@ pub(crate) const FAMILY: Family = Family {
 const DAY_SECONDS: i64 = 86_400;
 const URGENT_DAYS: i64 = 7;
 
-/// Also covers the log signature for expired certificates.
+/// The `logs` family also reports this rule, if etcd logs an expired certificate.
 pub(crate) const EXPIRED: Rule = Rule {
     id: "cert-expired",
     title: "a certificate has expired",
@@ -57,7 +57,6 @@ const NOT_YET_VALID: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
 
-/// A certificate, and where it was seen.
 struct LocatedCertificate<'a> {
     location: String,
     facts: &'a CertificateFacts,
@@ -155,8 +154,8 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     let mut finding = EXPIRED
         .finding(member.subject(), cause)
         .with_evidence(source, evidence);
-    // Expiry neither stops etcd nor loses data, so it is not the cause of either. Nor does an expired client
-    // certificate affect a member that answers.
+    // Rank the finding as independent if the expiry cannot explain the member's state. An expiry neither
+    // stops etcd nor loses data, and an expired client certificate does not affect a member that answers.
     let may_be_running = matches!(
         member.process_state(),
         ProcessState::Running | ProcessState::Unknown

@@ -26,8 +26,8 @@ const COMPACTED_AT: &str = "etcd_debugging_mvcc_db_compaction_last";
 
 const HOUR: f64 = 3600.0;
 const FORECAST_SECONDS: f64 = 4.0 * HOUR;
-/// The time for which old revisions normally remain. An API server removes a revision after five to
-/// ten minutes. The rest is a margin.
+/// The time for which old revisions normally remain. An API server compacts a revision after five to ten
+/// minutes, and this value adds a margin of five minutes.
 const RETENTION_SECONDS: f64 = 900.0;
 const MIB: f64 = 1024.0 * 1024.0;
 const MIN_GROWTH_BYTES: f64 = MIB / 16.0;
@@ -176,7 +176,8 @@ fn growth_bytes(before: &MetricSample, now: &MetricSample, seconds: f64) -> Opti
 /// Returns the part of `total_rate`, in bytes per second, that comes from steadily added keys.
 fn new_key_rate(total_rate: f64, new_keys: f64, puts: f64, free_bytes: f64) -> f64 {
     let rate = total_rate * (new_keys / puts).min(1.0);
-    // A few new keys may be one deployment, so they count only if their rate fills the quota in an hour.
+    // A few new keys may come from a single deployment, and not from steady growth. They count only if their
+    // rate would fill the quota within an hour.
     let is_steady = new_keys >= 10.0 || (new_keys >= 3.0 && rate * HOUR > free_bytes);
     if is_steady { rate } else { 0.0 }
 }
@@ -191,7 +192,6 @@ fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
     (seconds > RETENTION_SECONDS && lasting_rate > 0.0).then_some(lasting_rate)
 }
 
-/// Reports an overdue compaction. The `condition` of [`NOT_COMPACTED`] states the thresholds.
 fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let now = &member.observed.metrics.value()?.now;
     let compacted = value(now, COMPACT_REVISION)?.max(0.0);

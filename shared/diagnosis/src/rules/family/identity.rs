@@ -236,7 +236,6 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     Some(finding)
 }
 
-/// Reports the unlisted endpoints that answer for another cluster.
 fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Finding> {
     let outsiders: Vec<_> = view
         .members
@@ -280,7 +279,6 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
     }))
 }
 
-/// Whether the member is not listed and answers as part of another cluster.
 pub(super) fn is_another_cluster(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let cluster = member.observed.header().map(|header| header.cluster_id);
     member.listed().is_none()

@@ -78,8 +78,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(view.listed().filter_map(|(_, m)| down_with_member(view, m)));
 }
 
-/// Reports a node whose kubelet went silent along with the member that it depends on. The advice is
-/// to use ssh, so nothing is reported if the access in use already reaches the node.
+/// Reports a member that does not answer, if the kubelet that depends on it has also stopped reporting. The
+/// advice is to use ssh, so nothing is reported if the current access method already reaches the node.
 fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let node = member.observed.node.as_ref()?;
     let is_kubelet_reporting = node.ready.is_some();

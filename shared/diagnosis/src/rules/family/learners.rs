@@ -82,7 +82,6 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
     }
 }
 
-/// Reports why the learner has stalled, or only that it is a learner if it has not stalled.
 fn learner_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     let index = index_text(view, member);
     let stalled = |cause: &str| STALLED.finding(member.subject(), cause);

@@ -90,7 +90,8 @@ impl Link<'_, '_> {
                 let seconds = f64::from(round_trip_microseconds) / 1e6;
                 let ends = [self.from, self.to].map(Latency::from_member);
                 let either_end_waits = ends.iter().flatten().any(|end| end.waits_for_raft());
-                // A follower's read needs two round trips, so half of `SLOW_SECONDS` makes it slow.
+                // A linearizable read on a follower needs two round trips, so the read becomes slow when one
+                // round trip takes half of `SLOW_SECONDS`.
                 let delays_reads = seconds >= SLOW_SECONDS / 2.0 && either_end_waits;
                 (seconds > SLOW_ROUND_TRIP_SECONDS || delays_reads).then_some(&PEER_SLOW)
             }

@@ -153,7 +153,8 @@ pub(in crate::rules) fn check_rates(
     findings
 }
 
-/// Reports each peer with a slow round trip. A figure since etcd started may be old, so it is info.
+/// Reports each peer with a slow round trip. If the figure covers the whole time since etcd started, the
+/// slowness may have ended, so the severity is only `Info`.
 fn slow_peers(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -195,7 +196,8 @@ fn slow_peers(
     }
 }
 
-/// Reports lost connections between healthy members. For an unhealthy peer, they are only a consequence.
+/// Reports lost connections between healthy members. A lost connection to an unhealthy member is skipped,
+/// because it is only a result of that member's fault.
 fn disconnected_peers(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -306,7 +308,6 @@ fn check_counters(
     }
 }
 
-/// Checks the file descriptors, using the process metrics or else etcd's own.
 fn file_descriptors(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding> {
     let value = |name: &str| metrics.now.values.get(name).copied();
     let open = value("process_open_fds").or_else(|| value("os_fd_used"))?;

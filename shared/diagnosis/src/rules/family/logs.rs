@@ -40,8 +40,8 @@ const ALARM_SIGNATURES: &[&str] = &["nospace", "alarm-raised", "corrupt-cluster"
 /// Problems that are not fatal, and have ended once the member responds.
 const STARTUP_SIGNATURES: &[&str] = &["db-flock", "publish", "discovery"];
 
-/// Signatures from this catalogue rank on are harmless, such as a leftover v2 store. The catalogue's
-/// ranks are a separate scale from the `rank` of a finding.
+/// A signature is harmless if its rank in the catalogue is at least this high. A leftover v2 store is an
+/// example. The catalogue's ranks are a separate scale from the `rank` of a finding.
 const FIRST_HARMLESS_RANK: u8 = 80;
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
@@ -71,7 +71,8 @@ fn unhealthy_findings(
     let mut findings = Vec::new();
     for log_finding in log.all_findings().filter(|it| !is_superseded(it)) {
         let mut finding = unhealthy_finding(view, member, log, log_finding);
-        // `merge` combines the evidence of these findings, and other lines would bury the cause of the crash.
+        // After a crash, quote only the line that caused it. `merge` combines the evidence of these findings,
+        // and the other lines would make that one hard to find.
         if has_crashed && !log.is_crash_cause(log_finding) {
             finding.evidence.clear();
         }
@@ -111,7 +112,6 @@ fn unhealthy_finding(
     add_catalogue_remedy(view, member, log, log_finding, finding)
 }
 
-/// Ranks a message by how well it explains why the member is unhealthy.
 fn rank_as_explanation(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -130,7 +130,8 @@ fn rank_as_explanation(
         && (view.waits_for_quorum(member)
             || member.process_state() == ProcessState::Exited
             || member.no_response_error(&out_of_reach).is_some());
-    // A larger offset outranks more of the other rules' causes. The line that crashed etcd outranks most.
+    // The number added to `rank::CAUSE` orders this finding among the causes that other rules find. The
+    // highest rank is shown as the cause, so the line that crashed etcd gets the largest number.
     if was_stopped || was_still_working || is_slowness_irrelevant {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, log_finding) {
@@ -146,7 +147,6 @@ fn rank_as_explanation(
     }
 }
 
-/// Whether the finding is harmless by itself, such as unexpected files in the data directory.
 fn is_harmless(log_finding: &LogFinding) -> bool {
     signature(log_finding).is_some_and(|it| it.rank >= FIRST_HARMLESS_RANK)
         && log_finding.severity < LogSeverity::Fatal
@@ -226,7 +226,8 @@ fn unlisted_finding(
     Some(add_catalogue_remedy(view, member, log, cause, finding))
 }
 
-/// Builds a finding that quotes the last matching line, worded by the equivalent rule or else the signature.
+/// Builds a finding that quotes the last matching log line. Its title and remedy come from the equivalent
+/// rule if there is one, and otherwise from the signature.
 fn to_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -61,7 +61,6 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             faults.extend(invalid_manifests(folder, &subject));
         }
         for mut finding in faults {
-            // If the member is healthy, this finding is independent and explains no other.
             if member.is_some_and(|member| member.health.is_healthy()) {
                 finding.rank = rank::INDEPENDENT;
             }
@@ -71,7 +70,6 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Finds the member of a manifest directory by its node, or else by the name in the manifest.
 fn member_of<'a, 'b>(
     view: &'b ClusterView<'a>,
     folder: &ManifestFolder,

@@ -175,9 +175,10 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         return;
     }
     let unmatched = view.members.iter().filter(|m| is_unmatched(view, m));
-    // If at least as many machines are unlisted as vote, they may be the original cluster with the data, and
-    // the answering cluster may have started empty. Joining a machine that may have data is then unsafe.
-    // After `etcd-replace recover`, the count means nothing: destroyed machines are left unlisted on purpose.
+    // If there are at least as many unlisted machines as voters, the unlisted ones may be the original
+    // cluster, and the cluster that answers may have started empty. It is then unsafe to join a machine that
+    // may have data. This does not apply after `etcd-replace recover`, which leaves destroyed machines out of
+    // the member list on purpose.
     let may_be_original_cluster =
         !view.is_recovered() && unmatched.clone().count() >= view.quorum.voters;
     for member in unmatched {
@@ -211,7 +212,8 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             finding.cause += &format!("; it may be another address of {aliases}");
         } else if hangs || may_be_original_cluster {
             finding = finding.with_severity(Severity::Degraded);
-            // It could join, but either side may have the data to keep, as after `--force-new-cluster`.
+            // The machine could join, but the data to keep may be either its own or the cluster's, for
+            // example after `--force-new-cluster`. The operator must choose.
             if view.reason_to_join(member).is_some() {
                 finding = view.advise_choice_of_data(finding, member);
             }
@@ -220,7 +222,6 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Adds what the unlisted endpoint and its process showed, and the member list for comparison.
 fn with_unlisted_evidence(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -265,8 +266,8 @@ fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     })
 }
 
-/// Names the listed members that were not reached, because this unlisted address may be their second address.
-/// Returns an empty string if an etcd answered or was seen at the address.
+/// Names the listed members to which this unlisted address may belong: those that were not reached. Returns
+/// an empty string if an etcd answered or was seen at the address.
 fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
     if member.observed.answered() || member.observed.process.is_some() {
         return String::new();
@@ -312,7 +313,6 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Reports each name and URL that several entries of the member list share.
 fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut names: BTreeMap<&str, Vec<MemberId>> = BTreeMap::new();
     let mut urls: BTreeMap<&str, Vec<MemberId>> = BTreeMap::new();

@@ -121,7 +121,7 @@ impl ClusterView<'_> {
     }
 }
 
-/// Reports a pod that the kubelet has failed for good, with the restart that makes it try again.
+/// Reports a pod that the kubelet has rejected and will not retry. The advice is to restart the kubelet.
 fn check_rejection(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -237,7 +237,6 @@ fn data_of_other_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Opti
     Some(finding.with_command(view.commands().health_command()))
 }
 
-/// Reports a process that is paused, restarting, exited or never started, with the next step.
 fn state_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -334,8 +333,9 @@ fn advise_next_step(
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
-    // Without a quorum, only the member's files show whether a start is safe. A process with
-    // force-new-cluster keeps the remedy "Do not start it yet", and `start_command` gave it no `command`.
+    // Do not advise a start without a quorum, because only the member's files then show whether it is safe. A
+    // process with force-new-cluster skips this branch to keep the stronger warning that was set above. No
+    // start is printed for it either, because `start_command` returned `None` for it.
     if is_stopped && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
         return match view.quorum_is_lost() {
             true => finding.with_remedy(
@@ -405,7 +405,6 @@ fn out_of_memory(
 /// A process that ran this long was probably ended by a reboot, and is not in a crash loop.
 const LONG_RUN_SECONDS: i64 = 24 * 3600;
 
-/// Reports a process that runs now but may be in a crash loop.
 fn frequent_restarts(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -431,7 +430,8 @@ fn frequent_restarts(
     Some(finding)
 }
 
-/// Whether the previous run was long. A static pod's restart count never resets, and includes reboots.
+/// Whether the previous run was too long for a crash loop. The restart count alone cannot show a crash loop,
+/// because a static pod's count never resets and includes reboots.
 fn previous_run_was_long(process: &ProcessObservation) -> bool {
     let pod = process.pod.as_ref();
     let last = pod.and_then(|pod| pod.last_termination.as_ref());

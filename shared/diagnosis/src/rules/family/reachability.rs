@@ -161,7 +161,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Explains a member that answered no request, unless only its login failed for lack of a quorum.
+/// Reports why a member answered no request. It skips a running member that cannot serve a login because it
+/// has no quorum, which the `access` family reports.
 fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     if member.observed.answered() || member.observed.cannot_serve_login() {
         return None;

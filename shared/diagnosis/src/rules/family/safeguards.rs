@@ -44,7 +44,6 @@ const CORRUPTION_CHECK_FLAGS: &[&str] = &[
     "initial-corrupt-check",
 ];
 
-/// Reports the restart policy for each member, and the corruption check once for the cluster.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut members_without_check = Vec::new();
     for (_, member) in view.listed() {
@@ -63,7 +62,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
         // An unknown policy is treated as "always", so that it is not reported.
         let policy = etcd_process.restart_policy.as_deref().unwrap_or("always");
-        // The kubelet restarts its containers itself. With a policy, Docker would restart old ones too.
+        // Skip the kubelet's containers, because the kubelet restarts them itself. If they had a restart
+        // policy, Docker would also restart the old ones.
         if etcd_process.kind == ProcessKind::DockerContainer
             && !etcd_process.is_kubelet_managed()
             && etcd_process.state == ProcessState::Running

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Names the cause of the slowness that a measurement shows, in place of its symptoms. A measurement times
-//! reads and samples the metrics and nodes for a few seconds, which gives each member a `Latency`.
-//! `bottlenecks` finds the causes on a node, and `links` those in the network.
+//! Reports why a member is slow, and removes the findings that are only symptoms of that cause. The input is
+//! a *measurement*, which times reads and samples the metrics and nodes for a few seconds, and gives each
+//! member a `Latency`. `bottlenecks` finds the causes on a node, and `links` those in the network.
 
 use super::{bottlenecks, consistency, disk, health_pages, links, load, quorum_loss};
 use crate::model::{Finding, Severity, Subject};
@@ -43,8 +43,8 @@ const UNDETERMINED: Rule = Rule {
     reference: "docs/reference/slowness.md",
 };
 
-/// The findings that a measured cause explains if they concern the slow member itself, or have the severity
-/// `Info`. `overload` is the id of a log message in the catalogue of `etcd_logs`.
+/// A measured cause explains these findings on the slow member itself. On other members, it explains them
+/// only if their severity is `Info`. `overload` is the id of a log message in the catalogue of `etcd_logs`.
 const SAME_MEMBER_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
 /// The findings that a measured cause explains on every member.
 const CLUSTER_SYMPTOMS: &[&str] = &[
@@ -189,7 +189,6 @@ fn set_rank_and_severity(cause: &mut Finding, member: &MemberView<'_>, clients_t
     }
 }
 
-/// Adds each member's figures as evidence, starting with the finding's subject and the leader.
 fn with_member_comparison(
     view: &ClusterView<'_>,
     latencies: &[Latency<'_, '_>],
@@ -207,8 +206,9 @@ fn with_member_comparison(
     })
 }
 
-/// Blames waiting reads on a slow round trip to the leader, if the links were not tested directly.
-/// etcd records a round trip only every 30 s, so the mean since its start is the fallback.
+/// Reports a slow round trip to the leader as the reason that reads wait, unless the links were tested
+/// directly. etcd records a round trip only every 30 s, so the measurement may contain none. The mean since
+/// etcd started is then used.
 fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     let (leader, metrics) = (view.leader()?, latency.metrics?);
     let to = format!("To=\"{}\"", leader.id());

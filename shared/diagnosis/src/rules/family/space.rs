@@ -64,7 +64,8 @@ fn near_quota_finding(
     let share = share(status.db_size_bytes, quota)?;
     let is_guessed = is_quota_guessed(member);
     let severity = match share {
-        // A larger database shows that the guess is wrong. At a real quota, etcd raises an alarm.
+        // A database above the guessed quota shows that the guess is wrong. If it had reached its real quota,
+        // etcd would raise an alarm.
         s if s > 1.0 && is_guessed => return None,
         s if s >= 0.95 && !is_guessed => Severity::Critical,
         s if s >= NEAR_QUOTA_SHARE => Severity::Warning,

@@ -11,7 +11,8 @@ use crate::view::{ClusterView, MemberView};
 
 /// At its start, etcd can allocate two log segments of 64 MB.
 const STARTUP_BYTES: u64 = 128 << 20;
-/// A running member has allocated its log, and its database grows in steps of this size.
+/// The free space that a running member needs. It has already allocated its WAL, and its database grows in
+/// steps of this size.
 const GROWTH_BYTES: u64 = 16 << 20;
 /// Directories whose owner must never be changed, even if `--data-dir` names one by mistake.
 const SYSTEM_DIRECTORIES: &[&str] = &[
@@ -20,7 +21,6 @@ const SYSTEM_DIRECTORIES: &[&str] = &[
 ];
 
 impl<'a> MemberView<'a> {
-    /// Returns what the node shows about the data directory, or `None` if that was not read.
     pub(crate) fn storage(&self) -> Option<&'a StorageFacts> {
         self.host()?.storage.as_ref()
     }
