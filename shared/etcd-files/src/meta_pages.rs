@@ -26,7 +26,6 @@ pub struct MetaPage {
     pub fault: Option<MetaFault>,
 }
 
-/// Reads and validates both meta pages.
 pub fn read_metas(source: &dyn Source) -> [Result<Meta, MetaFault>; 2] {
     let read = |offset| {
         if source.len().saturating_sub(offset) < META_BYTES as u64 {
@@ -67,7 +66,8 @@ pub(crate) fn report_invalid_metas(
     let valid_meta = metas.iter().find_map(|meta| meta.ok());
     let page_bytes = valid_meta.map_or(DEFAULT_PAGE_BYTES, |m| m.page_size);
     let other_is_valid = metas.iter().any(Result::is_ok);
-    // bbolt reads one page, then requires two pages, and then reports the first invalid meta.
+    // Predict the error in the order of bbolt's checks: the file must hold one page, then two pages, and only
+    // then does bbolt report the first invalid meta page.
     let open_error = if file_bytes < u64::from(DEFAULT_PAGE_BYTES) {
         "invalid database".to_owned()
     } else if file_bytes < 2 * u64::from(page_bytes) {

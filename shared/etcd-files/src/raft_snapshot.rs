@@ -61,8 +61,8 @@ enum Field {
     Bytes { offset: u64, bytes: u64 },
 }
 
-/// Reads a raft snapshot named `name`: `snappb.Snapshot{crc, data}` around
-/// `raftpb.Snapshot{data, metadata}`. The v2 store inside is not decoded.
+/// Checks the raft snapshot `name` and reads its metadata, but does not decode its v2 store. The file is a
+/// `snappb.Snapshot{crc, data}`, whose `data` is a `raftpb.Snapshot{data, metadata}`.
 pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
     let fault = match read_metadata(source) {
         Ok(ReadOutcome::Sound(metadata)) => return RaftSnapshot::from_metadata(name, metadata),

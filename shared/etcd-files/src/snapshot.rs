@@ -9,7 +9,6 @@ use sha2::{Digest as _, Sha256};
 
 use super::source::Source;
 
-/// The size of the SHA-256 that follows the pages.
 const TRAILER_BYTES: usize = 32;
 const HASH_CHUNK_BYTES: usize = 1024 * 1024;
 
@@ -26,8 +25,8 @@ impl Trailer {
     }
 }
 
-/// Returns whether a file of this size ends with a SHA-256. Pages are multiples of 512 bytes, so
-/// the remainder shows it. `etcdutl/snapshot` uses the same test.
+/// Returns whether a file of this size ends with a SHA-256. Page sizes are multiples of 512 bytes, so 32
+/// extra bytes are taken to be the checksum. `etcdutl/snapshot` uses the same test.
 pub(crate) fn has_trailer(file_bytes: u64) -> bool {
     file_bytes % 512 == TRAILER_BYTES as u64
 }

@@ -40,8 +40,9 @@ pub(crate) struct Walk<'a> {
     pub(crate) key_bucket: Option<BucketTree>,
 }
 
-/// Walks the tree of `meta`. If a page seems to have two owners, the fault goes to the one that is walked
-/// second. The walk is then repeated on one thread, so that the report does not depend on timing.
+/// Walks the tree of `meta`. If two parts of the tree claim the same page, the fault is reported for the part
+/// that is walked second, which depends on the timing of the threads. In that case the walk is repeated on
+/// one thread, so that the report is always the same.
 pub(crate) fn walk_state<'a>(
     source: &'a dyn Source,
     meta: &Meta,
@@ -133,7 +134,8 @@ fn walk_once<'a>(
     }
 }
 
-/// Adds to `tallies` and `nested`, and decodes [`METADATA_BUCKETS`]. Other buckets are checked and counted.
+/// Checks every bucket except `key`, and returns what the [`METADATA_BUCKETS`] record. It also stores each
+/// bucket's counts in `tallies`, and adds any nested buckets to `nested`.
 fn walk_buckets_except_key<'b>(
     walker: &mut Walker<'_, '_>,
     buckets: &'b [BucketTree],
@@ -226,8 +228,9 @@ fn sizes(context: &WalkContext<'_>) -> Sizes {
 }
 
 impl Walk<'_> {
-    /// Adds the predicted etcd messages that depend on knowing all used pages. bbolt before 1.3.7 counts the
-    /// id in a misplaced page's header as used, and then fails at the page that really has that id.
+    /// Adds to each `WrongPageId` fault the panic that bbolt before 1.3.7 would print. Those releases mark
+    /// the wrong id as used, and then fail at the page that really has that id. Whether that page is in use
+    /// is known only after the whole walk.
     pub(crate) fn add_old_bbolt_messages(&self, faults: &mut [Fault]) {
         let mut reader = ReadAheadBuffer::new(self.context.source);
         for fault in faults {

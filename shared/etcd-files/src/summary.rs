@@ -13,7 +13,7 @@ use crate::{
     Severity, Trailer, Verdict, WalHistory, WalIdentity, WalReplay, WalReport, WalScan, check_wal,
 };
 
-/// The check of a member's database, WAL and raft snapshots.
+/// The result of checking a member's database, WAL and raft snapshots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSummary {
     /// Whether no file is damaged and the files agree with each other.

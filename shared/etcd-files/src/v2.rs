@@ -21,7 +21,6 @@ use crate::{DbError, FileSource, FilesReport, Identity};
 /// A store without user keys has a few hundred kilobytes.
 const MAX_STORE_BYTES: u64 = 256 << 20;
 
-/// The v2 content of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct V2Content {
     /// Keys, empty directories, users and roles in the latest raft snapshot.
@@ -40,7 +39,6 @@ pub enum V2Error {
     NotADataDir,
     #[error(transparent)]
     Unreadable(#[from] DbError),
-    /// The WAL cannot be read to its end.
     #[error("the WAL is damaged")]
     DamagedWal,
     /// The store in this raft snapshot cannot be decoded.
@@ -189,7 +187,8 @@ enum Change {
     Membership(ConfChange),
 }
 
-/// `etcdserverpb.Request`. A v3 request also decodes as this, with `method` empty or holding a v2 request.
+/// A v2 request (`etcdserverpb.Request`). A v3 request also decodes as this type without an error. `method`
+/// is then empty, or holds the bytes of a v2 request that is nested in the v3 request.
 #[derive(Message)]
 struct Request {
     #[prost(bytes = "vec", tag = "2")]

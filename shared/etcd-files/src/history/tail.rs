@@ -59,8 +59,9 @@ impl AppliedLogTail {
         let is_applied = index <= self.consistent_index;
         let mut writes = request.writes.iter();
         let may_be_last_write = writes.any(|write| self.last_write.may_result_from(write));
-        // Requests that precede the lifting of an alarm or authentication may have been rejected. Requests
-        // that precede `last_write` are already in the tree. Neither group can prove a loss.
+        // Forget the earlier requests if they cannot prove a loss. If this request disarms an alarm or
+        // disables authentication, etcd may have rejected them. If it made `last_write`, their changes are
+        // already in the tree.
         if request.lifts_restriction || (is_applied && may_be_last_write) {
             self.applied.clear();
         } else if is_applied {

@@ -6,9 +6,9 @@ use super::SmallBucket;
 use crate::layout::{BranchElement, BucketHeader, LeafElement, PageHeader, PageKind};
 use crate::meta_pages::read_metas;
 
-/// Includes both meta pages at the largest page size.
+/// The size of the first read, which covers both meta pages even at the largest page size.
 const HEAD_BYTES: u64 = 65 << 10;
-/// Far more than a member list needs. The limit ends the walk of a damaged tree.
+/// The most pages read from one tree, so that the walk of a damaged tree ends. A member list needs far fewer.
 const MAX_PAGES: u64 = 32;
 
 /// Returns the ids of the removed members, in hex. Calls `read` with offsets and lengths in the database.
@@ -26,7 +26,8 @@ where
     let buckets = pages.tree(meta.root.root).await?;
     let members = pages.bucket(&buckets, "members").await?;
     let removed = pages.bucket(&buckets, "members_removed").await?;
-    // A restore on etcd 3.4 keeps old removals, and can give their ids to members again.
+    // Skip the ids of current members. A restore on etcd 3.4 keeps the old list of removed members, and can
+    // give an id from that list to a new member.
     let ids = removed.into_keys().filter(|id| !members.contains_key(id));
     ids.map(|id| String::from_utf8(id).ok()).collect()
 }

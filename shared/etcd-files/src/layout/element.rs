@@ -32,7 +32,6 @@ pub struct LeafElement {
 /// The start of a bucket's value: `u64 root, u64 sequence`. If `root` is 0, the bucket's only page follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct BucketHeader {
-    /// The root page, 0 for an inline bucket.
     pub root: u64,
     /// A counter etcd does not use.
     pub sequence: u64,

@@ -11,7 +11,7 @@ use super::bytes::{u32_at, u64_at};
 use super::element::BucketHeader;
 use super::page::PAGE_HEADER_BYTES;
 
-/// Means that the free list is not stored, which is always so for etcd on Linux.
+/// The value of [`Meta::freelist`] if the file stores no free list. etcd on Linux never stores one.
 pub const NO_FREELIST: u64 = u64::MAX;
 
 const MAGIC: u32 = 0xED0C_DAED;

@@ -74,7 +74,8 @@ impl PageHeader {
         }
     }
 
-    /// Returns whether bbolt before 1.3.7, which tests single bits, would walk this page.
+    /// Returns whether bbolt before 1.3.7 would walk this page as a branch or a leaf. Those releases test one
+    /// type bit at a time, and ignore the other bits.
     pub fn has_tree_bit(self) -> bool {
         self.flags & (BRANCH | LEAF) != 0
     }

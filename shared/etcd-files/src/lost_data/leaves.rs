@@ -10,7 +10,7 @@ use crate::read_ahead::ReadAheadBuffer;
 
 /// The most pages that are searched. No etcd has that many, but a sparse file can claim any size.
 const MAX_SEARCHED_PAGES: u64 = 1 << 26;
-/// The most overflow pages that are read with one page, whose header may be wrong.
+/// The most overflow pages that are read for one leaf, because a damaged header can claim any number.
 const MAX_OVERFLOW_PAGES: u64 = 1024;
 /// The bytes of a record that are enough for its key and the start of its value.
 const HEAD_BYTES: u64 = 4096;
@@ -30,8 +30,8 @@ pub(super) fn searchable_pages<'g>(context: &'g WalkContext<'_>) -> impl Iterato
 pub(super) struct LeafReader<'g, 'a> {
     context: &'g WalkContext<'a>,
     reader: ReadAheadBuffer<'a>,
-    /// The bytes of overflow pages that may still be read. Pages do not overlap, so the size of the
-    /// file is enough unless their headers are wrong.
+    /// How many more bytes of overflow pages may be read. This budget starts at the size of the file. Real
+    /// pages do not overlap, so only wrong headers can use it up.
     overflow_bytes_left: u64,
 }
 

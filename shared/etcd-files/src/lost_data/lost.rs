@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reports which keys and Kubernetes objects a damaged database has lost. A *lost range* holds the revisions
-//! below a damaged page. Their keys are learnt from copies that are *found* in damaged or unused pages.
+//! Reports which keys and Kubernetes objects a damaged database has lost. A *lost range* is the range of
+//! revisions that the tree reaches only through a damaged page. To learn which keys those revisions changed,
+//! a search looks for copies of their records in damaged or unused pages. The copies are the *found* records.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -2,10 +2,11 @@
 
 //! Checks, counts and hashes the records of the bucket `key`, in as few passes as possible.
 //!
-//! Threads walk separate subtrees, and the first pass computes each subtree's CRC. A record at or below the
-//! compact revision is called *compacted*, although still stored. etcd's hash omits such a record if it is a
-//! deletion or its key has a later record. The first pass saves the running CRC (a *checkpoint*) after each
-//! compacted record, so omitting a record rarely needs a second read.
+//! Threads walk separate subtrees, and the first pass computes the CRC of all records in each subtree. etcd's
+//! hash omits some of the *compacted* records, which are those still stored at or below the compact revision.
+//! It omits such a record if it is a deletion or its key has a later record. The first pass therefore saves
+//! the running CRC (a *checkpoint*) after each compacted record. With the checkpoints, the omitted records
+//! can usually be removed from the CRC without reading the subtree again.
 
 use std::ops::RangeInclusive;
 
@@ -43,7 +44,6 @@ pub struct KeyContent {
     pub distinct_keys: u64,
     /// The number of records, each of which is one change.
     pub revisions: u64,
-    /// The number of records that are deletions.
     pub deletions: u64,
     /// The newest revision a server starting on this file would have.
     pub current_revision: i64,
@@ -55,9 +55,7 @@ pub struct KeyContent {
     pub first_revision: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_revision: Option<i64>,
-    /// The prefixes with the most bytes.
     pub largest_by_bytes: Vec<PrefixUse>,
-    /// The prefixes with the most revisions.
     pub largest_by_revisions: Vec<PrefixUse>,
     /// The range from the first to the last revision that lacks a record, ignoring compacted revisions.
     #[serde(skip)]
@@ -101,7 +99,8 @@ pub(crate) fn scan_keys(
     let compact = compaction.revision();
     // The caller may ask for the hash as it would be after a later compaction.
     let hash_compact_revision = hash_options.compacted_at.unwrap_or(0).max(compact);
-    // Keys cannot be counted at a compacted revision, so such a request counts at the newest revision.
+    // Count the keys at the revision of the requested hash. That is impossible if the revision is compacted,
+    // so they are then counted at the newest revision.
     let count_revision = hash_options.at.filter(|&at| at >= hash_compact_revision);
     let limits = RevisionLimits {
         up_to: count_revision.unwrap_or(i64::MAX),
@@ -351,7 +350,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         let Some(summary) = self.summaries.get(subtree)?.as_ref() else {
             return Some(whole);
         };
-        // The hash ends at `revision`, and the first pass did not save the CRC at that revision.
+        // The hash ends before this subtree does, and the first pass did not save the CRC at that point.
         if summary.last_revision > revision {
             return None;
         }
@@ -379,7 +378,8 @@ fn crc_without(checkpoints: &[(u32, u32)], omitted: &[u64], end: CrcAndBytes) ->
     let mut append_range = |(from_crc, from_bytes): CrcAndBytes,
                             (to_crc, to_bytes): CrcAndBytes| {
         let bytes = to_bytes.saturating_sub(from_bytes);
-        // `append_crc` combines with XOR, so it also removes the bytes before the range from `to_crc`.
+        // Compute the CRC of the range alone. `to_crc` also covers the bytes before the range, whose CRC is
+        // `from_crc`. `append_crc` combines CRCs with XOR, so applying `from_crc` again cancels those bytes.
         let range_crc = append_crc(from_crc, to_crc, bytes);
         kept_crc = append_crc(kept_crc, range_crc, bytes);
         kept_bytes += bytes;

@@ -85,8 +85,9 @@ impl SupersededRecords {
 
 /// Hashes the same records as etcd (`WriteKeyValue` in `mvcc/hash.go`, equivalent since 3.3).
 ///
-/// It always skips records after `revision`, and a deletion at `compact_revision`. Up to `compact_revision`,
-/// it also skips deletions and superseded records, but only if a key exists at `revision` (`has_live_keys`).
+/// Records after `revision` are never hashed, and neither is a deletion at exactly `compact_revision`. If at
+/// least one key exists at `revision` (`has_live_keys`), the hash also omits all deletions and superseded
+/// records up to `compact_revision`.
 pub(crate) struct HashSink<'a> {
     pub(crate) superseded: &'a SupersededRecords,
     pub(crate) compact_revision: i64,

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 
-/// Further prefixes are counted together. A real cluster has a few hundred.
+/// Prefixes beyond this number are counted together as `(others)`. A real cluster has a few hundred.
 const MAX_PREFIXES: usize = 2048;
 const MAX_PREFIX_BYTES: usize = 128;
 const OTHER_PREFIXES: &[u8] = b"(others)";
@@ -21,7 +21,6 @@ pub struct PrefixUse {
     pub resource: Option<String>,
     /// The size of the keys and values of all revisions.
     pub bytes: u64,
-    /// The number of stored revisions.
     pub revisions: u64,
 }
 

@@ -68,7 +68,6 @@ pub struct DbState {
     pub sizes: Sizes,
     /// The buckets in key order.
     pub buckets: Vec<BucketUse>,
-    /// Statistics of the bucket `key`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content: Option<KeyContent>,
     /// The hash that `etcdctl endpoint hashkv` would report.
@@ -91,7 +90,6 @@ pub struct Sizes {
 }
 
 impl Sizes {
-    /// The share of free pages, in percent.
     pub fn free_percent(&self) -> f64 {
         if self.db_bytes == 0 {
             return 0.0;

@@ -43,8 +43,8 @@ pub(crate) struct WalChecker {
     gaps: Vec<Gap>,
     /// The last segment, if it has grown to the size at which etcd starts the next one.
     full_last_segment: Option<String>,
-    /// Set by a fault beyond which the running checksum is unknown. No record is read while it is set.
-    /// `check_segments` in directory.rs also sets it, for a missing or unreadable segment.
+    /// Whether the check has stopped reading records, because a fault has left the running checksum unknown.
+    /// `check_segments` in directory.rs also sets this flag, for a missing or unreadable segment.
     pub(crate) is_stopped: bool,
 }
 
@@ -302,9 +302,9 @@ impl WalChecker {
         }
     }
 
-    /// Reports the record at `offset`, which looks torn. The fault depends on where an intact record follows:
-    /// - within the claimed length: the length is damaged;
-    /// - beyond it: the intact record may belong to either the interrupted write or a later write.
+    /// Reports the record at `offset`, which looks torn. It counts as torn only if no intact record follows.
+    /// If an intact record starts within the length that this record claims, the length field is damaged. If
+    /// one starts after that length, it may belong to either the interrupted write or a later write.
     fn report_torn_record(&mut self, name: &str, reader: &mut ReadAheadBuffer<'_>, offset: u64) {
         let length = reader.read(offset, 8).ok();
         let length = length.and_then(|bytes| bytes.try_into().ok());
@@ -324,8 +324,9 @@ impl WalChecker {
         self.add_fault(kind, name, offset, &[]);
     }
 
-    /// Call this before checking the segment that the member starts from. It marks the faults so far as
-    /// preceding that segment, and resumes the check if one of them had stopped it.
+    /// Marks the faults found so far as preceding the start segment, and resumes the check if one of them had
+    /// stopped it. The start segment is the one from which etcd loads entries when the member starts. Call
+    /// this before checking that segment.
     pub(crate) fn mark_start_segment(&mut self) {
         for fault in &mut self.faults {
             fault.set_before_start();
@@ -338,7 +339,6 @@ impl WalChecker {
         }
     }
 
-    /// Records a fault but, unlike `stop_with_fault`, lets the check continue.
     fn add_fault(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
         let fault = FileFault::new(kind).in_file(name).at_offset(offset);
         self.faults.push(fault.with_messages(messages));

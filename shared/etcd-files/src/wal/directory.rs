@@ -65,7 +65,8 @@ fn check_segments<S: Source>(
             checker.is_stopped = true;
         }
         expected = segment.sequence.checked_add(1);
-        // Skip position 0, where this would mark a `StartMissing` fault as preceding the start.
+        // No segment precedes position 0, so there are no faults to mark. `start_segment` is also 0 if that
+        // segment is missing, and its `StartMissing` fault must not be marked as preceding the start.
         if position > 0 && position == start_segment {
             checker.mark_start_segment();
         }

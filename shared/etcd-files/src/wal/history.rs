@@ -4,7 +4,8 @@
 //! An entry is *held* if it is in `WalHistory::entries`, the WAL's last stretch without a gap.
 //!
 //! The history also shows the two risks of a member whose data was wiped: it may have voted while it had no
-//! data, and it may still lack entries that it confirmed before. `FirstDataArrival` tracks both.
+//! data, and it may still lack entries that it confirmed before the wipe. Both are judged by when the member
+//! first received data from a leader, which `FirstDataArrival` records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,7 +102,7 @@ pub enum ChangeKind {
 /// When the member first received data from a leader. It advances from `NotYet` to `TermPending` to `InTerm`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 enum FirstDataArrival {
-    /// The start of the WAL was purged, so this state never changes.
+    /// The WAL's first segment was purged, so the WAL cannot show the arrival. This state never changes.
     #[default]
     Unknown,
     NotYet,
@@ -125,7 +126,7 @@ impl WalHistory {
         let kept_count = index.checked_sub(self.offset.saturating_add(1));
         match kept_count.filter(|kept_count| *kept_count <= self.entries.len() as u64) {
             Some(kept_count) => self.entries.truncate(kept_count as usize),
-            // The entry is not adjacent to the held ones, which must stay free of gaps.
+            // The held entries must have no gap. This entry is not adjacent to them, so drop them all.
             None => self.restart_after(index.saturating_sub(1)),
         }
         let changes = &mut self.member_changes;
@@ -190,7 +191,6 @@ impl WalHistory {
         self.member_changes.clear();
     }
 
-    /// The entry at `index`, if it is held.
     pub fn entry(&self, index: u64) -> Option<LogEntry> {
         let position = index.checked_sub(self.offset.checked_add(1)?)?;
         self.entries.get(usize::try_from(position).ok()?).copied()
@@ -233,8 +233,8 @@ impl WalHistory {
         self.first_start_terms.get(&member_id).copied()
     }
 
-    /// Whether the WAL's last entry is from the term in which the member first received data, or
-    /// later. Until then, a wiped member may lack entries that it confirmed before the wipe.
+    /// Whether the member has caught up with the leader that first sent it data: its last entry is from that
+    /// leader's term or a later one. Until then, a wiped member may lack entries that it confirmed earlier.
     pub fn has_caught_up(&self) -> bool {
         let end_term = self.end().term;
         match self.arrival {
@@ -251,7 +251,6 @@ impl WalHistory {
         self.votes_without_data.first().copied()
     }
 
-    /// Whether any held entry is a client's write.
     pub fn has_writes(&self) -> bool {
         let mut entries = self.entries.iter();
         entries.any(|entry| entry.kind == EntryKind::Write)

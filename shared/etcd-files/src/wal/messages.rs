@@ -62,8 +62,8 @@ pub enum AuthChange {
 }
 
 impl AuthChange {
-    /// From 3.5 on, etcd logs only the hash of a password. etcd 3.4 ignores that field, and would
-    /// store an empty password.
+    /// Whether the request sets a password by its hash, which is all that etcd 3.5 and later write to the
+    /// WAL. etcd 3.4 ignores the hash, so it would store an empty password if it replayed the request.
     pub fn has_hashed_password(&self) -> bool {
         match self {
             Self::AddUser(NewUser { hash }) | Self::ChangePassword(NewPassword { hash }) => {

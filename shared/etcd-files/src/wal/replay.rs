@@ -23,8 +23,8 @@ pub struct WalReplay {
     pub starts: Vec<ReplayStart>,
     /// Whether the WAL holds every write ever made, so that a replay needs no database.
     pub has_full_history: bool,
-    /// A record that marks every entry as committed. It belongs after the used bytes of the last
-    /// segment, and only ever in a copy.
+    /// An encoded record that marks every entry as committed. Write it after the used bytes of the last
+    /// segment in a copy of the WAL. It must never be written to the original.
     pub commit_record: Vec<u8>,
     /// The last entry with a password that only etcd 3.5 and later can replay.
     pub last_hashed_password: Option<u64>,
@@ -73,8 +73,8 @@ impl WalReplay {
                 })
             })
             .collect();
-        // A restored member's WAL also starts at entry 1, but on top of existing data. Only such a
-        // WAL records a snapshot from before the first election.
+        // A restored member's WAL starts at entry 1 too, but it lacks the writes in the restored database. It
+        // can be recognised because no other WAL records a snapshot from before the first election.
         let mut snapshots = report.snapshots.iter();
         let is_restored = snapshots.any(|snapshot| snapshot.term == BOOTSTRAP_TERM);
         let committed = State {

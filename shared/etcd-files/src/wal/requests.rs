@@ -15,7 +15,7 @@ use crate::source::Source;
 
 #[derive(Default)]
 pub(crate) struct Request {
-    /// Includes both branches of a transaction.
+    /// Every write that the request may make, including those in both branches of a transaction.
     pub(crate) writes: Vec<Write>,
     pub(crate) simple_write: Option<SimpleWrite>,
     /// Whether the request disarms an alarm or disables authentication.
@@ -46,7 +46,6 @@ pub(crate) struct SimpleWrite {
 }
 
 impl Write {
-    /// Returns whether this write deletes a range that contains `key`.
     pub(crate) fn deletes(&self, key: &[u8]) -> bool {
         let Self::Delete {
             key: start,

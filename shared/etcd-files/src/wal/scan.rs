@@ -115,8 +115,8 @@ impl WalScan {
         Ok(())
     }
 
-    /// Records any member start or hashed password in the entry's request. Returns whether etcd made the
-    /// request itself. An unrecognised request counts as a client's.
+    /// Returns whether etcd itself made the entry's request. An unrecognised request counts as a client's. If
+    /// the request announces a member's start or holds a hashed password, this also records that fact.
     fn note_request(&mut self, entry: &FullEntry) -> bool {
         // Field 10 has a different type in v3 and v2 requests, so neither decodes as the other.
         if let Ok(request) = Request::decode(entry.data.as_slice()) {
@@ -201,7 +201,7 @@ struct MemberAttributes {
     member_id: u64,
 }
 
-/// `etcdserverpb.Request`, in which releases before 3.6 store the member list under `/0/`.
+/// A v2 request (`etcdserverpb.Request`). Before 3.6, etcd keeps its member list under the v2 path `/0/`.
 #[derive(Message)]
 struct V2Request {
     #[prost(string, tag = "2")]

@@ -20,7 +20,8 @@ const LARGE_PROBE_BYTES: u64 = 4 << 20;
 /// `raftpb.ConfChangeRemoveNode`.
 const REMOVE_NODE: i32 = 1;
 
-/// Identifies an entry. It needs a checksum, because members that revert to old data reuse terms and indexes.
+/// Identifies a raft entry. The index and term are not enough, because members that revert to old data use
+/// them again for different entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryId {
     pub index: u64,
@@ -62,7 +63,8 @@ impl EntryId {
     fn is_among(self, records: &WalTail) -> Option<bool> {
         match records.entries.iter().find(|it| it.index == self.index) {
             Some(entry) if *entry == self => Some(true),
-            // Another entry has this index. Until it is committed, a record not fetched may replace it.
+            // A different entry has this index. That is conclusive only if the entry is committed or the WAL
+            // ends here. Otherwise a later record, which was not fetched, may replace the entry.
             Some(_) => (records.commit_index >= self.index || records.reaches_end).then_some(false),
             // No entry has this index, which is conclusive only if the WAL ends before the index.
             None => {
@@ -88,7 +90,8 @@ where
     Some(low * BLOCK_BYTES)
 }
 
-/// What consecutive records of a segment show. `commit_index` and `entry_term` are 0 if no record has them.
+/// A summary of consecutive records of a segment, usually its last ones. `commit_index` and `entry_term` are
+/// 0 if none of the records gives a value for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WalTail {
     pub commit_index: u64,
@@ -131,7 +134,8 @@ impl WalTail {
         Some(tail)
     }
 
-    /// The last committed entry with a request. Empty entries are skipped: diverged logs can share them.
+    /// Returns the last committed entry that holds a request. Empty entries are skipped, because they can be
+    /// identical in two logs that have diverged.
     pub fn last_committed(&self) -> Option<EntryId> {
         let mut entries = self.entries.iter().copied();
         entries.rfind(|it| it.index <= self.commit_index && it.checksum != 0)

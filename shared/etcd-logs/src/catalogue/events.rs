@@ -74,19 +74,19 @@ pub(crate) struct Event {
     /// A start logs several lines in a fixed order. For a `Start` event, this is its line's position, from 1.
     #[serde(default)]
     pub(crate) step: u8,
-    /// The platform that a `Platform` event identifies.
     pub(crate) platform: Option<Platform>,
     pub(crate) texts: Vec<MessagePattern>,
 }
 
 impl Event {
-    /// The step of k3s's or RKE2's own first line.
+    /// The `step` of the first line that k3s or RKE2 itself logs when it starts.
     pub(crate) const RANCHER_START_STEP: u8 = 1;
     /// The step of the line with the member's name.
     pub(crate) const NAME_STEP: u8 = 4;
 
-    /// Returns the event's position in a successful start. `NAME_STEP` is the last step, and the member's
-    /// identity and readiness follow it. This order shows whether a log was saved backwards.
+    /// Returns the event's position among the lines of a successful start. The `Start` events come first and
+    /// end with `NAME_STEP`. `Identity` and `Ready` follow. The order shows whether a log was saved
+    /// backwards.
     pub(crate) fn startup_order(&self) -> Option<u8> {
         match self.event {
             EventKind::Start => Some(self.step),

@@ -17,7 +17,7 @@ pub struct Catalogue {
     groups: Vec<(&'static str, Group)>,
     signatures: Vec<Signature>,
     events: Vec<Event>,
-    /// The candidate for each of the prefilter's keys. A key is the longest literal of a pattern.
+    /// Maps the index of a prefilter key to its candidate. A key is the longest literal of a pattern.
     key_candidates: Vec<Candidate>,
     /// The index of the signature that counts the lines of a member without a leader.
     pub(crate) no_quorum_index: usize,

@@ -28,7 +28,6 @@ pub enum Severity {
 }
 
 impl Severity {
-    /// Returns the name that reports print.
     pub fn name(self) -> &'static str {
         match self {
             Self::Info => "info",
@@ -108,13 +107,14 @@ pub struct MessagePattern {
     )]
     pub pattern: Pattern,
     pub kind: TextKind,
-    /// The releases in whose source it was found. It is matched in the log of any release.
+    /// The releases whose source code contains the message. The pattern is still tried on logs of any
+    /// release.
     #[serde(rename = "in")]
     pub versions: Option<VersionRange>,
     /// The pattern must match the entire message or field, apart from a leading `panic: ` or `Error: `.
     #[serde(default)]
     pub whole: bool,
-    /// The message only wraps another error. If the line also matches another signature, that one counts.
+    /// The message only wraps another error, so any other signature that matches the line takes precedence.
     #[serde(default, rename = "wrapper")]
     pub is_generic: bool,
     /// The text counts only on a fatal or panic line, because running members also log it.

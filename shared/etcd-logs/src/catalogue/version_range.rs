@@ -13,7 +13,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[serde(rename_all = "lowercase")]
 pub enum Project {
     Etcd,
-    /// The database library.
     Bbolt,
     /// The raft library after it left etcd's repository.
     Raft,

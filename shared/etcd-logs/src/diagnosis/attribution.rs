@@ -74,15 +74,18 @@ impl Catalogue {
                 blames_peer |= signature.origin == Origin::Connection && !hit.peers.is_empty();
                 blame_remote(finding, hit);
             }
-            // The first finding is the cause. A later echo does not count as damage.
+            // A severe finding counts as damage unless it is an echo. The cause, at position 0, counts even
+            // then.
             let is_cause_or_independent = position == 0 || !signature.echo;
             is_damaged |= finding.severity > Severity::Warning && is_cause_or_independent;
         }
-        // The verdict predates the lowered severities, so lower it too if nothing severe is left.
+        // The verdict was chosen before the loop lowered any severity. Lower it too if nothing severe is
+        // left.
         if !is_damaged {
             diagnosis.verdict = diagnosis.verdict.min(Verdict::Warning);
         }
-        // Each of these findings replaces any note that quotes the same error.
+        // Report each recurring unrecognized error as a finding, and drop any note that quotes the same
+        // error.
         for finding in scan.unknown_errors.iter().map(unrecognized_error_finding) {
             let error = &finding.last.text;
             diagnosis.notes.retain(|note| !note.text.contains(error));
@@ -104,8 +107,8 @@ fn is_connection_error(signature: &Signature) -> bool {
         )
 }
 
-/// Whether the other end of a connection is at fault. That this member works does not prove it: a member
-/// whose own certificate has expired keeps working over its established connections.
+/// Whether the other end of a failing connection is at fault. This member can be at fault even though it
+/// works, because its established connections stay open after its own certificate expires.
 fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
     let remote_count = hit.peers.len().max(hit.clients.len());
     // A local client is usually the API server, whose certificate expires together with etcd's.

@@ -27,13 +27,14 @@ const MISSED_REPEATS: i64 = 4;
 /// Repeated leader losses within this time are a problem even if each election succeeded.
 const FLAPPING_WINDOW: SignedDuration = SignedDuration::from_mins(15);
 
-/// A problem explains an exit that gives no reason only if it was logged at most this long before.
+/// If an exit gives no reason, only a problem logged at most this long before the exit can be its cause.
 const EXIT_CAUSE_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 
 /// A log that shows no start of etcd and has fewer lines than this counts as an excerpt.
 const EXCERPT_LINES: u64 = 100;
 
-/// A rejected peer retries many times a second, so it soon reaches this count.
+/// Fewer rejected connections than this are attributed to a health check. A rejected peer retries many times
+/// a second, so it soon reaches this count.
 const MIN_PEER_REJECTIONS: u64 = 20;
 /// A longer pause between two rejections is not a peer's retry.
 const MAX_RETRY_GAP: SignedDuration = SignedDuration::from_secs(1);
@@ -54,8 +55,8 @@ impl Catalogue {
         self.diagnose_hits(scan, |hit| is_rejected_health_check(hit, scan))
     }
 
-    /// Like [`Self::diagnose`], but for a log that the user saved. In a short excerpt, a few
-    /// rejected connections may stand for many, so they are not dismissed as health checks.
+    /// Like [`Self::diagnose`], but for a log that the user saved, which may be a short excerpt. An excerpt
+    /// may show only a few of many rejected connections, so they are not dismissed as health checks.
     pub(super) fn diagnose_possible_excerpt(&self, scan: &Scan) -> LogDiagnosis {
         let is_health_check = |hit: &Hit| !is_excerpt(scan) && is_rejected_health_check(hit, scan);
         self.diagnose_hits(scan, is_health_check)
@@ -164,8 +165,9 @@ fn is_excerpt(scan: &Scan) -> bool {
     scan.stats.starts == 0 && scan.stats.recognized_lines < EXCERPT_LINES
 }
 
-/// Whether the rejected connections look like those of a health check, which connects to the peer port to
-/// read its certificate. They are few, or they come at intervals from the member's own node.
+/// Whether the rejected connections seem to come from a health check, which connects to the peer port to read
+/// its certificate. A real peer would retry constantly, so the rejections must either be few, or come from
+/// the member's own node with pauses between them.
 fn is_rejected_health_check(hit: &Hit, scan: &Scan) -> bool {
     // The "does not match any of DNSNames" error normally matches `tls-san`. It matches these two
     // signatures instead if etcd 3.4 escapes its quotes or appends a failed reverse lookup.
@@ -212,8 +214,8 @@ fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
 
 /// Whether an earlier problem may explain an exit whose own lines show no cause.
 fn may_explain(problem: &Signature, exit: &Failure) -> bool {
-    // The exit gives no reason if systemd reported it, or if its lines matched signatures (`ids`). Those can
-    // only be symptoms, because the caller has already looked for a cause among them.
+    // systemd does not know why a process exited, so its report gives no reason. Exit lines that match
+    // signatures (`ids`) give none either: the caller found no cause among them, so they are only symptoms.
     let gives_no_reason = exit.reporter == ExitReporter::Supervisor || !exit.ids.is_empty();
     // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
     let blames_etcd = exit.reporter == ExitReporter::Host && exit.evidence.text.contains("etcd");
@@ -303,7 +305,7 @@ fn verdict(cause: Option<&Finding>, current: &[SignatureHit<'_>]) -> Verdict {
             Verdict::Damaged
         }
     };
-    // A symptom affects the verdict only if it is also the cause.
+    // A signature that is usually a symptom (`echo`) affects the verdict only if it was chosen as the cause.
     let independent = current
         .iter()
         .filter(|(signature, _)| !signature.echo)

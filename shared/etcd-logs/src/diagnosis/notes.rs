@@ -40,7 +40,6 @@ fn note(text: &str, command: &str) -> Note {
     }
 }
 
-/// Warns that lines were cut short or not recognized.
 fn incomplete_log_note(scan: &Scan) -> Option<Note> {
     if scan.stats.cut_lines > 0 {
         let lines = pluralize(scan.stats.cut_lines, "line");
@@ -134,8 +133,9 @@ fn alarm_note(scan: &Scan) -> Option<Note> {
     let has_unlogged_alarm = shows_any(&["nospace", "corrupt-cluster", "hash-divergence"])
         && !shows_any(&["alarm-raised"]);
     let is_rancher = scan.stats.platform == Some(Platform::Rancher);
-    // `awaits_disarm` means that space was freed after NOSPACE, but no line shows that the alarm ended. k3s
-    // and RKE2 are exempt from `has_unlogged_alarm`: the line that accepts the member shows an alarm's end.
+    // `awaits_disarm` means that space was freed after NOSPACE, but no line shows that the alarm ended. An
+    // unlogged alarm needs no note on k3s and RKE2. They log when they accept their etcd member, and that
+    // line shows that the alarm has ended.
     let is_uncertain = scan.run.awaits_disarm || (has_unlogged_alarm && !is_rancher);
     let text = "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:";
     is_uncertain.then(|| note(text, check_cluster_command(scan)))

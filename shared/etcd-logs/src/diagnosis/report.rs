@@ -31,7 +31,7 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
     for note in &diagnosis.notes {
         let _ = writeln!(out, "\n{}\n    {}", wrap(&note.text, ""), note.command);
     }
-    // An `unlisted-` finding is not in the catalogue, so it has no explanation. The explanations advise
+    // Suggest `explain` only where it helps. It has no entry for an `unlisted-` finding, and it advises
     // commands that do not work for a StatefulSet or an operator (`Workload`).
     if let Some(cause) = &diagnosis.cause
         && !cause.id.starts_with("unlisted-")
@@ -101,7 +101,6 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
     }
 }
 
-/// Writes a finding in full, with its first line, its count and its remedy.
 fn write_finding(out: &mut String, finding: &Finding, crashed_function: Option<&String>) {
     let _ = writeln!(out, "\n{}", title(finding));
     // The first line usually says more than the lines that follow from it.

@@ -45,7 +45,8 @@ pub(super) fn verdict(scan: &Scan) -> Verdict {
 /// signs of work, such as a compaction, also appear while etcd replays its WAL.
 pub(super) fn shows_a_working_member(scan: &Scan) -> bool {
     let run = &scan.run;
-    // If an API server reports only connections that it canceled itself, its other connections to etcd work.
+    // `dial-canceled` is a sign of work too. An API server logs it while etcd is healthy, when it cancels a
+    // connection that it no longer needs.
     let works = run.works || scan.hits.iter().any(|hit| hit.id == "dial-canceled");
     run.ready_line.is_some() || (works && run.number == 0)
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The diagnosis of one member's log, which is also the JSON output of `logs`. A run lasts from one
-//! start of the process to its exit.
+//! The diagnosis of one member's log, which is also the JSON output of `logs`. The serde renames keep the
+//! JSON keys that have been released. A *run* lasts from one start of the etcd process to its exit.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +40,6 @@ impl Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberState {
-    /// The member was serving clients.
     Serving,
     /// The member had started but was not serving yet.
     Starting,
@@ -88,9 +87,7 @@ pub struct Finding {
     /// One clause that describes the problem, including the captured values.
     pub cause: String,
     pub remedy: String,
-    /// The command for the remedy.
     pub command: Option<String>,
-    /// Related issues and documents.
     pub references: Vec<String>,
     /// The number of matching lines, from `first` to `last`.
     pub count: u64,
@@ -113,12 +110,13 @@ pub struct Note {
 /// The part of the log that was judged.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DiagnosedWindow {
-    /// The number of the run that was judged, from 1. It is 0 if the log begins after the start.
+    /// The number of the run that was judged. The first start of etcd in the log begins run 1. Run 0 is a
+    /// process that was already running when the log began.
     #[serde(rename = "life")]
     pub run: u64,
     /// The first line of that run.
     pub first_line: u64,
-    /// The log ends in the first lines of a further start.
+    /// Whether that run crashed, and the log ends before the next start has succeeded or failed.
     pub restarting: bool,
     #[serde(flatten)]
     pub stats: LogStats,
@@ -135,15 +133,15 @@ pub struct LogDiagnosis {
     pub symptoms: Vec<Finding>,
     /// Independent problems that also need attention.
     pub others: Vec<Finding>,
-    /// Minor findings, which are too rare or too old to act on.
+    /// Minor findings, which are too rare or too old to act on. They are unrelated to `notes`.
     pub noted: Vec<Finding>,
     /// Problems that have been resolved.
     pub earlier: Vec<Finding>,
+    /// The questions that the log cannot answer, each with a command that helps to answer it.
     #[serde(default)]
     pub notes: Vec<Note>,
     /// The panics of the run that was judged.
     pub panics: Vec<PanicTrace>,
-    /// How the process ended, if it did.
     pub exit: Option<ExitNote>,
     pub identity: Identity,
     pub window: DiagnosedWindow,

@@ -24,7 +24,8 @@ pub(crate) fn split_string(text: &str) -> Option<(&str, &str)> {
 #[inline(always)]
 fn find_quote_or_backslash(bytes: &[u8]) -> Option<usize> {
     let repeated = |byte: u8| u64::from_le_bytes([byte; 8]);
-    // The lowest bit that this sets is in the first byte of `word` that is zero.
+    // `zeros` finds the first zero byte of `word`: the lowest set bit of its result lies in that byte. The
+    // XOR below turns each quote or backslash into a zero byte.
     let zeros = |word: u64| word.wrapping_sub(repeated(1)) & !word & repeated(0x80);
     let mut offset = 0;
     while let Some(chunk) = bytes[offset..].first_chunk() {
@@ -72,7 +73,7 @@ pub(super) fn for_each_field<'t>(
 ) -> Option<()> {
     loop {
         text = text.strip_prefix(',').unwrap_or(text).trim_ascii_start();
-        // People replace the fields that they leave out of a report with an ellipsis.
+        // Skip an ellipsis, which people put in place of the fields that they leave out of a pasted log.
         if !text.starts_with('"') {
             text = text.trim_start_matches(['…', '.', ',', ' ']);
         }

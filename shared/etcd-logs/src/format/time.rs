@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Parses the one fixed time layout that loggers use. Every line's time is needed to detect the
-//! order of a log, and a general parser costs more than all other work on a routine line.
+//! Parses the one fixed time layout that loggers use. Detecting the order of a log needs the time of every
+//! line, and a general parser would take longer than all the other work on a routine line.
 
 use jiff::Timestamp;
 

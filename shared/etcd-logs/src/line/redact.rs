@@ -151,7 +151,7 @@ fn value_after_name(text: &str, name_end: usize) -> Option<&str> {
 /// Returns the text that starts at VALUE in `--password VALUE` or `"--password","VALUE"`. `before`
 /// ends with the secret's name, and `after` is the rest of the line.
 fn separate_flag_value<'t>(before: &str, after: &'t str) -> Option<&'t str> {
-    // These continue a sentence about the flag, such as "--token is required".
+    // After a flag, these words are part of a sentence and not its value, as in "--token is required".
     const PROSE: [&str; 6] = ["is ", "to ", "or ", "and ", "must ", "flag "];
     let value = after
         .strip_prefix(' ')

@@ -79,7 +79,6 @@ pub enum PatternError {
 impl FromStr for Pattern {
     type Err = PatternError;
 
-    /// Splits `text` into literals and gaps, and rejects a pattern that cannot be searched for.
     fn from_str(text: &str) -> Result<Self, PatternError> {
         let mut pieces = Vec::new();
         let mut rest = text;
@@ -139,8 +138,9 @@ fn parse_piece(inside: &str) -> Result<Piece, PatternError> {
 }
 
 impl Pattern {
-    /// Returns the longest literal that is the same inside and outside JSON, where quotes, backslashes and
-    /// `<>&` are escaped. A line without this literal cannot match, so it is searched for first.
+    /// Returns the literal text that the prefilter searches for, because a line without it cannot match. It
+    /// is the pattern's longest stretch without a character that a JSON log would escape, such as a quote, a
+    /// backslash or `<>&`.
     pub fn prefilter_key(&self) -> &str {
         literals(&self.pieces)
             .flat_map(|literal| literal.split(['"', '\\', '<', '>', '&', '\t', '\n']))
@@ -194,7 +194,6 @@ impl Pattern {
         false
     }
 
-    /// Whether the pattern matches all of `text`.
     pub(crate) fn matches_whole<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
         let mut search = Search {
             must_reach_end: true,
