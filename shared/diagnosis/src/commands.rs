@@ -90,8 +90,8 @@ impl Commands<'_> {
             .replace(" --via api-exec", "")
     }
 
-    /// The next health check. It uses ssh if the access in use showed no process, because repeating
-    /// the same check would not reveal why a member is down.
+    /// Returns the health check to run next. It switches to ssh if the current access method showed no etcd
+    /// process, because repeating the same check would not reveal why a member is down.
     pub(crate) fn next_health_command(&self) -> String {
         let sees_processes = self.0.members.iter().any(|member| member.process.is_some());
         match self.0.access.via {
@@ -236,7 +236,8 @@ impl Commands<'_> {
             return None;
         }
         Some(match process.kind {
-            // An unconfirmed member list suggests a lost quorum, and a plain start blocks until it returns.
+            // If no quorum confirmed the member list, the quorum may be lost. Without `--no-block`,
+            // `systemctl start` would then wait until the cluster has a quorum again.
             ProcessKind::LocalProcess if !self.0.has_current_list() => {
                 self.systemd(process, "systemctl start --no-block")
             }
@@ -387,8 +388,8 @@ impl Commands<'_> {
         format!("{variables} etcdctl {arguments}")
     }
 
-    /// Returns the commands that save a member's snapshot to `local_path` and check it. Without a
-    /// local certificate, the file is stored on the member's disk until it is fetched.
+    /// Returns the commands that save a member's snapshot to `local_path` and check it. If the user gave no
+    /// `--cert`, etcdctl runs on the member's machine where possible, and the file is then fetched.
     pub fn snapshot(&self, member_id: Option<MemberId>, local_path: &Path) -> Vec<String> {
         let Some(member) = self.member(member_id) else {
             return Vec::new();
@@ -460,7 +461,7 @@ impl Commands<'_> {
         Vec::from_iter(chain_if_any(commands))
     }
 
-    /// The member's running process, if exec or ssh can run etcdctl beside it.
+    /// Returns the member's process if it is running, and exec or ssh can run etcdctl in the same place.
     fn exec_target<'a>(&self, member: &'a MemberObservation) -> Option<&'a ProcessObservation> {
         let process = member.process.as_ref()?;
         // A process that was found only through local files cannot be entered.
@@ -470,7 +471,6 @@ impl Commands<'_> {
         can_exec.then_some(process)
     }
 
-    /// Translates the access flags that another program supports to its names, with their values.
     fn flags_for<'k>(&self, mapping: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
         translate_flags(&self.0.access.flags, mapping)
     }
@@ -490,7 +490,8 @@ impl Commands<'_> {
         }
     }
 
-    /// Returns `docker` and its engine flag. Prefers `--context`, which brings certificates.
+    /// Returns `docker` with the flag that selects the engine. It prefers `--context` to `-H`, because a
+    /// context also supplies the engine's TLS certificates.
     fn docker_client(&self, process: &ProcessObservation) -> String {
         let context = self.flags_for(&[("--docker-context", "--context")]);
         match context.first() {
@@ -528,7 +529,6 @@ fn writable_directory(process: &ProcessObservation) -> &str {
     folder.unwrap_or_default().trim_end_matches('/')
 }
 
-/// Returns `name=value` and a space, or nothing if there is no value.
 fn optional_setting(name: &str, value: Option<&str>) -> String {
     value.map_or_else(String::new, |value| format!("{name}={value} "))
 }
@@ -572,8 +572,8 @@ fn certificate_flags(process: &ProcessObservation) -> String {
     Vec::from_iter(files.map(|file| format!("{}={} ", file.flag, file.path))).concat()
 }
 
-/// Returns the endpoint if etcdctl needs it. The default port 2379 can belong to another member on the
-/// same machine.
+/// Returns the member's endpoint unless it uses etcdctl's default port, 2379. Any other endpoint must be
+/// passed to etcdctl, because port 2379 can belong to another member on the same machine.
 fn non_default_endpoint(member: &MemberObservation) -> Option<&str> {
     let endpoint = member.endpoint.as_deref()?;
     (!endpoint.ends_with(":2379")).then_some(endpoint)

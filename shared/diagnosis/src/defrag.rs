@@ -17,10 +17,11 @@ const USUAL_BYTES_PER_SECOND: u64 = 50_000_000;
 const SLOW_BYTES_PER_SECOND: u64 = 20_000_000;
 /// How long kubeadm's liveness probe tolerates a pause: 8 failures, 10 s apart, and a 15 s timeout.
 const LIVENESS_SECONDS: u64 = 95;
-/// A Kubernetes controller exits if it cannot renew its lease in this time. k3s runs the controllers
-/// and etcd in one process (k3s#2615).
+/// A Kubernetes controller exits if it cannot renew its lease in this time. k3s runs the controllers and etcd
+/// in one process, so etcd then exits too (k3s#2615).
 const LEASE_SECONDS: u64 = 10;
-/// A leader sends a snapshot to a member that is 5,000 entries behind. This limit stays well below that.
+/// A member counts as behind if it lags by more than this many entries. The limit is well below the lag of
+/// 5,000 entries at which the leader sends it a snapshot.
 const MAX_LAG_ENTRIES: u64 = 1_000;
 
 impl MemberView<'_> {
@@ -116,7 +117,6 @@ impl ClusterView<'_> {
             && (self.has_nospace_alarm() || member.may_shrink())
     }
 
-    /// Refuses while a learner is nearly full, and says how to remove it.
     pub(crate) fn full_learner_refusal(&self) -> Option<Refusal> {
         let learner = self
             .responding_members()

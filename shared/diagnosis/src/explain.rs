@@ -12,7 +12,6 @@ use crate::blockers::quorum::RESTORE_STEPS;
 use crate::model::RefusalId;
 use crate::rules::{self, Rule};
 
-/// Returns the text that says what an id means and what to do about it.
 pub fn explain(id: &str) -> Result<String, ShownError> {
     // A finding and a refusal can share an id.
     let rule = rules::catalogue().find(|(_, rule)| rule.id == id);

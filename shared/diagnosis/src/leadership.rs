@@ -31,8 +31,9 @@ fn recent_fsync_totals(member: &MemberView<'_>) -> Option<(f64, f64)> {
 }
 
 impl<'a> ClusterView<'a> {
-    /// The member's mean WAL fsync time between its samples, or since its start if the cluster is idle.
-    /// `None` if it finished no sync while another voter did, because its disk may be stalled.
+    /// Returns the member's mean WAL fsync time between its two metric samples. If no voter synced in that
+    /// period, returns the mean since the member started. Returns `None` if another voter finished a sync and
+    /// this member did not, because its disk may be stalled.
     pub fn fsync_time(&self, member: &MemberView<'_>) -> Option<Duration> {
         let (seconds, count) = match self.voters().any(|it| recent_fsync_totals(it).is_some()) {
             true => recent_fsync_totals(member)?,
@@ -68,7 +69,7 @@ impl<'a> ClusterView<'a> {
             })
     }
 
-    /// Whether the member is known to harm the cluster if it leads. No operation hands over to it.
+    /// Whether the member is known to harm the cluster as its leader. No operation makes such a member lead.
     pub fn is_unsafe_leader(&self, member: &MemberView<'_>) -> bool {
         self.could_spread_wrong_data(member) || self.lacks_peer_link(member)
     }
@@ -99,7 +100,8 @@ impl<'a> ClusterView<'a> {
         self.voters().filter(move |it| Some(it.id()) != leader)
     }
 
-    /// Of the followers that may lead and pass `is_suitable`, the fastest by fsync time, then by read time.
+    /// Returns the follower with the shortest fsync time, among those that may lead and pass `is_suitable`.
+    /// The time of a linearizable read decides a tie.
     pub fn fastest_successor(
         &self,
         is_suitable: impl Fn(&MemberView<'_>) -> bool,

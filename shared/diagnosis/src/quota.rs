@@ -17,12 +17,13 @@ const GIB: u64 = 1 << 30;
 pub(crate) const DEFAULT_BYTES: u64 = 2 * GIB;
 /// etcd warns about a larger quota (server/storage/quota.go, MaxQuotaBytes).
 pub const SUGGESTED_MAX_BYTES: u64 = 8 * GIB;
-/// The smallest quota to suggest. With large values, commits just after a defragmentation can add megabytes.
+/// The smallest quota to suggest. It leaves room for the commits just after a defragmentation, which can add
+/// megabytes if the stored values are large.
 const SUGGESTED_MIN_BYTES: u64 = 32 * MIB;
 /// The space that must remain free beside the database, for the log and other files.
 pub const DISK_MARGIN_BYTES: u64 = 128_000_000;
-/// A compaction within this many revisions is recent. During a NOSPACE alarm, only deletions add
-/// revisions, for example when a lease expires.
+/// A compaction counts as recent if it is at most this many revisions old. The number can be small, because
+/// only deletions add revisions during a NOSPACE alarm, for example when a lease expires.
 const FEW_REVISIONS: i64 = 100;
 
 /// Parses a size such as `4GiB`, `4Gi`, `1.5GB` or `4096`. As in Kubernetes, only units with `i` are binary.
@@ -148,8 +149,9 @@ impl ClusterView<'_> {
     /// Returns the advice for a NOSPACE alarm, or `None` if a defragmentation may clear it.
     pub(crate) fn live_data_remedy(&self) -> Option<Remedy> {
         let contents = self.observation.contents.as_ref();
-        // `seems_live` is the fallback if the live share is unknown. bbolt's pages are rarely under a third
-        // full, so fewer live bytes than that mean that keys were deleted, and a defragmentation may help.
+        // If the share of live data is unknown, `seems_live` assumes that a database which was just compacted
+        // holds only live data. It makes an exception if the live bytes are at most a third of the bytes in
+        // use. bbolt's pages are rarely that empty, so keys were deleted, and a defragmentation may help.
         let live_bytes = contents.and_then(|it| it.current_bytes).unwrap_or(u64::MAX);
         let seems_live =
             |it: &MemberView<'_>| it.was_just_compacted() && live_bytes > it.bytes_in_use() / 3;
@@ -165,8 +167,9 @@ impl ClusterView<'_> {
         Some(self.full_quota_remedy(reason, contents))
     }
 
-    /// After a defragmentation, refuses to disarm NOSPACE while a voter fills 90% of its quota. `only_member`
-    /// is set if just one member was defragmented. Advises a larger quota if a defragmented voter is full.
+    /// After a defragmentation, refuses to disarm NOSPACE while a voter fills 90% of its quota. The refusal
+    /// advises a larger quota if that voter was defragmented, and otherwise advises defragmenting it.
+    /// `only_member` is set if just one member was defragmented.
     pub fn over_quota_refusal(
         &self,
         only_member: Option<MemberId>,
@@ -304,7 +307,6 @@ impl ClusterView<'_> {
         )
     }
 
-    /// The refusal to raise the quota automatically, with the manual procedure.
     pub fn cannot_raise_quota(&self, bytes: u64, why: &str) -> Refusal {
         Refusal::new(
             RefusalId::CannotRaiseQuota,
@@ -345,8 +347,8 @@ impl ClusterView<'_> {
         Some(self.cannot_raise_quota(bytes, &why))
     }
 
-    /// Returns the reason to refuse another restart of a member that a run has already changed.
-    /// That member may be down, and starting it may be what restores the quorum.
+    /// Returns the reason, if any, to refuse another restart of a member that a run has already changed. The
+    /// member itself need not be healthy, because starting it may be what restores the quorum.
     pub fn restart_blocker(&self, id: MemberId) -> Option<Refusal> {
         let others = self.voters().filter(|it| it.id() != id);
         let down = labels(others.filter(|it| !it.health.is_healthy()));

@@ -23,7 +23,8 @@ struct Cause {
     remedy: String,
 }
 
-/// The refusal for a member that fails for a reason that new data would not fix. It works without a quorum.
+/// Refuses to replace a member that fails for a reason that new data would not fix. The check needs no
+/// quorum.
 ///
 /// The evidence comes from the last time that etcd ran. Do not call this after changing the member, because
 /// that evidence may then be outdated.
@@ -154,7 +155,8 @@ fn moved_node_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<C
     })
 }
 
-/// Returns the cause in the member's log, if it still applies and the log catalogue blames `origin` for it.
+/// Returns the cause of failure in the member's log, if it still applies. The log catalogue gives each cause
+/// an origin, such as the node or a connection, and only a cause with this `origin` is returned.
 fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Option<Cause> {
     let log = member.log()?;
     let cause = log.diagnosis.cause.as_ref()?;
@@ -203,7 +205,8 @@ fn address_cause(
         view.observation.access.via,
         Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
     );
-    // The member list keeps the previous client URL until a member that has moved has started.
+    // After an address change, the member list keeps the old client URL until the member starts again. The
+    // probe may therefore have gone to an address that the new member would not use.
     let probed_host = host(member.endpoint())?;
     let advertised = process.config.urls("advertise-client-urls");
     let has_moved =

@@ -62,7 +62,6 @@ fn first_duplicate<'a>(
     mut values: impl Iterator<Item = (&'a String, MemberId)>,
 ) -> Option<(&'a String, MemberId, MemberId)> {
     let mut seen = BTreeMap::new();
-    // `insert` returns the id of an earlier member with the same value.
     values.find_map(|(value, id)| Some((value, seen.insert(value, id)?, id)))
 }
 
@@ -173,7 +172,8 @@ fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(refusal.with_commands(candidate.health_command()))
 }
 
-/// Refuses if a remaining member has an alarm of `kind`. The replacement disarms those of removed members.
+/// Refuses if a member that stays in the cluster has an alarm of `kind`. An alarm of a member that is being
+/// removed does not count, because the replacement disarms it.
 fn alarm_refusal(
     candidate: &Candidate<'_>,
     kind: AlarmKind,
@@ -202,8 +202,9 @@ fn corrupt_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 /// Refuses if a survivor's release can panic at its next restart after this removal.
 pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
-    // The cluster id is a hash of the founders' ids. If the current members' ids give the same hash, all of
-    // them are founders, so none joined as a learner.
+    // One of the bugs requires that the removed member once joined as a learner. The cluster id is a hash of
+    // the founding members' ids. If the current members' ids give the same hash, all of them are founding
+    // members, so none joined as a learner.
     let id_of_current_members = cluster_id(candidate.view.listed().map(|(entry, _)| entry.id));
     let removes_any = candidate.removes.is_some() || candidate.also_removed().next().is_some();
     let may_remove_learner =

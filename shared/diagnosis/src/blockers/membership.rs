@@ -74,7 +74,8 @@ impl Candidate<'_> {
             .to_owned()
     }
 
-    /// The distribution that would undo a replacement by this tool, if any. Never for plain Docker.
+    /// Returns the distribution that would undo a replacement by this tool, if any. Always returns `None` if
+    /// the target runs in a Docker container that no kubelet manages.
     pub fn managed_by(&self) -> Option<Distribution> {
         let process = self.member().and_then(|it| it.observed.process.as_ref());
         let is_plain_container = process

@@ -35,13 +35,15 @@ pub struct Candidate<'a> {
     pub target: Target,
     /// The state of the target's etcd process.
     pub process: ProcessState,
-    /// The target's id to remove. `None` if the entry is gone, never started, or was added by this run.
+    /// The id of the target's old entry, which has to be removed. `None` if that entry is already gone, if
+    /// its member never started, or if the listed entry is the one that this run added.
     pub removes: Option<MemberId>,
     /// Whether the target's entry was added by this replacement.
     pub is_new_member: bool,
     /// Whether the replacement has already begun.
     pub is_resumed: bool,
-    /// Whether the node has this cluster's data under an unlisted id, with no sign of its removal.
+    /// Whether the target's node holds this cluster's data for a member id that is not in the member list,
+    /// although nothing shows that this member was removed.
     pub has_unlisted_data: bool,
     /// The names or ids in `--also-remove`: other failed members to remove with the target.
     pub also_remove: Vec<String>,
@@ -125,13 +127,12 @@ impl<'a> Candidate<'a> {
             && member.revision() <= self.view.revision()
     }
 
-    /// The members that are removed together with the target.
     pub fn also_removed(&self) -> impl Iterator<Item = &MemberView<'a>> {
         self.members_except_target()
             .filter(|m| self.is_named_in_also_remove(m) && self.is_removable(m))
     }
 
-    /// The members that stay in the list.
+    /// The members, other than the target, that stay in the member list.
     pub fn remaining_members(&self) -> impl Iterator<Item = &MemberView<'a>> {
         self.members_except_target()
             .filter(|m| !(self.is_named_in_also_remove(m) && self.is_removable(m)))
@@ -178,7 +179,6 @@ impl<'a> Candidate<'a> {
         })
     }
 
-    /// The leader that the survivors follow.
     pub fn leader(&self) -> Option<MemberId> {
         self.survivors().find_map(MemberView::leader)
     }

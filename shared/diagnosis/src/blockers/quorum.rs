@@ -162,7 +162,8 @@ impl ClusterView<'_> {
         let paused = down.clone().filter(|m| is_paused(m));
         let processes = paused.filter_map(|m| m.observed.process.as_ref());
         let mut commands = Vec::from_iter(processes.filter_map(|it| builder.unpause_command(it)));
-        // The dry run copies files, so the cheaper health check comes first if a process was not seen.
+        // Advise another health check first if unpausing is enough, or if a member's process was not seen.
+        // That check is cheaper than the dry run, which copies files.
         if !needs_file_check || down.clone().any(|m| m.observed.process.is_none()) {
             commands.push(builder.next_health_command());
         }
@@ -179,7 +180,6 @@ impl ClusterView<'_> {
     }
 }
 
-/// Refuses unless a quorum was confirmed.
 pub(crate) fn no_quorum_refusal(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, id) = (&candidate.view, RefusalId::QuorumLost);
     if let Some(refusal) = view.access_refusal() {
@@ -278,8 +278,9 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
     Some(refusal.with_commands(candidate.health_command()))
 }
 
-/// Refuses to remove a healthy voter while a survivor is about to exit, or has *displaced* (deleted or moved)
-/// data. Displaced data does not block a target whose own data is displaced or wrong: no good copy is lost.
+/// Refuses to remove a healthy voter while a survivor is about to exit, or has *displaced* data: files that
+/// were deleted or moved while etcd was running. The second condition is ignored if the target's own data is
+/// displaced or wrong, because removing the target then loses no good copy.
 pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> {
     let target = candidate.member()?;
     if !target.is_voter() || !target.health.is_healthy() {
@@ -341,7 +342,6 @@ pub(crate) fn voters_needed_for_add(version: Version, voters: usize) -> usize {
     }
 }
 
-/// Refuses if `--also-remove` names a member that must stay, or etcd would reject the new member.
 fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     also_remove_rejected(candidate).or_else(|| add_rejected(candidate))
 }
@@ -383,7 +383,8 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
             );
         }
     }
-    // `--also-remove` cannot know that an unreachable machine is gone, but its operator may.
+    // `--also-remove` rejects an unreachable member, because it may still be running. The operator may know
+    // that its machine is gone, so offer the `remove` command instead.
     for member in unhealthy().filter(|m| m.health.is_unknown()) {
         if let Some(command) = candidate.view.remove_command(member) {
             remedy += &format!(

@@ -74,7 +74,8 @@ impl<'a> ClusterView<'a> {
 }
 
 impl MemberView<'_> {
-    /// Whether the process was seen on its node. A pod in the API does not count: it outlives a lost machine.
+    /// Whether the member's process was seen directly on its node. A pod in the Kubernetes API does not
+    /// count, because the API keeps the pods of a machine that is gone.
     pub(crate) fn is_seen_on_node(&self) -> bool {
         let process = self.observed.process.as_ref();
         process.is_some_and(|process| process.pod.is_none())
@@ -111,7 +112,6 @@ impl Candidate<'_> {
         blockers.into_iter().flatten().collect()
     }
 
-    /// Whether the target is an entry that never started, or a learner.
     pub fn is_joining(&self) -> bool {
         self.entry()
             .is_some_and(|entry| entry.is_learner || !entry.is_started())

@@ -146,7 +146,8 @@ fn majority_started_over(candidate: &Candidate<'_>) -> Option<String> {
     sign.map(|sign| format!("the other members may have started over with empty data: {sign}"))
 }
 
-/// Describes a target that has data, and is missing from the member list although it was not removed.
+/// Describes a target that may hold the original data of a cluster that has since started over empty. Such a
+/// target has data and was never removed, but is missing from the running cluster's member list.
 fn cluster_founded_again(candidate: &Candidate<'_>, cluster_revision: i64) -> Option<String> {
     let (view, name) = (&candidate.view, &candidate.target.name);
     // Two signs that a wiped member founded the running cluster: its only voter is also its only founder, or

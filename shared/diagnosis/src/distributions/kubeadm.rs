@@ -42,8 +42,9 @@ impl Procedures for Kubeadm {
         "/etc/kubernetes/pki, which has the CA keys, and any encryption configuration of the API server"
     }
 
-    /// Renews the `due` files of each member with kubeadm, and restarts the control plane. kubeadm needs the
-    /// CA's key on each node (`file.signing`). Without it, this uses openssl, which can sign on another node.
+    /// Returns commands that renew each member's `due` certificates with kubeadm, and restart the control
+    /// plane. kubeadm needs the CA's key on each node. If a node lacks it (`file.signing` is `None`), the
+    /// commands use openssl instead, which can sign on another node.
     fn renew_certificates<'a>(
         &self,
         view: &ClusterView<'a>,

@@ -56,7 +56,8 @@ pub trait Procedures {
         "the CA keys and the members' settings and, for Kubernetes, any encryption configuration of the API server"
     }
 
-    /// The distribution's own recovery, if it would undo the plugin's. The text is part of a sentence.
+    /// Returns the distribution's own recovery procedure, if the distribution would undo a recovery by the
+    /// plugin. The remedy's text is a clause, which the caller puts into a sentence.
     fn recovery(&self) -> Option<Remedy> {
         None
     }
@@ -78,7 +79,7 @@ pub trait Procedures {
         Remedy::new(text, [])
     }
 
-    /// Returns `Some` if a member's address cannot be changed by editing its files.
+    /// Returns the distribution's own procedure for an address change, if editing the files would not work.
     fn change_address(
         &self,
         _: &ClusterView<'_>,

@@ -53,8 +53,9 @@ impl Procedures for Rke1 {
         Remedy::new(text, [command.to_owned()])
     }
 
-    /// RKE treats a changed address as one host removed and another added. It cannot clean the old
-    /// address, so the new member would start on the removed member's data.
+    /// Advises setting each moved member's data aside, then removing its node and adding it again. RKE treats
+    /// a changed address as one host removed and another added. It cannot reach the old address to delete the
+    /// data, so the new member would otherwise start on the removed member's data.
     fn change_address(
         &self,
         view: &ClusterView<'_>,
@@ -79,7 +80,7 @@ impl Procedures for Rke1 {
              add it with its new address, and run `rke up` a second time.",
             labels(moved.clone())
         );
-        // RKE deletes /var/lib/etcd on a removed host that it can still reach.
+        // Move the data out of /var/lib/etcd, which RKE deletes on a removed host that it can still reach.
         let set_aside = [
             "docker stop etcd".to_owned(),
             format!(

@@ -9,7 +9,6 @@ use crate::model::{ListedMember, MemberObservation};
 use crate::script::{bracket_ipv6, step};
 use crate::view::{ClusterView, MemberView, Target, host};
 
-/// A member's entry in the member list, its node's name and the host of its peer URL.
 pub struct MemberLocation<'a> {
     pub(super) entry: &'a ListedMember,
     pub(super) node: &'a str,
@@ -44,7 +43,7 @@ pub struct RepairContext<'a> {
     pub(super) view: &'a ClusterView<'a>,
     pub(super) broken: MemberLocation<'a>,
     pub(super) peer: MemberLocation<'a>,
-    /// The end of the names of files that are set aside.
+    /// The suffix for the names of backups and of files that are set aside: `before-` and a timestamp.
     pub(super) suffix: String,
 }
 
@@ -75,7 +74,8 @@ pub struct RemovalContext<'a> {
     target: &'a Target,
     peer: Option<&'a MemberView<'a>>,
     pub(super) join_command: String,
-    /// The member's Node name. `None` if it never started, or a successor has the member's name.
+    /// The name of the removed member's Kubernetes Node. `None` if the member never started, or if a member
+    /// that is listed now has the same member name.
     pub(super) old_node: Option<&'a str>,
 }
 
@@ -115,9 +115,12 @@ impl<'a> RemovalContext<'a> {
         host(self.target.peer_urls.first()?)
     }
 
-    /// Returns `old_node` if it is certainly the removed member's Node. It may be just the member's name,
-    /// such as kubespray's `etcd1`, which an unrelated Node can have. It is certain if the distribution names
-    /// members after nodes, if it is not the member's name, or if that Node has the member's address.
+    /// Returns `old_node` only if it is known to name the removed member's Node.
+    ///
+    /// If no Node was found for the member, `old_node` can be the member's own name, such as kubespray's
+    /// `etcd1`. An unrelated Node could have that name. `old_node` is therefore trusted only if the
+    /// distribution names members after their nodes, if `old_node` differs from the member's name, or if the
+    /// Node of that name has the member's address.
     pub(super) fn known_old_node(&self) -> Option<&'a str> {
         let observation = self.view.observation;
         let mut nodes = observation.kubernetes.iter().flat_map(|it| &it.nodes);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The evidence for each command. A row is a program, followed by its subcommand or essential flags.
+//! Records how each printed command was verified. A command is a program with its subcommand or main flags.
 
 use Basis::{Source, Test};
 

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 pub struct EtcdConfig {
     /// Flag name without dashes → value, such as `initial-cluster-state` → `new`.
     pub flags: BTreeMap<String, String>,
-    /// Path of `--config-file`, where that is used.
     pub config_file: Option<String>,
     /// The flags that were given on the command line, where etcd rejects unknown ones.
     #[serde(skip)]

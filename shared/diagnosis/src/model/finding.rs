@@ -48,9 +48,10 @@ pub enum Severity {
     Info,
     /// Needs attention within days. The verdict is "warning".
     Warning,
-    /// A member is broken or the cluster is one step from trouble: verdict "degraded".
+    /// A member is broken, or the cluster is close to failing. The verdict is "degraded".
     Degraded,
-    /// The cluster cannot work or data is at risk: "quorum lost", or "degraded" where quorum holds.
+    /// The cluster cannot work, or data is at risk. The verdict is "quorum lost", or "degraded" if the
+    /// cluster still has a quorum.
     Critical,
 }
 
@@ -65,7 +66,6 @@ impl std::fmt::Display for Severity {
     }
 }
 
-/// What a finding is about.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Subject {
@@ -101,7 +101,6 @@ pub struct Evidence {
     pub text: String,
 }
 
-/// The advice that resolves a finding.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remedy {
     /// One or two sentences.
@@ -140,7 +139,7 @@ impl Remedy {
         self
     }
 
-    /// The commands of all choices. They are not a sequence.
+    /// Returns the commands of all choices. The choices are alternatives, so do not run these in sequence.
     pub fn all_commands(&self) -> impl Iterator<Item = &String> {
         let others = self.choices.iter().skip(1);
         self.commands
@@ -149,7 +148,6 @@ impl Remedy {
     }
 }
 
-/// A problem or a notable fact, with its evidence and remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     /// Stable id, such as "db-multiref"; `kubectl etcd-health explain ID` tells more.

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{CertificateFacts, StorageFacts, Termination};
 
-/// The addresses, certificates and files of one member's machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostFacts {
     /// The machine's IP addresses. Empty if they could not be read.
@@ -19,14 +18,16 @@ pub struct HostFacts {
     pub empty_certificates: Vec<String>,
     /// The files in which the machine's own address is configured.
     pub settings_files: Vec<String>,
-    /// The systemd unit that runs etcd, or the program that manages it.
+    /// The name of the systemd unit that runs etcd. If a program such as k3s or k0s manages etcd, this is
+    /// that program's unit.
     pub unit: Option<String>,
     /// Why the kubelet may be restarting etcd. Only read for a static pod that has restarted.
     pub kubelet: Option<KubeletFacts>,
     /// The state of the data directory. Only read if etcd is down or has logged an error about its files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageFacts>,
-    /// The kernel's path for the database that etcd has open, if it was deleted or renamed since.
+    /// The path that the kernel reports for etcd's open database. It is set only if the file was deleted or
+    /// renamed after etcd opened it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub displaced_database: Option<String>,
     /// Whether the open database was deleted or renamed, and no new data is at the old path. etcd then exits
@@ -65,22 +66,22 @@ pub struct CertificateFile {
     pub role: CertificateRole,
     pub path: String,
     pub facts: CertificateFacts,
-    /// For signing here. `None` if its key or the CA's key is not on this machine, or is known to be bad.
+    /// The files needed to reissue this certificate on the member's own node. `None` if `request` is `None`,
+    /// or if the CA's key is not on this node or is known to be bad.
     pub signing: Option<SigningFiles>,
-    /// For signing elsewhere. `None` if the CA is unknown, or reissuing loses a chain or key in the file.
+    /// The files needed to have another node sign this certificate. `None` if the CA is unknown, or if the
+    /// file also holds a chain or a key, which a reissued file would lose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<RequestFiles>,
 }
 
-/// The paths that are needed to request a certificate from another machine, and to verify it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestFiles {
-    /// `None` for a CA, whose certificate is signed again without a request.
+    /// The certificate's private key. `None` for a CA, whose certificate is signed again without a request.
     pub key: Option<String>,
     pub ca: String,
 }
 
-/// The paths that are needed to issue a certificate again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SigningFiles {
     pub key: String,
@@ -100,13 +101,12 @@ pub enum CertificateRole {
     ApiServer,
 }
 
-/// Why the kubelet may be restarting a static pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KubeletFacts {
     pub last_termination: Option<Termination>,
     /// Whether the pod's sandbox outlived the container of `last_termination`.
     pub has_kept_sandbox: bool,
-    /// `None` if it is unknown, or if the kubelet takes its driver from the runtime.
+    /// The kubelet's cgroup driver. `None` if it is unknown, or if the kubelet takes it from the runtime.
     pub kubelet_driver: Option<CgroupDriver>,
     pub runtime_driver: Option<CgroupDriver>,
     /// The ports of the liveness and startup probes.

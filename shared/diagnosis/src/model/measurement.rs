@@ -30,7 +30,8 @@ pub struct ReadTimes {
 /// The kernel's figures for etcd and its node. A share is a fraction of the window.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeLoad {
-    /// How long etcd's threads waited for a CPU. It is their sum, and can exceed 1.
+    /// The share of the window in which etcd's threads waited for a CPU. It is the sum over all threads,
+    /// so it can exceed 1.
     pub cpu_wait_share: Option<f64>,
     /// The CPU time that the hypervisor withheld.
     pub steal_share: Option<f64>,
@@ -43,7 +44,7 @@ pub struct NodeLoad {
     pub device: Option<DeviceLoad>,
     /// etcd's own write rate. If this is unknown, so are the other writers.
     pub written_bytes_per_second: Option<f64>,
-    /// The other program that writes most, to any disk.
+    /// The program other than etcd that writes the most, counting all disks.
     pub top_writer: Option<DiskWriter>,
 }
 
@@ -70,7 +71,7 @@ pub struct DeviceLoad {
 pub struct DiskWriter {
     pub pid: u32,
     pub program: String,
-    /// Such as "unit backup.service" or "pod default/db-0".
+    /// The unit or pod that the process belongs to, such as "unit backup.service" or "pod default/db-0".
     pub owner: Option<String>,
     /// The sum for all processes of this program.
     pub written_bytes_per_second: f64,
@@ -97,7 +98,7 @@ pub enum LinkResult {
         mtu_bytes: u32,
         sent_packets: Option<u32>,
         lost_packets: Option<u32>,
-        /// Only tested if all small packets have arrived.
+        /// Whether large packets arrive. This is tested only if all small packets have arrived.
         carries_large_packets: Option<bool>,
     },
 }

@@ -12,7 +12,6 @@ use super::{
     Version,
 };
 
-/// One entry of a member list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedMember {
     pub id: MemberId,
@@ -60,9 +59,10 @@ pub struct MemberObservation {
     pub label: String,
     /// The client endpoint that was asked.
     pub endpoint: Option<String>,
-    /// The status call. If the user named a node and no process was found there, this holds the reason.
+    /// The result of the Status call. If the user named a node on which no etcd process was found, this holds
+    /// the reason for that instead.
     pub status: Probe<Status>,
-    /// A linearizable read (for a learner: not asked).
+    /// A linearizable read. It is not sent to a learner.
     pub linearizable_read: Probe<ReadProbe>,
     pub serializable_read: Probe<ReadProbe>,
     /// The member list as this member sees it (serializable where the version allows).
@@ -70,7 +70,8 @@ pub struct MemberObservation {
     pub alarms: Probe<Vec<Alarm>>,
     /// HashKV at `Observation::hash_revision`, which is the same for all members.
     pub hash_kv: Probe<HashKv>,
-    /// HashKV at the current revisions of the members, if those are known to hold different data.
+    /// This member's hashes at the revisions that the members are now at. They are requested only if the
+    /// members are known to hold different data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history_hashes: Vec<HashKv>,
     pub http_health: Probe<HttpHealth>,
@@ -90,12 +91,10 @@ pub struct MemberObservation {
     /// Only taken with `--sample`, or after a sign of slowness.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measurement: Option<Measurement>,
-    /// The Kubernetes node that runs the member.
     pub node: Option<NodeObservation>,
 }
 
 impl MemberObservation {
-    /// Returns the listed id, or else the id that the process reports.
     pub fn id(&self) -> Option<MemberId> {
         let listed = self.listed.as_ref().map(|entry| entry.id);
         listed.or_else(|| self.status.value().map(|s| s.header.member_id))
@@ -128,7 +127,6 @@ impl MemberObservation {
         })
     }
 
-    /// Whether any call of etcd's API was answered.
     pub fn answered(&self) -> bool {
         self.header().is_some()
     }
@@ -219,14 +217,14 @@ pub struct HttpHealth {
 pub struct Metrics {
     pub url: String,
     pub now: MetricSample,
-    /// An earlier sample of the same process to take rates against, where there is one.
+    /// An earlier sample of the same process, if there is one. Rates are computed between it and `now`.
     pub before: Option<MetricSample>,
-    /// The cached sample of an earlier check. Only set if `before` was taken for a [`Measurement`].
+    /// The sample that a previous health check cached. That sample is normally in `before`, and moves here
+    /// when a [`Measurement`] puts a newer one there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<MetricSample>,
 }
 
-/// One scrape.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MetricSample {
     pub taken_at: Option<Timestamp>,

@@ -9,9 +9,7 @@ use super::Distribution;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct KubernetesObservation {
-    /// The API server's address.
     pub server: String,
-    /// The kubeconfig context in use.
     pub context: Option<String>,
     /// Version of the API server, such as "v1.20.2".
     pub version: Option<String>,
@@ -42,7 +40,6 @@ pub struct EtcdDeploymentSummary {
     pub distribution: Option<Distribution>,
 }
 
-/// One Node object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeObservation {
     pub name: String,

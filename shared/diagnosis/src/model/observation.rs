@@ -13,7 +13,6 @@ use super::{
 /// Name and version of the observation's JSON shape.
 pub const OBSERVATION_SCHEMA: &str = "kubectl-etcd/observation/v1";
 
-/// An access method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Via {
@@ -61,7 +60,7 @@ pub struct AccessReport {
     pub distribution: Option<Distribution>,
     /// Access flags to repeat in a remedy's command, such as `--docker-host ssh://root@10.0.0.1`.
     pub flags: Vec<String>,
-    /// When the topology was cached, if the cache was its only source.
+    /// The time at which the cluster's topology was cached. It is set only if no other source provided one.
     pub from_cache: Option<Timestamp>,
     /// Remarks for the report, such as why a source did not respond.
     pub notes: Vec<String>,
@@ -117,14 +116,14 @@ impl Observation {
         self.access.distribution.or_else(from_api)
     }
 
-    /// Returns each entry of the member list with the observation of that member.
     pub fn listed(&self) -> impl Iterator<Item = (&ListedMember, &MemberObservation)> {
         self.members
             .iter()
             .filter_map(|m| m.listed.as_ref().map(|l| (l, m)))
     }
 
-    /// The id of a recovery that still locks a listed member, so that others may have yet to join.
+    /// Returns the id of a recovery whose lock is still in a listed member's data directory. That recovery
+    /// has not finished, so other members may have yet to join.
     pub fn unfinished_recovery(&self) -> Option<&str> {
         self.listed().find_map(|(_, member)| {
             let host = member.process.as_ref()?.host.as_ref()?;

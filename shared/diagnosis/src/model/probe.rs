@@ -22,7 +22,6 @@ pub enum Probe<T> {
     },
     Answered {
         value: T,
-        /// Wall time of the call in milliseconds.
         took_ms: f64,
     },
 }
@@ -70,7 +69,7 @@ impl<T> Probe<T> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeError {
     pub kind: ProbeErrorKind,
-    /// One sentence with the value at fault.
+    /// One sentence that describes the error and names the value that caused it.
     pub message: String,
 }
 
@@ -99,7 +98,7 @@ pub enum ProbeErrorKind {
     ClientCertificate,
     /// TLS failed in another way.
     Tls,
-    /// Plain HTTP where TLS was spoken, or the reverse.
+    /// One side uses TLS, and the other uses plain HTTP.
     PlainHttp,
     /// Something answers that is not etcd (or is etcd without the v3 API).
     NotEtcd,

@@ -25,13 +25,13 @@ pub struct ProcessObservation {
     pub state_text: String,
     /// Exit code of the last run that ended.
     pub exit_code: Option<i64>,
-    /// Whether the kernel killed the process for lack of memory.
     pub oom_killed: bool,
     pub restart_count: Option<u64>,
     /// Start of the present or last run.
     pub started_at: Option<Timestamp>,
     pub finished_at: Option<Timestamp>,
-    /// The runtime's error after a failed start. For a service, why it must not be started.
+    /// The container runtime's error after a failed start. For a systemd service, this field instead holds
+    /// the reason why the service must not be started.
     pub error: Option<String>,
     /// Restart policy, such as "always".
     pub restart_policy: Option<String>,
@@ -40,7 +40,6 @@ pub struct ProcessObservation {
     pub log: Probe<LogTail>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<PodFacts>,
-    /// The facts that were read on the process's machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<HostFacts>,
 }

@@ -8,13 +8,11 @@ use serde::{Deserialize, Serialize};
 use super::{Choice, RefusalId};
 use crate::script::indented;
 
-/// A reason why an operation must not proceed now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
     pub id: RefusalId,
-    /// What is wrong, with the value at fault.
+    /// A sentence that says what is wrong, and names the value that caused it.
     pub sentence: String,
-    /// What to do instead.
     pub remedy: String,
     /// A manual procedure, in order.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
@@ -61,7 +59,6 @@ impl Refusal {
         crate::evidence::caveat(&text, self.commands.iter().chain(of_choices))
     }
 
-    /// Formats the refusal as the error that is printed.
     pub fn to_error(&self) -> ShownError {
         let mut hint = self.remedy.clone();
         for (number, step) in (1..).zip(&self.steps) {

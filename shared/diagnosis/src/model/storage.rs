@@ -32,7 +32,8 @@ pub struct StoredRaftState {
     /// The term of the last entry.
     pub entry_term: u64,
     pub removed_members: Vec<MemberId>,
-    /// Whether `removed_members` includes the database's list, and not only the removals at the log's end.
+    /// Whether the database's list of removed members was read. If it was not, `removed_members` has only the
+    /// removals that were found at the end of the write-ahead log.
     pub is_database_read: bool,
     /// The last committed entry. Left out of reports, because its checksum is derived from a stored value.
     #[serde(skip)]
@@ -41,7 +42,6 @@ pub struct StoredRaftState {
     pub is_in_leader_log: Option<bool>,
 }
 
-/// What a member's write-ahead log holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LogContent {

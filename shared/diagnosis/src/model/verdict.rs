@@ -37,14 +37,12 @@ impl std::fmt::Display for Verdict {
     }
 }
 
-/// Quorum arithmetic of the cluster as seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumFacts {
     /// Voters in the member list (learners do not vote).
     pub voters: usize,
     /// Voters that are healthy: a linearizable read answered with the list's cluster and member id.
     pub healthy_voters: usize,
-    /// Voters whose health is unknown.
     pub unknown_voters: usize,
     /// ⌊voters/2⌋ + 1.
     pub quorum: usize,

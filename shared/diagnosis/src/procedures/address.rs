@@ -11,8 +11,9 @@ use crate::script::chain_if_any;
 use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback};
 
 impl<'a> ClusterView<'a> {
-    /// Returns one remedy for all moved members, because the steps depend on each other. It is the first that
-    /// applies of: the distribution's own procedure, a step that must be done by hand, and our commands.
+    /// Returns one remedy for all moved members, because the steps depend on each other. It prefers the
+    /// distribution's own procedure. Without one, it describes a step that the user must first do by hand, if
+    /// there is one, and otherwise gives this tool's commands.
     pub(crate) fn address_change_remedy(
         &self,
         moves: &[(&MemberView<'a>, AddressChange)],
@@ -205,7 +206,8 @@ impl<'a> ClusterView<'a> {
         let unit = quote(member.host()?.unit.as_ref()?);
         let mut commands = vec!["systemctl daemon-reload".to_owned()];
         if self.unsafe_start(member).is_some() {
-            // Its data makes a start unsafe, so only stop it. Another finding says how to replace it.
+            // The member's data makes a start unsafe, so only stop it. Another finding covers its
+            // replacement.
             commands.push(format!("systemctl stop {unit}"));
         } else if self.quorum_holds() || self.quorum.voters == 1 {
             commands.push(format!("systemctl restart {unit}"));
@@ -220,7 +222,7 @@ impl<'a> ClusterView<'a> {
 
 /// Returns a sed command that replaces an address, but not a longer address that contains it.
 fn substitution(old: &str, new: &str) -> Option<String> {
-    // Both become part of a sed script inside double quotes.
+    // Allow only plain characters, because both addresses become part of a sed script in double quotes.
     let is_plain = |c: char| c.is_ascii_alphanumeric() || ".:-".contains(c);
     let is_safe = old.chars().chain(new.chars()).all(is_plain);
     is_safe.then(|| match old.contains(':') {

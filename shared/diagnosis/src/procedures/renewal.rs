@@ -28,7 +28,7 @@ impl<'a> ClusterView<'a> {
 
     /// Signs the due files again, CAs first, and names the members for which that is impossible.
     pub(crate) fn renew_with_openssl(&self, due: &[DueCertificates<'_, 'a>]) -> Remedy {
-        // A member has no files here if they were not read on its node.
+        // `files` is empty if the member's certificates were not read on its node.
         let lacks_key = |(member, files): &&DueCertificates<'_, '_>| {
             files.is_empty() || files.iter().any(|file| !self.can_reissue(member, file))
         };
@@ -71,7 +71,8 @@ impl<'a> ClusterView<'a> {
             .collect()
     }
 
-    /// Saves the new kubeconfig in a file of its own, because the user's can have other clusters.
+    /// Returns a command that saves the new kubeconfig in a separate file. The user's own kubeconfig is not
+    /// overwritten, because it can also describe other clusters.
     pub(crate) fn save_kubeconfig(
         &self,
         due: &[DueCertificates<'_, 'a>],

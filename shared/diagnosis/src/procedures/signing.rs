@@ -16,7 +16,8 @@ use crate::script::{chain, chain_if_any};
 use crate::view::{ClusterView, MemberView, hosts};
 
 const DAY_SECONDS: i64 = 86_400;
-/// Printed if signing fails. The CA key may be bad: the health check tests it only if several nodes have one.
+/// The hint that the command prints if signing fails. The CA's key may be the cause, because the health check
+/// tests that key only if several nodes have a copy.
 const KEY_HINT: &str = "If this CA key is wrong or encrypted, rename it and run the check again.";
 
 impl ClusterView<'_> {
@@ -78,8 +79,9 @@ impl ClusterView<'_> {
         ]))
     }
 
-    /// Returns script lines that replace `file` with the output of the command `issue`, keeping its owner,
-    /// mode and links. etcd reads it at every handshake, so the new file is verified before it is renamed.
+    /// Returns script lines that replace `file` with the output of the command `issue`, keeping the file's
+    /// owner, mode and links. etcd reads the certificate at every handshake, so the new one is written under
+    /// a temporary name and verified before it replaces the old one.
     fn install_commands(&self, file: &CertificateFile, ca: &str, issue: &str) -> Vec<String> {
         let verify = match file.role {
             // With the wrong key, openssl would create a different CA of the same name.
@@ -157,7 +159,7 @@ impl<'a> MemberView<'a> {
         hosts(&urls)
     }
 
-    /// Pairs each certificate file with the `wanted` hosts that it lacks. Omits complete files.
+    /// Returns each certificate file that lacks some of the `wanted` hosts, with the hosts that it lacks.
     pub(crate) fn certificates_missing_hosts(
         &self,
         wanted: impl Fn(CertificateRole) -> Vec<String>,

@@ -15,7 +15,6 @@ use super::decision::Evidence;
 use crate::model::{Refusal, RefusalId};
 
 impl Evidence {
-    /// The first reason in the members' files not to recover.
     pub fn blocker(&self, accepts_data_loss: bool) -> Option<Refusal> {
         self.different_clusters()
             .or_else(|| self.different_histories())
@@ -24,8 +23,9 @@ impl Evidence {
             .or_else(|| self.missing_or_lossy_source(accepts_data_loss))
     }
 
-    /// Refuses if the files have several cluster IDs. Exempt are members that were restored separately, and
-    /// clusters that were all created for these nodes, because `--source` can choose between those.
+    /// Refuses if the members' files have several cluster ids. It does not refuse if the members were
+    /// restored separately, or if all of the clusters were created for these nodes. In both cases, the user
+    /// can choose between the clusters with `--source`.
     fn different_clusters(&self) -> Option<Refusal> {
         let ids = BTreeSet::from_iter(self.candidates.iter().filter_map(|m| m.cluster_id));
         let groups = ids.iter().map(|id| {
@@ -127,8 +127,8 @@ impl Evidence {
     fn unreachable_majority(&self) -> Option<Refusal> {
         let is_unreachable = |member: &Candidate| member.presence == Presence::Unreachable;
         let names = self.names_where(|member| self.may_vote(member) && is_unreachable(member));
-        // The old cluster cannot return if every quorum needs a member that was reached. If a quorum does
-        // not, the user must pass `--destroyed` for every unreachable member, not just for some.
+        // The old cluster cannot return if each of its possible quorums includes a member that was reached.
+        // Otherwise, the user must pass `--destroyed` for every unreachable member, not just for some.
         if names.is_empty() || self.covers_every_quorum(|member| member.presence.is_reached()) {
             return None;
         }
@@ -217,7 +217,6 @@ impl Evidence {
         Some(Refusal::new(RefusalId::NewerDataExists, sentence, remedy))
     }
 
-    /// Says how to keep the data that the source lacks, or why that is impossible.
     fn advice_to_keep_newer_data(&self) -> String {
         let without_flags = Self {
             snapshot: None,

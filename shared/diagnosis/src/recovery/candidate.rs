@@ -32,7 +32,7 @@ pub struct Candidate {
     pub cluster_id: Option<ClusterId>,
     /// `None` if the WAL is missing or damaged.
     pub log: Option<Log>,
-    /// The raft index of the last committed write in the WAL. A damaged WAL provides it too.
+    /// The raft index of the last committed write in the WAL. Unlike `log`, it is also set for a damaged WAL.
     #[serde(skip)]
     pub(super) last_committed_write: u64,
     /// `None` if the database is missing or damaged.
@@ -58,8 +58,8 @@ pub struct Candidate {
     /// Whether the database differs from the reference's, although `history` is not `Different`.
     #[serde(skip)]
     pub(super) has_other_database: bool,
-    /// Whether the member may hold writes that the reference lacks. Unless `history` is `Different`, the two
-    /// WALs are not compared for this field, so even a write that both hold can make it true.
+    /// Whether the member may hold writes that the reference lacks. The two WALs are compared for this field
+    /// only if `history` is `Different`. Otherwise, even a write that both hold can make it true.
     #[serde(skip)]
     pub(super) has_own_writes: bool,
     /// Whether every write in the WAL is also in the WAL of the `--source` member.
@@ -135,8 +135,8 @@ pub struct Log {
     pub end: LogPosition,
     /// The last entry that the member knew to be committed.
     pub commit: u64,
-    /// A replay needs a database that has applied at least this entry. `None` if etcd cannot open
-    /// the WAL at any point, because the raft snapshots are missing.
+    /// The lowest raft index that a database must have applied for this WAL to be replayed on it. `None` if
+    /// etcd cannot open the WAL at any point, because the raft snapshots are missing.
     pub replayable_from: Option<u64>,
     /// Whether it can be replayed into an empty database.
     pub has_full_history: bool,

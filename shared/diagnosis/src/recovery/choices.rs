@@ -19,13 +19,14 @@ struct Outcome<'e> {
     ahead: Vec<String>,
 }
 
-/// Returns one choice for each history. `evidence_by_source` has the conclusions about all members, drawn
-/// once with each member as `--source`. `command` builds the `recover` command for a source's name.
+/// Returns one choice for each history. The caller assesses the cluster once for each member, with that
+/// member as `--source`, and passes the results in `evidence_by_source`. `command` builds the `recover`
+/// command for a source's name.
 pub fn choices(evidence_by_source: &[Evidence], command: impl Fn(&str) -> String) -> Vec<Choice> {
     let usable = evidence_by_source.iter().filter_map(|evidence| {
         let (position, source) = evidence.requested_source.zip(evidence.source())?;
         let member = &evidence.candidates[position];
-        // If the choice is between databases, a member without a sound one offers nothing.
+        // If the user has to choose between databases, skip a member whose database is missing or damaged.
         let offers_nothing = evidence.databases_disagree && member.database.is_none();
         if offers_nothing {
             return None;
@@ -74,7 +75,6 @@ pub fn choices(evidence_by_source: &[Evidence], command: impl Fn(&str) -> String
 }
 
 impl Candidate {
-    /// Its name, with its revision if that is known.
     pub(super) fn label(&self) -> String {
         match self.database.or(self.live) {
             Some(database) => format!("{} (revision {})", self.name, database.revision),

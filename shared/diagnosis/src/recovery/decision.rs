@@ -18,8 +18,9 @@ use crate::view::quorum_size;
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
     pub candidates: Vec<Candidate>,
-    /// False if no sound database lists the members, or a WAL changes the list afterwards.
-    /// Majorities cannot be counted then, so every member has to be accounted for.
+    /// Whether the member list is known to be final. It is not if no sound database lists the members, or if
+    /// a WAL changes the list afterwards. Majorities cannot be counted then, so every member has to be
+    /// accounted for.
     pub is_membership_settled: bool,
     /// Whether databases of one history differ, and nothing shows which one is wrong.
     pub databases_disagree: bool,
@@ -97,11 +98,12 @@ impl Evidence {
         Some(self.candidates[source.log?].log?.end)
     }
 
-    /// Whether a salvage may recover more than the files that are sound. It cannot choose between
+    /// Whether a salvage may recover more data than the sound files alone. A salvage cannot choose between
     /// histories, and is never better than the replay of the best WAL on a sound database.
     pub fn may_gain_from_salvage(&self) -> bool {
         let needs_no_salvage = |source: Source| match self.is_split() {
-            // The `--source` member's database is enough without its WAL, which may be from a later start.
+            // After a split, the `--source` member's sound database needs no salvage even if its WAL cannot
+            // be replayed, because that WAL may have been written by a later start of etcd.
             true => source.log.is_some() || matches!(source.base, BaseData::Member(_)),
             false => source.log.is_some() && self.members_ahead_of(source).is_empty(),
         };
@@ -158,7 +160,8 @@ impl Evidence {
         applied <= log.commit || owner.log.is_some_and(confirms) || self.holds_every_write(log)
     }
 
-    /// The best voter for a procedure that starts from one member's files. `is_intact` need not be set.
+    /// Returns the most advanced voter with sound files, for a procedure that starts from one member's files.
+    /// Despite the name, that voter's `is_intact` can be false, for example if the members are split.
     pub fn best_intact_member(&self) -> Option<&Candidate> {
         let sound = self
             .voters()
@@ -204,8 +207,9 @@ impl Evidence {
         if let Some(revision) = restored_revision
             && revision < self.highest_revision()
         {
-            // A conflicting database may have applied entries twice, so its revision proves no loss. The plan
-            // has already asked for consent, because that member counts as ahead of the source.
+            // A database that conflicts with the source may have applied entries twice, so its higher
+            // revision does not prove a loss. The plan has already asked the user to accept a loss, because
+            // `members_ahead_of` includes the member with that database.
             let is_conflicting = |it: &Candidate| it.has_other_database && it.has_own_writes;
             if self.requested_source.is_some()
                 && source.log.is_some()
@@ -263,8 +267,8 @@ impl Evidence {
     }
 
     /// Whether `log` has every acknowledged write. A quorum stored each such write, so if every quorum
-    /// includes a complete WAL, one of those WALs has the write. By raft's election rule, so does `log` if no
-    /// voter's WAL is more advanced.
+    /// includes a member with a complete WAL, one of those WALs has the write. Raft's election rule then
+    /// guarantees that `log` has it too, provided that no voter's WAL is more advanced than `log`.
     pub(super) fn holds_every_write(&self, log: Log) -> bool {
         let voters = self.candidates.iter().filter(|it| self.may_vote(it));
         let mut logs = voters.filter_map(|member| member.log);

@@ -178,8 +178,9 @@ fn compare_logs(a: &WalHistory, b: &WalHistory) -> Lineage {
 /// Whether `log` conflicts with the entries of `other`, so that one raft cluster cannot have written both.
 fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
     let (end, commit) = (log.end(), other.commit());
-    // The WALs must agree up to this index. If `log` has reached the term of `other`'s commit, its
-    // leader had all of those committed entries. Otherwise only what both have committed counts.
+    // The WALs must agree up to this index. A leader has every entry that was committed up to its term. So if
+    // `log` has reached the term of `other`'s commit, it must agree with all that `other` has committed.
+    // Otherwise, only the entries that both have committed must agree.
     let must_agree_until = match end.term >= commit.term {
         true => commit.index,
         false => commit.index.min(log.commit().index),
@@ -201,8 +202,9 @@ fn share_an_entry(a: &WalHistory, b: &WalHistory) -> bool {
         .any(|(index, entry)| entry.kind != EntryKind::Generic && b.entry(index) == Some(entry))
 }
 
-/// Whether the WALs agree from the start of their overlap up to a shared entry, and so also on older entries.
-/// A shared entry alone is not enough: a restored or forced member can receive it on top of a different past.
+/// Whether the WALs have the same past. They do if they are identical from the start of their overlap up to
+/// an entry that is not `Generic`. One shared entry alone is not enough, because a restored or force-started
+/// member can receive that entry after different earlier ones.
 fn share_their_past(a: &WalHistory, b: &WalHistory) -> bool {
     a.entries()
         .filter_map(|(index, entry)| Some((entry, b.entry(index)?)))

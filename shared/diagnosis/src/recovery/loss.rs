@@ -34,7 +34,7 @@ pub enum Uncertainty {
     VotedWithoutData(Vec<String>),
     Forced,
     NoFsync(Vec<String>),
-    /// The release is known to lose writes in a crash, or it is unknown.
+    /// These members run an etcd release that can lose writes in a crash, or their release is unknown.
     UnsafeRelease(Vec<String>),
     Salvaged,
 }

@@ -22,7 +22,8 @@ pub(super) struct Membership<'s> {
     entries: Vec<ListedMember>,
     /// The members that a quorum removed.
     removed: Vec<MemberId>,
-    /// Whether the list is final: the database's own WAL confirms the database, and no change is in progress.
+    /// Whether the list is final. That requires that no membership change is in progress, and that the list
+    /// comes from a database whose member has a WAL of this history that reaches the last applied entry.
     pub is_settled: bool,
     /// The WALs of that history.
     logs: Vec<&'s WalHistory>,
@@ -131,11 +132,13 @@ impl<'s> Membership<'s> {
             let is_pending = self.is_pending(change);
             let entry = self.entries.iter_mut().find(|entry| entry.id == id);
             match (change.kind, entry) {
-                // etcd 3.5.1 to 3.5.19 never store an update in the database.
+                // Apply every committed change of peer URLs, even an old one, because etcd 3.5.1 to 3.5.19
+                // never store such a change in the database.
                 (ChangeKind::Update, Some(entry)) if is_committed(change) => {
                     entry.peer_urls.clone_from(&change.peer_urls);
                 }
-                // The database also records removals by `--force-new-cluster`, which had no quorum.
+                // The database also lists the members that `--force-new-cluster` removed. No quorum agreed to
+                // that, so they do not belong in `removed`.
                 (ChangeKind::ForcedRemove, _) => self.removed.retain(|removed| *removed != id),
                 (ChangeKind::AddVoter | ChangeKind::AddLearner, None)
                     if is_pending && !self.removed.contains(&id) =>
@@ -190,8 +193,8 @@ impl<'s> Membership<'s> {
         voters_changed && voters.count().is_multiple_of(2)
     }
 
-    /// Whether `added` has joined a single member whose WAL is whole. That member is part of every
-    /// quorum, before and after the change.
+    /// Whether `added` joined a cluster of one member, and that member's WAL is whole. That member is part of
+    /// every quorum, before and after the change.
     fn joined_sole_member(&self, added: MemberId) -> bool {
         let others = Vec::from_iter(self.entries.iter().filter(|entry| entry.id != added));
         let [sole_member] = others[..] else {
@@ -259,7 +262,7 @@ impl<'s> Membership<'s> {
     /// quorum of their own.
     pub(super) fn members_left_behind(&self, lineages: &[Lineage]) -> Vec<usize> {
         let changes = self.changes();
-        // These changes added the founding members that no WAL of this history shows starting.
+        // Find the changes that added a founding member whose start no WAL of this history records.
         let never_started = changes.iter().filter(|change| {
             let mut logs = self.logs.iter();
             change.position.term == BOOTSTRAP_TERM
@@ -301,9 +304,10 @@ impl<'s> Membership<'s> {
         left_behind
     }
 
-    /// Whether `count` machines that appear in no list or WAL may all be former members, which settings often
-    /// still name. Each removed id without a known address can explain one machine. An earlier recovery,
-    /// recognised by a revision of at least `REVISION_BUMP`, can explain any number of them.
+    /// Whether `count` machines that appear in no member list or WAL may all be former members. etcd's
+    /// settings often still name such machines. Each removed id whose address is unknown may have belonged to
+    /// one of them. After an earlier recovery, any number of them may be former members. A revision of at
+    /// least `REVISION_BUMP` shows that there was such a recovery.
     fn may_be_former_members(&self, count: usize, changes: &[&MemberChange]) -> bool {
         let is_recovered = self.database.map(|db| db.state.revision) >= Some(REVISION_BUMP);
         let removed_without_address = self.removed.iter().filter(|id| {

@@ -36,7 +36,7 @@ pub struct Server {
     pub drop_in_directory: String,
     /// `etcd-snapshot-dir`, if it is set.
     pub snapshot_directory: Option<String>,
-    /// The (value, origin) of a `server` setting that [`JOIN_CONFIG`] cannot override, if there is one.
+    /// The value of a `server` setting that [`JOIN_CONFIG`] cannot override, and the place where it is set.
     pub fixed_server: Option<(String, String)>,
     pub reset_command: Vec<String>,
     /// The settings that `reset_command` omits, because they can hold credentials.
@@ -88,7 +88,8 @@ impl Server {
         self.step(&action, &commands)
     }
 
-    /// Builds the step that sets the data aside and joins at `url`. `recovered` are the servers back by then.
+    /// Builds the step that sets this server's data aside and joins it to the cluster at `url`. `recovered`
+    /// lists the servers that earlier steps have already reset or joined.
     fn join_step(&self, url: &str, recovered: &[&Self]) -> String {
         let file = format!("{}/{JOIN_CONFIG}", self.drop_in_directory);
         let leads_to_recovered = |value: &str| recovered.iter().any(|other| other.url == value);
@@ -118,12 +119,13 @@ impl Server {
             let backup = self.backup_path(ETCD_DATA_PATH);
             commands.push(sudo(&["mv", "-T", &self.path(ETCD_DATA_PATH), &backup]));
         }
-        // Otherwise RKE2's kubelet would start the previous etcd pod before the server has joined.
+        // Move the manifest aside, or RKE2's kubelet would start the old etcd pod before the server joins.
         if self.has_manifest {
             let backup = self.backup_path("agent/etcd.yaml");
             commands.push(sudo(&["mv", "-T", &self.path(ETCD_MANIFEST_PATH), &backup]));
         }
-        // `start` succeeds once the server has joined. Only then may the drop-in go, as each retry reads it.
+        // Delete the drop-in file only after the join, because the server reads it again at every attempt.
+        // `systemctl start` succeeds once the server has joined.
         commands.extend([self.systemctl("start"), sudo(&["rm", &file])]);
         self.step(&action, &commands)
     }
@@ -152,7 +154,8 @@ pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<V
     let stop = |server: &&Server| server.step("stop the server", &[server.systemctl("stop")]);
     steps.extend(servers.iter().map(stop));
     steps.push(reset_server.reset_step());
-    // Servers with a fixed `server` join last, because the server that they name must be back first.
+    // A server whose `server` setting cannot be overridden joins last, because the server that the setting
+    // names must be back first.
     let mut others = servers.to_vec();
     others.retain(|server| server.name != best);
     others.sort_by_key(|server| server.fixed_server.is_some());
