@@ -238,6 +238,9 @@ signatures:
         kind: os
       - text: "tls: failed to find any PEM data in key input"
         kind: os
+      - text: "x509: malformed certificate"
+        kind: os
+        fatal_only: true
       - text: "tls: private key does not match public key"
         kind: os
       - text: "tls: failed to parse private key"
