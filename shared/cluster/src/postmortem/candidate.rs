@@ -47,8 +47,7 @@ fn candidate(member: &MemberObservation, findings: &[Finding]) -> Option<Candida
     })
 }
 
-/// Whether a finding's log signatures concern the database, the raft snapshots or the WAL (groups A to
-/// C of the `etcd_logs` catalogue).
+/// Whether a finding's log signatures concern the database, the raft snapshots or the WAL.
 fn reports_damaged_files(finding: &Finding) -> bool {
     let Ok(catalogue) = catalogue() else {
         return false;
@@ -57,7 +56,5 @@ fn reports_damaged_files(finding: &Finding) -> bool {
     std::iter::once(&finding.id)
         .chain(&finding.symptoms)
         .filter_map(|id| catalogue.get(id.as_str()))
-        .any(|signature| {
-            matches!(signature.group, 'A'..='C') && signature.severity >= Severity::Error
-        })
+        .any(|signature| signature.is_about_files() && signature.severity >= Severity::Error)
 }

@@ -116,7 +116,7 @@ fn refusal_for_first_cause(
     } else if unchecked.is_some() {
         "Otherwise, make sure that the member is started, and check it again."
     } else if view.doubtful_data_warning(member).is_some() {
-        "Its log keeps the error until it starts, so override this refusal if it stays stopped after the repair."
+        "Start it after the repair only if no member was wiped, restored or forced. Otherwise, override this refusal, because its log keeps the error until it starts."
     } else {
         "Then make sure that the member is started, and check it again."
     };

@@ -212,7 +212,7 @@ impl MemberView<'_> {
         if !self.has_checked_files() {
             return Some(
                 " Its files were not checked. If any member was wiped, restored or used with \
-                 --force-new-cluster, a start could stop the others, so first make sure that it stays \
+                 --force-new-cluster, a start could stop the others, so make sure that this member stays \
                  stopped, and replace it.",
             );
         }

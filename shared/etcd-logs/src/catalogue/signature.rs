@@ -187,6 +187,11 @@ impl Signature {
         Some(command.replace("{address}", "ADDRESS"))
     }
 
+    /// Whether the signature concerns the database, a raft snapshot or the write-ahead log.
+    pub fn is_about_files(&self) -> bool {
+        matches!(self.group, 'A'..='C')
+    }
+
     /// Whether the signature reports an alarm. Alarms are stored in the database, so they survive a restart.
     pub(crate) fn is_alarm(&self) -> bool {
         // Disarming also resolves `hash-divergence`, which is a fault in the data and not itself an alarm.
