@@ -38,6 +38,11 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
     ),
     ("restored-flags", false, restores::with_other_flags),
     ("restored-kept", false, restores::data_that_is_not_discarded),
+    (
+        "restored-rejoined",
+        false,
+        restores::rejoined_and_stopped_early,
+    ),
     ("kubeadm-restored", false, restores::kubeadm),
     ("salvage-failures", false, salvage::every_failure),
     ("salvage-systemd", false, salvage::systemd),

@@ -200,6 +200,37 @@ pub fn one_node_then_different_backups() {
     units.assert_healthy(&["a", "b", "c", "d", "e"]);
 }
 
+/// The restored member applies the leader's log a second time, and stops while the others pass its revision.
+pub fn rejoined_and_stopped_early() {
+    let units = Units::up("restored-rejoined");
+    let (lab, user) = (&units.lab, &units.user);
+    let keys = ["a", "b", "c", "d", "e", "f", "g"];
+    keys[..2].iter().for_each(|key| units.put(0, key));
+    units.back_up(2);
+    // A leader that remembers the member's old position would make it crash.
+    lab.shell(2, "systemctl stop etcd").unwrap();
+    for node in 0..2 {
+        lab.shell(node, "systemctl restart etcd").unwrap();
+    }
+    units.restore(&[2], |node| units.cluster_flags(node, "etcd-cluster"));
+    units.put(2, keys[2]);
+    lab.shell(2, "systemctl stop etcd").unwrap();
+    keys[3..].iter().for_each(|key| units.put(0, key));
+    for node in 0..2 {
+        lab.shell(node, "systemctl stop etcd").unwrap();
+    }
+
+    let plan = user
+        .expect(&["recover", "--dry-run", "-ojson"], 3, "databases differ")
+        .json();
+    assert_eq!(plan["candidates"][2]["is_intact"], false);
+    let choices = &plan["refusals"][0]["choices"];
+    assert!(command(&choices[1]).contains("--source n3"), "{choices:#}");
+    let majority = command(&choices[0]).replace(" --dry-run", "");
+    follow(user, &refusal(user, &majority, "newer-data-exists"));
+    units.assert_healthy(&keys);
+}
+
 pub fn with_other_flags() {
     let units = Units::up("restored-flags");
     let user = &units.user;

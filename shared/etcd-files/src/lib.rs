@@ -26,6 +26,7 @@ mod mvcc;
 mod progress;
 mod raft_snapshot;
 mod read_ahead;
+mod recent_records;
 mod report;
 mod snapshot;
 mod source;
@@ -49,6 +50,7 @@ pub use meta_pages::MetaPage;
 pub use mvcc::{HashKv, HashOptions, HashOutcome, KeyContent, PrefixUse, Resource};
 pub use progress::{CheckPhase, Progress};
 pub use raft_snapshot::RaftSnapshot;
+pub use recent_records::RecentRecords;
 pub use report::{
     BucketUse, DbReport, DbState, FilesKind, FilesReport, LostData, LostResource, OlderState, Sizes,
 };

@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::files::inspect_member;
 use crate::{
-    DbError, DbReport, EntryPosition, FileFaultKind, FilesReport, Identity, SegmentReport,
-    Severity, Trailer, Verdict, WalHistory, WalIdentity, WalReplay, WalReport, WalScan, check_wal,
+    DbError, DbReport, EntryPosition, FileFaultKind, FileSource, FilesReport, Identity,
+    RecentRecords, SegmentReport, Severity, Trailer, Verdict, WalHistory, WalIdentity, WalReplay,
+    WalReport, WalScan, check_wal,
 };
 
 /// The result of checking a member's database, WAL and raft snapshots.
@@ -19,6 +20,8 @@ pub struct MemberSummary {
     /// Whether no file is damaged and the files agree with each other.
     pub is_sound: bool,
     pub database: Option<DatabaseSummary>,
+    /// `None` if the database is missing, damaged or being written.
+    pub recent_records: Option<RecentRecords>,
     pub log: Option<LogSummary>,
     /// The faults outside the database that affect the member's next start, as sentences.
     pub problems: Vec<String>,
@@ -77,10 +80,19 @@ impl MemberSummary {
         Ok(Self {
             is_sound: report.verdict <= Verdict::Warning,
             database: report.database.as_ref().map(DatabaseSummary::from),
+            recent_records: recent_records(&snap_dir.join("db"), &report),
             log: report.wal.as_ref().map(log).transpose()?,
             problems: problems.map(|fault| fault.words.clone()).collect(),
         })
     }
+}
+
+fn recent_records(path: &Path, files: &FilesReport) -> Option<RecentRecords> {
+    let database = files.database.as_ref()?;
+    if database.verdict > Verdict::Warning {
+        return None;
+    }
+    RecentRecords::read(&FileSource::open(path).ok()?, database.state.as_ref()?.txid)
 }
 
 impl From<&DbReport> for DatabaseSummary {

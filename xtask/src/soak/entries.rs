@@ -180,7 +180,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: RECOVER,
         env: &[(
             "ETCD_RECOVER_SCENARIOS",
-            "nospace,three-of-five,learner,single,auth,lost,missing-segment,foreign-snapshot,moved-member,restored-flags,restored-kept,full-disk,ssh,rehearsal,systemd,k3s,rke2",
+            "nospace,three-of-five,learner,single,auth,lost,missing-segment,foreign-snapshot,moved-member,restored-flags,restored-kept,restored-rejoined,full-disk,ssh,rehearsal,systemd,k3s,rke2",
         )],
     },
     Entry {

@@ -192,7 +192,7 @@ impl Evidence {
         if self.databases_disagree && !self.is_source_given() {
             return Some(Refusal::new(
                 RefusalId::NoSource,
-                "the members' databases differ, and nothing shows which one is wrong",
+                "the members' databases differ",
                 "choose the data to keep with `--source NAME`. The files of the other members are set aside, not deleted. `kubectl etcd-health db DIRECTORY` shows what each one contains",
             ));
         }

@@ -58,6 +58,9 @@ pub struct Candidate {
     /// Whether the database differs from the reference's, although `history` is not `Different`.
     #[serde(skip)]
     pub(super) has_other_database: bool,
+    /// Whether the member was restored from a snapshot, and shares its log with a member that was not.
+    #[serde(skip)]
+    pub(super) was_restored_alone: bool,
     /// Whether the member may hold writes that the reference lacks. The two WALs are compared for this field
     /// only if `history` is `Different`. Otherwise, even a write that both hold can make it true.
     #[serde(skip)]

@@ -26,9 +26,11 @@ pub fn choices(evidence_by_source: &[Evidence], command: impl Fn(&str) -> String
     let usable = evidence_by_source.iter().filter_map(|evidence| {
         let (position, source) = evidence.requested_source.zip(evidence.source())?;
         let member = &evidence.candidates[position];
-        // If the user has to choose between databases, skip a member whose database is missing or damaged.
-        let offers_nothing = evidence.databases_disagree && member.database.is_none();
-        if offers_nothing {
+        // If the user has to choose between databases, skip a member whose database is missing or damaged,
+        // unless its log shows which of the other databases differ from it.
+        let is_side_known =
+            member.database.is_some() || evidence.candidates.iter().any(|it| it.has_other_database);
+        if evidence.databases_disagree && !is_side_known {
             return None;
         }
         Some(Outcome {
@@ -55,8 +57,17 @@ pub fn choices(evidence_by_source: &[Evidence], command: impl Fn(&str) -> String
             chosen.push(outcome);
         }
     }
-    // The choices that lose nothing come first, and then those with the most data.
-    chosen.sort_by_key(|it| (!it.ahead.is_empty(), Reverse(it.member.estimated_revision)));
+    // The choices that lose nothing come first, and then those with the most data. If the logs agree, a
+    // higher revision can come from entries that were applied twice, so prefer the database that most share.
+    chosen.sort_by_key(|it| {
+        let members = it.evidence.candidates.iter();
+        let differing = members.filter(|member| member.has_other_database).count();
+        (
+            !it.ahead.is_empty(),
+            differing,
+            Reverse(it.member.estimated_revision),
+        )
+    });
     let choice = |outcome: Outcome<'_>| {
         let (member, evidence) = (outcome.member, outcome.evidence);
         let members = evidence.candidates.iter();

@@ -22,7 +22,7 @@ pub struct Evidence {
     /// a WAL changes the list afterwards. Majorities cannot be counted then, so every member has to be
     /// accounted for.
     pub is_membership_settled: bool,
-    /// Whether databases of one history differ, and nothing shows which one is wrong.
+    /// Whether members have different databases although their WALs agree.
     pub databases_disagree: bool,
     /// Whether each member has become a cluster of its own.
     pub are_restored_separately: bool,
@@ -161,8 +161,7 @@ impl Evidence {
     }
 
     /// Returns the most advanced voter with sound files, for a procedure that starts from one member's files.
-    /// Despite the name, that voter's `is_intact` can be false, for example if the members are split.
-    pub fn best_intact_member(&self) -> Option<&Candidate> {
+    pub fn most_advanced_sound_voter(&self) -> Option<&Candidate> {
         let sound = self
             .voters()
             .filter(|member| member.has_sound_files)

@@ -10,6 +10,7 @@
 use etcd_files::{EntryKind, LogEntry, WalHistory};
 
 use super::candidate::{AppliedState, Lineage};
+use super::databases::have_conflicting_revisions;
 use super::survey::{MemberFacts, Survey};
 
 /// How each member's files relate to those of the reference member.
@@ -59,10 +60,11 @@ impl Survey<'_> {
                     continue;
                 }
                 by_member[member] = facts.compare(baseline);
-                let mut others = accepted.iter().map(|other| &self.members[*other]);
                 if by_member[member] != Lineage::Same {
                     continue;
-                } else if others.any(|other| facts.compare(other) == Lineage::Different) {
+                }
+                let mut others = accepted.iter().map(|other| &self.members[*other]);
+                if others.any(|other| facts.compare(other) == Lineage::Different) {
                     by_member[member] = Lineage::Different;
                 } else {
                     accepted.push(member);
@@ -156,13 +158,6 @@ fn count_writes_outside(ours: &WalHistory, cluster: &WalHistory) -> usize {
             entry.kind == EntryKind::Write && cluster.entry(*index) != Some(*entry)
         })
         .count()
-}
-
-/// Whether two databases must be of different histories. In one history, the same entries lead to
-/// the same revision, and later entries never lower it.
-pub(super) fn have_conflicting_revisions(a: AppliedState, b: AppliedState) -> bool {
-    let by_revision = a.revision.cmp(&b.revision);
-    by_revision.is_ne() && by_revision != a.applied_index.cmp(&b.applied_index)
 }
 
 fn compare_logs(a: &WalHistory, b: &WalHistory) -> Lineage {

@@ -6,6 +6,7 @@ mod assess;
 mod blockers;
 mod candidate;
 mod choices;
+mod databases;
 mod decision;
 mod lineage;
 mod logged;

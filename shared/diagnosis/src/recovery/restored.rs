@@ -7,8 +7,6 @@
 use etcd_files::EntryKind;
 
 use super::assess::changes;
-use super::candidate::{Candidate, Lineage};
-use super::lineage::have_conflicting_revisions;
 use super::logged::logged_members;
 use super::survey::{MemberFacts, Survey};
 use crate::view::list_matches_nodes;
@@ -59,27 +57,6 @@ impl Survey<'_> {
         let mut logged_urls = changes(member).flat_map(|change| &change.peer_urls);
         list_matches_nodes(&list, &member.peer_urls, &other_nodes_urls)
             || logged_urls.any(|url| other_nodes_urls.contains(url))
-    }
-
-    /// Whether both databases are sound, but their revisions conflict or the members served different data.
-    pub(super) fn databases_differ(&self, a: usize, b: usize) -> bool {
-        let (one, other) = (&self.members[a], &self.members[b]);
-        let (Some(one_db), Some(other_db)) = (one.sound_database(), other.sound_database()) else {
-            return false;
-        };
-        have_conflicting_revisions(one_db.state, other_db.state) || one.differs_from.contains(&b)
-    }
-
-    /// Whether two members served different data while they ran, although they share a raft history and their
-    /// databases show no fault.
-    pub(super) fn have_reported_different_data(&self, candidates: &[Candidate]) -> bool {
-        let trusted = self.member_indexes_where(|index, _| {
-            candidates[index].history == Lineage::Same && candidates[index].database.is_some()
-        });
-        let mut differing_members = trusted
-            .iter()
-            .flat_map(|index| &self.members[*index].differs_from);
-        differing_members.any(|other| trusted.contains(other))
     }
 
     /// Whether a member was restored to the same revision as `source`, and has accepted no write since.

@@ -6,7 +6,7 @@
 
 use std::net::IpAddr;
 
-use etcd_files::{Ending, WalHistory};
+use etcd_files::{Ending, RecentRecords, WalHistory};
 
 use super::candidate::{AppliedState, Presence};
 use crate::model::{ClusterId, ListedMember, MemberId, Version};
@@ -50,6 +50,7 @@ pub struct MemberFacts<'a> {
     pub has_files: bool,
     pub log: Option<LogFacts<'a>>,
     pub database: Option<DatabaseFacts>,
+    pub recent_records: Option<&'a RecentRecords>,
     /// Whether the check of its files found nothing that keeps etcd from starting.
     pub can_start: bool,
     pub problems: Vec<String>,

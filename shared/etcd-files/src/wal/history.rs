@@ -25,6 +25,8 @@ pub struct WalHistory {
     /// The latest snapshot that a leader sent in place of entries.
     #[serde(rename = "received")]
     leader_snapshot: Option<EntryPosition>,
+    /// Whether the WAL records a snapshot from before the first election, which only a restore writes.
+    has_bootstrap_snapshot: bool,
     commit: EntryPosition,
     /// The member's current term, from its latest state record.
     term: u64,
@@ -170,9 +172,10 @@ impl WalHistory {
         }
     }
 
-    /// Adds a record of a raft snapshot. A member's own snapshot changes nothing. A leader's snapshot
+    /// Adds a record of a raft snapshot. A member's own snapshot keeps the entries. A leader's snapshot
     /// replaces all held entries, because those that are uncommitted may be outdated.
     pub fn add_snapshot(&mut self, snapshot: EntryPosition) {
+        self.has_bootstrap_snapshot |= snapshot.term == BOOTSTRAP_TERM;
         let is_local_snapshot = snapshot.index <= self.offset
             || self.entry(snapshot.index).map(|entry| entry.term) == Some(snapshot.term);
         if is_local_snapshot {
@@ -249,6 +252,12 @@ impl WalHistory {
     /// wipe, that vote can elect a leader that lacks acknowledged writes.
     pub fn first_vote_without_data(&self) -> Option<u64> {
         self.votes_without_data.first().copied()
+    }
+
+    /// Whether the entries were applied to a restored database, and not to an empty one. `None` if the WAL
+    /// does not begin with the first entry.
+    pub fn began_with_restore(&self) -> Option<bool> {
+        (self.offset == 0).then_some(self.has_bootstrap_snapshot)
     }
 
     pub fn has_writes(&self) -> bool {

@@ -7,6 +7,7 @@ use std::fs;
 use etcd_files::{Ending, MemberSummary};
 
 use crate::member::Member;
+use crate::writer::{etcd_database, key_value, revision};
 
 /// The summary as the workstation receives it.
 fn received(member: &Member) -> MemberSummary {
@@ -66,4 +67,27 @@ fn a_damaged_log_is_not_replayed() {
     fs::write(path, bytes).unwrap();
     let log = received(&member).log.unwrap();
     assert_eq!((log.ending, log.replay), (Ending::Damaged, None));
+}
+
+#[test]
+fn databases_are_compared_at_the_revisions_that_both_have() {
+    let records = |last: i64, changed: Option<i64>| {
+        let member = Member::new(1);
+        let record = |main| {
+            let value = [u8::from(changed == Some(main))];
+            (revision(main, 0, false), key_value(b"key", main, &value))
+        };
+        fs::write(
+            member.snap("db"),
+            etcd_database((2..=last).map(record).collect()),
+        )
+        .unwrap();
+        received(&member).recent_records.unwrap()
+    };
+    for (behind, ahead) in [(3, 4), (500, 900), (21_000, 40_000)] {
+        let ahead = records(ahead, None);
+        assert!(!records(behind, None).conflict_with(&ahead));
+        let differing = records(behind, Some(behind));
+        assert!(differing.conflict_with(&ahead) && ahead.conflict_with(&differing));
+    }
 }

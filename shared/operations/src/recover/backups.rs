@@ -111,7 +111,7 @@ impl Recovery {
                 has_own_procedure(&self.observation)
                     && self
                         .evidence()
-                        .is_ok_and(|evidence| evidence.best_intact_member().is_none())
+                        .is_ok_and(|evidence| evidence.most_advanced_sound_voter().is_none())
             }
             _ => false,
         };

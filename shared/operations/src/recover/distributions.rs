@@ -87,7 +87,7 @@ pub(crate) fn refusal<'a>(
         return Some(refusal_with(reset::RESTORE_IN_RANCHER.to_owned()));
     }
     let is_rke2_or_k3s = distribution.joins_automatically();
-    let best = evidence.best_intact_member();
+    let best = evidence.most_advanced_sound_voter();
     let source_advice = match best {
         Some(best) => format!("{} is the most advanced member with intact files", best.name),
         None if evidence.candidates.iter().any(|member| member.presence.is_reached()) => {

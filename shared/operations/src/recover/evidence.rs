@@ -257,6 +257,7 @@ impl Recovery {
             has_files: files.summary.is_some(),
             log: log_facts(member),
             database: files.database().and_then(database_facts),
+            recent_records: (files.summary.as_ref()).and_then(|it| it.recent_records.as_ref()),
             can_start: has_usable_files && (is_running || !forces_new_cluster),
             problems,
         }

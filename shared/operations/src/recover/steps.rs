@@ -137,23 +137,18 @@ impl Recovery {
             }
         };
         let loss = evidence.loss(source, Some(revision));
-        let is_loss_accepted = match loss {
-            Loss::None => true,
-            _ if self.record.promised_no_loss => false,
-            Loss::AtLeast { .. } => self.record.choices.accept_data_loss,
-            // The confirmed plan did not rule out a loss. Only a proven loss needs the flag.
-            Loss::Unknown { .. } => true,
+        let needs_consent = match loss {
+            Loss::None => false,
+            Loss::AtLeast { .. } => true,
+            Loss::Unknown { .. } => self.record.promised_no_loss,
         };
-        if !is_loss_accepted {
-            // Add `--accept-data-loss` to the printed command unless the plan promised no loss. A new plan
-            // would not ask for the flag, because only the replay proves the loss.
-            let needs_flag = !self.record.promised_no_loss;
-            let dry_run =
-                self.rerun_command("recover --dry-run", |it| it.accept_data_loss |= needs_flag);
+        if needs_consent && !self.record.choices.accept_data_loss {
+            // A new plan may not ask for the flag, because only the replay can prove some losses.
+            let dry_run = self.rerun_command("recover --dry-run", |it| it.accept_data_loss = true);
             return refuse(Refusal::new(
                 RefusalId::NewerDataExists,
                 format!("the result is worse than the plan that you confirmed. {loss}"),
-                "after the rollback, choose another source, or plan again if you accept this result",
+                "after the rollback, choose another source, or use this command if you accept the result above. A plan does not replay the log, so it may not show that result",
             ).with_commands([dry_run]));
         }
         self.record.data = Some(RecoveredData {
