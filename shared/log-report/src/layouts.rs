@@ -93,17 +93,12 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
             BundleFileKind::Log(None)
         }
         // must-gather repeats the container's name in the path.
-        [.., "openshift-etcd", "pods", pod, "etcd", "etcd", "logs"]
-        | [
-            ..,
-            "openshift-etcd",
-            "pods",
-            pod,
-            "etcd",
-            "etcd",
-            "logs",
-            "rotated",
-        ] => BundleFileKind::Log(Some(pod)),
+        [parents @ .., pod, "etcd", "etcd", "logs"]
+        | [parents @ .., pod, "etcd", "etcd", "logs", "rotated"]
+            if parents.ends_with(&["openshift-etcd", "pods"]) =>
+        {
+            BundleFileKind::Log(Some(pod))
+        }
         // A Talos bundle has a directory for each node.
         [node @ .., "service-logs"] if name_starts_with(&["etcd.log"]) => {
             BundleFileKind::Log(node.last().copied())

@@ -52,18 +52,19 @@ struct Triage<'d> {
 impl Catalogue {
     /// Chooses the cause and the verdict. The result depends only on the scan.
     pub fn diagnose(&self, scan: &Scan) -> LogDiagnosis {
-        self.diagnose_hits(scan, |hit| is_rejected_health_check(hit, scan))
+        self.diagnose_hits(scan, /* dismiss_health_checks */ true)
     }
 
     /// Like [`Self::diagnose`], but for a log that the user saved, which may be a short excerpt. An excerpt
     /// may show only a few of many rejected connections, so they are not dismissed as health checks.
     pub(super) fn diagnose_possible_excerpt(&self, scan: &Scan) -> LogDiagnosis {
-        let is_health_check = |hit: &Hit| !is_excerpt(scan) && is_rejected_health_check(hit, scan);
-        self.diagnose_hits(scan, is_health_check)
+        self.diagnose_hits(scan, /* dismiss_health_checks */ !is_excerpt(scan))
     }
 
-    /// Sorts the run's hits into current, minor and resolved. A hit from a health check is never current.
-    fn triage<'d>(&'d self, scan: &'d Scan, is_health_check: impl Fn(&Hit) -> bool) -> Triage<'d> {
+    /// Sorts the run's hits into current, minor and resolved. A dismissed health check is never current.
+    fn triage<'d>(&'d self, scan: &'d Scan, dismiss_health_checks: bool) -> Triage<'d> {
+        let is_health_check =
+            |hit: &Hit| dismiss_health_checks && is_rejected_health_check(hit, scan);
         let mut hits = Triage::default();
         for (signature, hit) in self.with_signatures(&scan.hits) {
             let is_resolved = hit.over && !is_leader_flapping(signature, hit, scan);
@@ -94,8 +95,8 @@ impl Catalogue {
     }
 
     /// Chooses the cause among the current hits, and separates its symptoms from independent problems.
-    fn diagnose_hits(&self, scan: &Scan, is_health_check: impl Fn(&Hit) -> bool) -> LogDiagnosis {
-        let hits = self.triage(scan, is_health_check);
+    fn diagnose_hits(&self, scan: &Scan, dismiss_health_checks: bool) -> LogDiagnosis {
+        let hits = self.triage(scan, dismiss_health_checks);
         let current = &hits.current;
         let to_finding =
             |(signature, hit): &SignatureHit<'_>| signature_finding(signature, hit, scan);
@@ -105,25 +106,18 @@ impl Catalogue {
             sorted.iter().map(to_finding).collect()
         };
 
-        let cause_id = root_cause_id(current, scan);
-        let cause = match &cause_id {
-            Some(id) => current.iter().find(|(s, _)| s.id == *id).map(to_finding),
+        let cause_signature = choose_cause(current, scan);
+        let is_cause =
+            |signature: &Signature| cause_signature.is_some_and(|cause| cause.id == signature.id);
+        let cause = match current.iter().find(|(signature, _)| is_cause(signature)) {
+            Some(problem) => Some(to_finding(problem)),
             None => scan.run.failure.as_ref().map(unrecognized_exit_finding),
-        };
-        let cause_signature = cause_id.as_deref().and_then(|id| self.get(id));
-        let is_symptom = |(signature, hit): &SignatureHit<'_>| match cause_signature {
-            None => signature.echo,
-            Some(cause) => {
-                is_symptom_of(signature, cause)
-                    || hit.together_with.contains(&cause.id)
-                    || (is_in_exit_lines(cause, scan) && is_in_exit_lines(signature, scan))
-            }
         };
         let (symptoms, others): (Vec<_>, Vec<_>) = current
             .iter()
             .copied()
-            .filter(|(signature, _)| Some(&signature.id) != cause_id.as_ref())
-            .partition(|problem| is_symptom(problem));
+            .filter(|(signature, _)| !is_cause(signature))
+            .partition(|(signature, hit)| is_symptom(signature, hit, cause_signature, scan));
 
         let mut verdict = state::verdict(scan).max(verdict(cause.as_ref(), current));
         // A wiped or force-started member can work and still have other data than its peers.
@@ -161,6 +155,14 @@ impl Catalogue {
     }
 }
 
+fn is_symptom(signature: &Signature, hit: &Hit, cause: Option<&Signature>, scan: &Scan) -> bool {
+    let Some(cause) = cause else {
+        return signature.echo;
+    };
+    let shares_exit = is_in_exit_lines(cause, scan) && is_in_exit_lines(signature, scan);
+    is_symptom_of(signature, cause) || hit.together_with.contains(&cause.id) || shares_exit
+}
+
 fn is_excerpt(scan: &Scan) -> bool {
     scan.stats.starts == 0 && scan.stats.recognized_lines < EXCERPT_LINES
 }
@@ -169,18 +171,8 @@ fn is_excerpt(scan: &Scan) -> bool {
 /// its certificate. A real peer would retry constantly, so the rejections must either be few, or come from
 /// the member's own node with pauses between them.
 fn is_rejected_health_check(hit: &Hit, scan: &Scan) -> bool {
-    // The "does not match any of DNSNames" error normally matches `tls-san`. It matches these two
-    // signatures instead if etcd 3.4 escapes its quotes or appends a failed reverse lookup.
-    let is_misclassified_san_error = matches!(&*hit.id, "tls-bad-cert" | "net-dns")
-        && [&hit.first, &hit.last]
-            .iter()
-            .all(|line| line.text.contains("does not match any of DNSNames"));
-    // A certificate whose subject alternative names (SAN) lack the caller's address was rejected.
-    let is_address_not_in_cert = (is_misclassified_san_error
-        || hit.id == "tls-san" && hit.captured.contains_key("names"))
-        && hit.peers.is_empty()
-        && hit.last.text.contains("rejected connection");
-    if !is_address_not_in_cert {
+    let is_rejection = hit.peers.is_empty() && hit.last.text.contains("rejected connection");
+    if !is_rejection || !is_san_mismatch(hit) {
         return false;
     }
     let own_urls = scan.identity.client_urls.as_deref().unwrap_or_default();
@@ -191,10 +183,23 @@ fn is_rejected_health_check(hit: &Hit, scan: &Scan) -> bool {
     hit.count < MIN_PEER_REJECTIONS || (is_from_own_node && has_pauses)
 }
 
-/// Returns the id of the cause, or `None` if no signature qualifies. After a failed exit it tries,
+/// Whether a certificate's subject alternative names (SAN) lack the caller's address.
+fn is_san_mismatch(hit: &Hit) -> bool {
+    const ERROR: &str = "does not match any of DNSNames";
+    match hit.id.as_str() {
+        "tls-san" => hit.captured.contains_key("names"),
+        // The error matches these instead if etcd 3.4 escapes its quotes or appends a failed reverse lookup.
+        "tls-bad-cert" | "net-dns" => {
+            hit.first.text.contains(ERROR) && hit.last.text.contains(ERROR)
+        }
+        _ => false,
+    }
+}
+
+/// Returns the cause, or `None` if no signature qualifies. After a failed exit it tries,
 /// in order: a cause in the exit lines, a disk write error, a problem logged just before the exit,
 /// and a symptom in the exit lines.
-fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
+fn choose_cause<'d>(current: &[SignatureHit<'d>], scan: &Scan) -> Option<&'d Signature> {
     let all: Vec<&Signature> = current.iter().map(|(signature, _)| *signature).collect();
     let Some(failure) = &scan.run.failure else {
         return root_cause(&all, &all);
@@ -290,30 +295,21 @@ fn is_older_than(age: SignedDuration, time: Option<Timestamp>, scan: &Scan) -> b
 
 /// Whether the last slow operation took a second or more: its Go duration is like `1.2s`, not `900ms`.
 fn took_at_least_a_second(hit: &Hit) -> bool {
-    let number = hit
-        .captured
-        .get("took")
-        .and_then(|took| took.strip_suffix('s'));
-    number.is_some_and(|number| number.ends_with(|c: char| c.is_ascii_digit()))
+    let took = hit.captured.get("took").map_or("", String::as_str);
+    matches!(took.as_bytes(), [.., b'0'..=b'9', b's'])
 }
 
 fn verdict(cause: Option<&Finding>, current: &[SignatureHit<'_>]) -> Verdict {
-    let verdict_for = |severity: Severity| match severity {
-        Severity::Info => Verdict::Sound,
-        Severity::Refused | Severity::Warning => Verdict::Warning,
-        Severity::Error | Severity::Critical | Severity::Offline | Severity::Fatal => {
+    // A signature that is usually a symptom (`echo`) affects the verdict only if it was chosen as the cause.
+    let independent = current.iter().filter(|(signature, _)| !signature.echo);
+    let severities = independent.map(|(signature, _)| signature.severity);
+    match severities.chain(cause.map(|cause| cause.severity)).max() {
+        None | Some(Severity::Info) => Verdict::Sound,
+        Some(Severity::Refused | Severity::Warning) => Verdict::Warning,
+        Some(Severity::Error | Severity::Critical | Severity::Offline | Severity::Fatal) => {
             Verdict::Damaged
         }
-    };
-    // A signature that is usually a symptom (`echo`) affects the verdict only if it was chosen as the cause.
-    let independent = current
-        .iter()
-        .filter(|(signature, _)| !signature.echo)
-        .map(|(s, _)| verdict_for(s.severity));
-    independent
-        .chain(cause.map(|cause| verdict_for(cause.severity)))
-        .max()
-        .unwrap_or(Verdict::Sound)
+    }
 }
 
 /// Adds the findings of earlier runs to those that were resolved in the last run.

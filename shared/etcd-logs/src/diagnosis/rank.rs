@@ -30,9 +30,12 @@ pub(super) fn is_symptom_of(other: &Signature, cause: &Signature) -> bool {
     is_declared_symptom || is_same_topic || is_consequence
 }
 
-/// Returns the id of the root cause. It starts at the candidate with the lowest rank, and follows
+/// Returns the root cause. It starts at the candidate with the lowest rank, and follows
 /// `explained_by` through the signatures in `logged`, preferring those that it lists first.
-pub(super) fn root_cause(candidates: &[&Signature], logged: &[&Signature]) -> Option<String> {
+pub(super) fn root_cause<'c>(
+    candidates: &[&'c Signature],
+    logged: &[&'c Signature],
+) -> Option<&'c Signature> {
     let mut cause = *candidates
         .iter()
         .min_by_key(|s| (s.rank, std::cmp::Reverse(s.severity)))?;
@@ -41,9 +44,9 @@ pub(super) fn root_cause(candidates: &[&Signature], logged: &[&Signature]) -> Op
         let mut explanations = cause.explained_by.iter();
         let deeper = explanations.find_map(|id| logged.iter().find(|s| s.id == *id));
         match deeper {
-            Some(deeper) => cause = deeper,
+            Some(&deeper) => cause = deeper,
             None => break,
         }
     }
-    Some(cause.id.clone())
+    Some(cause)
 }

@@ -77,25 +77,17 @@ pub(super) fn exit_note(run: &RunSummary) -> Option<ExitNote> {
     } else if exit_matches("member-removed") {
         let text = "etcd exited because the member was removed";
         // The exit code is 1 if etcd logged the removal as fatal, and 0 otherwise.
-        (
-            ExitKind::Removed,
-            Some(u8::from(failure.has_fatal_level)),
-            text,
-        )
+        let code = u8::from(failure.has_fatal_level);
+        (ExitKind::Removed, Some(code), text)
     } else if failure.panicked {
         (ExitKind::Panic, Some(2), "etcd panicked")
     } else {
-        match failure.reporter {
-            ExitReporter::Etcd => (ExitKind::Fatal, Some(1), "etcd exited with a fatal error"),
-            ExitReporter::Host => (
-                ExitKind::Fatal,
-                None,
-                "the k3s or RKE2 server exited with a fatal error",
-            ),
-            ExitReporter::Supervisor => {
-                (ExitKind::Fatal, None, "the service that runs etcd failed")
-            }
-        }
+        let (code, text) = match failure.reporter {
+            ExitReporter::Etcd => (Some(1), "etcd exited with a fatal error"),
+            ExitReporter::Host => (None, "the k3s or RKE2 server exited with a fatal error"),
+            ExitReporter::Supervisor => (None, "the service that runs etcd failed"),
+        };
+        (ExitKind::Fatal, code, text)
     };
     Some(ExitNote {
         kind,

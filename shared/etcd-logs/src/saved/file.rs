@@ -271,15 +271,11 @@ impl Router<'_> {
     /// Routes a line, or keeps it until the rest arrives if a container runtime split it. `raw` is the line
     /// with its wrapper. It may be empty unless `unwrapped` is part of a split line.
     fn join_and_route(&mut self, raw: &str, unwrapped: Unwrapped<'_>) -> Result<(), LogError> {
-        let whole = if self.joiner.needs_joining(&unwrapped) {
-            self.joiner.join(raw, unwrapped)
-        } else {
-            Some(unwrapped)
+        let Some(line) = self.joiner.join(raw, unwrapped) else {
+            return Ok(());
         };
         // Joined or unpacked text differs from the block that was searched, so search it again.
-        whole.map_or(Ok(()), |line| {
-            self.route(&line, &self.catalogue.candidates(&line.text))
-        })
+        self.route(&line, &self.catalogue.candidates(&line.text))
     }
 
     /// Strips the prefix from a line of plain text. Nothing marks where such a prefix ends, so it is assumed

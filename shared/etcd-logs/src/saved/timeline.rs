@@ -80,7 +80,7 @@ impl<'c> Timeline<'c> {
         if !self.batch.is_empty() {
             self.scan_batch();
         }
-        self.begin_segment(self.current.empty_clone());
+        self.end_segment();
         self.finished.extend(self.newer);
         join_by_member(self.finished)
     }
@@ -120,11 +120,10 @@ impl<'c> Timeline<'c> {
         let mut batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
         self.is_oldest_first = self.time_trend > 0;
-        let reversed =
-            self.time_trend < 0 || self.time_trend == 0 && self.seems_newest_first(&batch);
+        let reversed = self.is_newest_first(&batch);
         if reversed {
             batch.reverse();
-            self.begin_segment(self.current.empty_clone());
+            self.end_segment();
         }
         let batch_start = self.finished.len();
         for buffered in &batch {
@@ -138,7 +137,7 @@ impl<'c> Timeline<'c> {
         if !reversed {
             return;
         }
-        self.begin_segment(self.current.empty_clone());
+        self.end_segment();
         if let Some(newer) = self.newer.take() {
             if let Some(last) = self.finished.last_mut()
                 && last.is_same_member(&newer)
@@ -155,11 +154,17 @@ impl<'c> Timeline<'c> {
         self.time_trend = -1;
     }
 
-    /// Whether a batch is newest first, when its times do not show that. Raft's terms decide, or else the
-    /// order in which etcd logs the stages of an election and of a start.
-    fn seems_newest_first(&self, batch: &[BufferedLine]) -> bool {
+    /// Whether a batch is newest first. Its times decide, then raft's terms, and then the order in which
+    /// etcd logs the stages of an election and of a start.
+    fn is_newest_first(&self, batch: &[BufferedLine]) -> bool {
+        if self.time_trend != 0 {
+            return self.time_trend < 0;
+        }
         let elections = Vec::from_iter(batch.iter().filter_map(|line| election_order(&line.text)));
         let term_trend = trend(elections.iter().map(|(term, _)| term));
+        if term_trend != 0 {
+            return term_trend < 0;
+        }
         // The stages count only if some line has a time. Otherwise, startup lines that look reversed could be
         // the end of one run followed by the start of the next.
         let has_time = self.last_buffered_times.iter().any(Option::is_some);
@@ -167,7 +172,7 @@ impl<'c> Timeline<'c> {
             .iter()
             .filter_map(|line| self.current.startup_order(&line.candidates));
         let stage_trend = trend(elections.iter()) + trend(steps);
-        term_trend < 0 || term_trend == 0 && has_time && stage_trend < 0
+        has_time && stage_trend < 0
     }
 
     #[inline]
@@ -175,7 +180,7 @@ impl<'c> Timeline<'c> {
         if let Some(time) = line.meta.header.time {
             let (clock, second) = (clock_index(line.meta.header.format), time.as_second());
             if second + JITTER_SECONDS < self.last_scanned_seconds[clock] {
-                self.begin_segment(self.current.empty_clone());
+                self.end_segment();
             }
             self.last_scanned_seconds[clock] = second;
         }
@@ -196,22 +201,24 @@ impl<'c> Timeline<'c> {
                     segment.scanner.member_id() == Some(&id)
                         && segment.scanner.stats.last_time <= line.meta.time()
                 });
-                segment_index.map_or_else(
-                    || self.current.empty_clone(),
-                    |index| self.finished.remove(index).scanner,
-                )
+                match segment_index {
+                    Some(index) => self.finished.remove(index).scanner,
+                    None => self.current.empty_clone(),
+                }
             }
         };
-        self.begin_segment(next);
+        self.end_segment();
+        self.current = next;
         // The line belongs to the new scanner, so it must not be rejected again.
         self.current
             .scan_line(line, /* reject_other_members */ false);
     }
 
-    /// Finishes the current segment, and continues with the scanner `next`.
+    /// Finishes the current segment, and continues with an empty scanner.
     #[cold]
-    fn begin_segment(&mut self, next: Scanner<'c>) {
-        let scanner = std::mem::replace(&mut self.current, next);
+    fn end_segment(&mut self) {
+        let empty = self.current.empty_clone();
+        let scanner = std::mem::replace(&mut self.current, empty);
         self.last_scanned_seconds = [i64::MIN; ETCD_CLOCKS];
         if scanner.stats.lines > 0 {
             self.finished.push(Segment {

@@ -21,9 +21,6 @@ use crate::error::MAX_MEMBERS;
 use crate::format::Record;
 use crate::line::{Format, sanitize};
 
-/// How etcd announces a start without a write-ahead log. With one, it says "restarting".
-const EMPTY_START_MESSAGES: [&str; 2] = ["starting member ", "starting local member"];
-
 impl Scanner<'_> {
     /// Whether the scanner can skip this candidate. A healthy member keeps logging successful hash checks and
     /// compactions (`Consistent`). After the first, they matter only if there is a problem to resolve.
@@ -111,9 +108,7 @@ impl Scanner<'_> {
         self.update_run(event, &values, line, record);
         if event.event == EventKind::Identity
             && let Some(id) = values.get("member")
-            && EMPTY_START_MESSAGES
-                .iter()
-                .any(|text| record.message.starts_with(text))
+            && announces_empty_start(&record.message)
         {
             self.note_empty_start(id);
         }
@@ -200,9 +195,8 @@ impl Scanner<'_> {
                 self.forget_unfinished_election();
                 let signal = values.get("signal").map_or("unknown", String::as_str);
                 self.run.summary.signal = Some(sanitize(signal));
-                self.run.summary.served_seconds = time
-                    .zip(self.run.ready_time)
-                    .map(|(now, ready)| now.duration_since(ready).as_secs());
+                let uptime = self.time_since(self.run.ready_time);
+                self.run.summary.served_seconds = uptime.map(|uptime| uptime.as_secs());
             }
             _ => {}
         }
@@ -316,6 +310,11 @@ impl Scanner<'_> {
         }
         self.run.start_step = step;
     }
+}
+
+/// Whether etcd announces a start without a write-ahead log. With one, it says "restarting".
+fn announces_empty_start(message: &str) -> bool {
+    message.starts_with("starting member ") || message.starts_with("starting local member")
 }
 
 /// Whether a defragmentation shrank the database by about a tenth or more.

@@ -6,6 +6,8 @@
 //! `run` (from a start of etcd to its exit), the `previous_run`, and the problems of `older_runs`.
 //! A start logs several lines, numbered as *steps*. These lines can be split between two segments.
 
+use std::mem;
+
 use super::run::Run;
 use super::scanner::Scanner;
 use super::types::{Identity, LogStats};
@@ -47,41 +49,50 @@ impl Scanner<'_> {
     pub(crate) fn append(&mut self, mut later: Self) {
         let overlaps = self.overlaps(&later);
         // A member that starts without data under the ID that it had before was wiped.
-        let empty_start_id = later.identity.empty_start_id.as_deref();
-        if !overlaps && empty_start_id.is_some() && empty_start_id == self.member_id() {
-            self.identity.wiped_member_id = empty_start_id.map(str::to_owned);
+        if let Some(id) = later.identity.empty_start_id.as_deref()
+            && self.member_id() == Some(id)
+            && !overlaps
+        {
+            self.identity.wiped_member_id = Some(id.to_owned());
         }
+        self.merge_identity(mem::take(&mut later.identity));
         if !later.voters.is_empty() {
-            self.voters = later.voters;
+            self.voters = mem::take(&mut later.voters);
         }
+        let later_stats = mem::take(&mut later.stats);
         // If `later` contains a start, only the lines before that start continue this segment's run.
-        if let Some(rest_of_run) = later.lines_before_start {
+        if let Some(rest_of_run) = later.lines_before_start.take() {
             self.run.append(self.catalogue, rest_of_run, overlaps);
-            let is_start_split = self.run.start_continues_with(later.first_start_step);
-            if self.stats.starts == 0 {
-                self.first_start_step = later.first_start_step;
-            }
-            // Both segments have counted a start that is split between them.
-            self.stats.starts -= u64::from(is_start_split);
-            // `later` numbered its runs from 1. Renumber them, and make its last run the current one.
-            later.run.summary.number += self.stats.starts;
-            let mut previous_run = std::mem::replace(&mut self.run, later.run);
-            self.run.inherit_alarms(self.catalogue, &mut previous_run);
-            if !is_start_split {
-                self.archive_run(previous_run);
-            }
-            if let Some(mut previous) = later.previous_run {
-                previous.summary.number += self.stats.starts;
-                self.older_runs
-                    .absorb_run(self.previous_run.replace(previous));
-            }
-            self.older_runs.absorb(later.older_runs);
-            self.restarts.append(later.restarts);
+            self.append_new_runs(later);
         } else {
             self.run.append(self.catalogue, later.run, overlaps);
         }
-        self.add_stats(later.stats);
-        self.merge_identity(later.identity);
+        self.add_stats(later_stats);
+    }
+
+    /// Adds the runs that start in `later`. The last of them becomes the current run.
+    fn append_new_runs(&mut self, later: Self) {
+        if self.stats.starts == 0 {
+            self.first_start_step = later.first_start_step;
+        }
+        let mut replaced_run = mem::replace(&mut self.run, later.run);
+        self.run.inherit_alarms(self.catalogue, &mut replaced_run);
+        if replaced_run.start_continues_with(later.first_start_step) {
+            // One start is split between the segments, and both have counted it.
+            self.stats.starts -= 1;
+        } else {
+            self.archive_run(replaced_run);
+        }
+
+        // `later` numbered its runs from 1, so add the starts that precede them.
+        self.run.summary.number += self.stats.starts;
+        if let Some(mut previous) = later.previous_run {
+            previous.summary.number += self.stats.starts;
+            let older = self.previous_run.replace(previous);
+            self.older_runs.absorb_run(older);
+        }
+        self.older_runs.absorb(later.older_runs);
+        self.restarts.append(later.restarts);
     }
 
     fn add_stats(&mut self, later: LogStats) {
@@ -93,7 +104,6 @@ impl Scanner<'_> {
         stats.unrecognized_lines += later.unrecognized_lines;
         stats.starts += later.starts;
         stats.crashes += later.crashes;
-        // Second-hand lines are those that other programs, such as the API server, wrote about etcd.
         stats.second_hand_lines += later.second_hand_lines;
         stats.platform = stats.platform.or(later.platform);
         let first_times = [stats.first_time, later.first_time];
@@ -106,7 +116,9 @@ impl Scanner<'_> {
     fn merge_identity(&mut self, newer: Identity) {
         let identity = &mut self.identity;
         // If `newer` has a start without data, the entries that were discarded before it no longer matter.
-        identity.has_discarded_entries &= newer.empty_start_id.is_none();
+        if newer.empty_start_id.is_some() {
+            identity.has_discarded_entries = false;
+        }
         identity.has_discarded_entries |= newer.has_discarded_entries;
         for (slot, value) in [
             (&mut identity.name, newer.name),
@@ -134,13 +146,14 @@ impl Scanner<'_> {
             return other;
         }
         // The previous run becomes the current one again, so undo what `archive_run` counted.
-        self.stats.crashes -= u64::from(self.previous_run.as_ref().is_some_and(Run::crashed));
-        if let Some(previous) = &self.previous_run {
-            self.restarts.remove(previous);
-        }
-        let previous = self.previous_run.take();
-        let before = previous.or_else(|| self.lines_before_start.take());
-        other.run = std::mem::replace(&mut self.run, before.unwrap_or_default());
+        let resumed_run = if let Some(previous) = self.previous_run.take() {
+            self.stats.crashes -= u64::from(previous.crashed());
+            self.restarts.remove(&previous);
+            previous
+        } else {
+            self.lines_before_start.take().unwrap_or_default()
+        };
+        other.run = mem::replace(&mut self.run, resumed_run);
         self.run.inherit_alarms(self.catalogue, &mut other.run);
         self.stats.starts -= 1;
         // The other member's times must not make this member's findings look old.

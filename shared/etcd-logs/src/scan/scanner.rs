@@ -48,26 +48,21 @@ impl Catalogue {
         for raw in lines {
             number += 1;
             bytes += raw.len() as u64 + 1;
-            let unwrapped = unwrap_line(raw);
-            let whole = if joiner.needs_joining(&unwrapped) {
-                joiner.join(raw, unwrapped)
-            } else {
-                Some(unwrapped)
+            let Some(line) = joiner.join(raw, unwrap_line(raw)) else {
+                continue;
             };
             // Also skip systemd's exit lines: a live check asks systemd for the exit status.
-            if let Some(line) = whole.filter(|line| {
-                !line.meta.is_irrelevant()
-                    && line.meta.producer != Producer::SystemdExit
-                    && !line.text.is_empty()
-            }) {
-                let line = Line {
-                    number,
-                    text: &line.text,
-                    meta: &line.meta,
-                    candidates: &self.candidates(&line.text),
-                };
-                scanner.scan_line(&line, /* reject_other_members */ false);
+            let is_systemd_exit = line.meta.producer == Producer::SystemdExit;
+            if line.meta.is_irrelevant() || is_systemd_exit || line.text.is_empty() {
+                continue;
             }
+            let line = Line {
+                number,
+                text: &line.text,
+                meta: &line.meta,
+                candidates: &self.candidates(&line.text),
+            };
+            scanner.scan_line(&line, /* reject_other_members */ false);
         }
         (scanner.stats.lines, scanner.stats.bytes) = (number, bytes);
         match (number, scanner.stats.recognized_lines) {
@@ -183,15 +178,21 @@ impl<'c> Scanner<'c> {
         // A compaction goes through raft, so it proves a leader, with two exceptions. A starting member
         // replays old compactions, and a running compaction can finish after the leader was lost.
         let is_starting = self.run.summary.number > 0 && self.run.summary.ready_line.is_none();
-        let since_leaderless = self.time.zip(self.run.leadership.leaderless_at);
+        let was_just_leaderless = || {
+            let elapsed = self.time_since(self.run.leadership.leaderless_at);
+            elapsed.is_some_and(|elapsed| elapsed <= ELECTION_INTERVAL)
+        };
         let is_new_compaction = text.contains("compact tree index")
             || text.contains("store.index: compact")
-            || text.contains("finished scheduled compaction")
-                && since_leaderless
-                    .is_none_or(|(now, then)| now.duration_since(then) > ELECTION_INTERVAL);
+            || (text.contains("finished scheduled compaction") && !was_just_leaderless());
         if is_new_compaction && !is_starting {
             self.run.mark_leader_seen(self.catalogue, self.time);
         }
+    }
+
+    /// The time from `earlier` to the current line, if both times are known.
+    pub(super) fn time_since(&self, earlier: Option<Timestamp>) -> Option<SignedDuration> {
+        Some(self.time?.duration_since(earlier?))
     }
 
     /// The slow path of `scan_line`: parses the line, applies its events and counts its signatures.
@@ -287,11 +288,10 @@ impl<'c> Scanner<'c> {
 
     /// Remembers a line that matches nothing in the catalogue, if it may show a problem or explain an exit.
     fn record_unmatched_line(&mut self, number: u64, record: &Record<'_>, producer: Producer) {
-        let is_warning = record.header.level == Some(Level::Warning)
-            && record
-                .field("error")
-                .is_some_and(|error| !is_disconnect(&error));
-        if is_warning || record.header.level >= Some(Level::Error) {
+        let level = record.header.level;
+        let reports_failure = || record.field("error").is_some_and(|it| !is_disconnect(&it));
+        let is_warning = level == Some(Level::Warning) && reports_failure();
+        if is_warning || level >= Some(Level::Error) {
             let evidence = self.evidence(number, record);
             self.run.unknown_errors.add(record, &evidence);
             let run = &mut self.run.summary;
@@ -383,7 +383,6 @@ impl<'c> Scanner<'c> {
 
     /// Chooses the run to diagnose. Its problems become `hits`, and those of older runs `earlier`.
     pub(crate) fn finish(mut self) -> Scan {
-        const RESOLVED: bool = true;
         let catalogue = self.catalogue;
         self.stats.crashes += u64::from(self.run.crashed())
             + u64::from(self.lines_before_start.as_ref().is_some_and(Run::crashed));
@@ -396,11 +395,11 @@ impl<'c> Scanner<'c> {
         let restarting = crashed_run.is_some();
         let mut run = crashed_run.unwrap_or(self.run);
         let is_serving = run.summary.ready_line.is_some() && run.summary.signal.is_none();
-        let restart_loop = self.restarts.current_loop(self.stats.last_time, is_serving);
-        // If the run crashed, report the cause of the crash instead of the restart loop.
-        let restart_loop = restart_loop.filter(|_| !run.crashed());
-        let failure = run.summary.failure.as_mut();
-        let crash = failure.and_then(|failure| crash_site::attribute_panic(failure, &run.panics));
+        // If the run crashed, report the cause of the crash instead of a restart loop.
+        let inferred_hit = match &mut run.summary.failure {
+            Some(failure) => crash_site::attribute_panic(failure, &run.panics),
+            None => self.restarts.current_loop(self.stats.last_time, is_serving),
+        };
         let mut earlier = Tallies::default();
         earlier.absorb_run(self.lines_before_start);
         earlier.absorb(self.older_runs);
@@ -408,15 +407,13 @@ impl<'c> Scanner<'c> {
         // Every start and every election begins without a leader, so that is not worth listing.
         earlier.by_index.remove(&catalogue.no_quorum_index);
         run.resolved.by_index.remove(&catalogue.no_quorum_index);
+        let active = run.active.into_hits(catalogue, /* is_resolved */ false);
+        let resolved = run.resolved.into_hits(catalogue, /* is_resolved */ true);
+        let earlier = earlier.into_hits(catalogue, /* is_resolved */ true);
         Scan {
             run: run.summary,
-            hits: restart_loop
-                .into_iter()
-                .chain(crash)
-                .chain(run.active.into_hits(catalogue, !RESOLVED))
-                .chain(run.resolved.into_hits(catalogue, RESOLVED))
-                .collect(),
-            earlier: earlier.into_hits(catalogue, RESOLVED).collect(),
+            hits: Vec::from_iter(inferred_hit.into_iter().chain(active).chain(resolved)),
+            earlier: earlier.collect(),
             panics: run.panics,
             unknown_errors: run.unknown_errors.recurring(self.stats.last_time),
             leader_seen_at: run.leadership.leader_seen_at,

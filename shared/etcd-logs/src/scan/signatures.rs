@@ -7,7 +7,7 @@
 
 use std::borrow::Cow;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use super::matches::{PEER_FIELDS, captured_values, matches_fragment, matches_record};
 use super::run::PEER_GROUP;
@@ -57,16 +57,7 @@ impl Scanner<'_> {
             } else {
                 self.run.continued_after_failure |= record.header.format.is_structured();
             }
-            let mut peer = facts.peer.map(Cow::Owned);
-            // Most lines name no peer. One pass over the fields rules them out before the look-ups by name.
-            if peer.is_none()
-                && record
-                    .fields
-                    .iter()
-                    .any(|(name, _)| PEER_FIELDS.contains(name))
-            {
-                peer = PEER_FIELDS.iter().find_map(|name| record.field(name));
-            }
+            let peer = facts.peer.map(Cow::Owned).or_else(|| peer_field(record));
             self.count_matches(line, record, &matches, peer.as_deref());
         }
         self.line_matches = matches;
@@ -141,15 +132,13 @@ impl Scanner<'_> {
     /// Whether a line reports NOSPACE shortly after a defragmentation. The alarm stays active until
     /// every member is defragmented, so such a line does not show that the repair failed.
     fn is_expected_alarm(&self, signature: &Signature, record: &Record<'_>) -> bool {
-        let is_recent =
-            |(now, then): (Timestamp, Timestamp)| now.duration_since(then) < DISARM_DELAY;
-        let defragmented_at = || self.run.resolution_time(ResolvingEvent::Defragmented);
-        self.run.summary.awaits_disarm
-            && signature
-                .resolved_by
-                .contains(&ResolvingEvent::Defragmented)
-            && !record.message.contains("raising alarm")
-            && self.time.zip(defragmented_at()).is_some_and(is_recent)
+        let defrag = ResolvingEvent::Defragmented;
+        if !self.run.summary.awaits_disarm || !signature.resolved_by.contains(&defrag) {
+            return false;
+        }
+        let since_defrag = self.time_since(self.run.resolution_time(defrag));
+        let is_recent = since_defrag.is_some_and(|elapsed| elapsed < DISARM_DELAY);
+        is_recent && !record.message.contains("raising alarm")
     }
 
     pub(super) fn evidence(&self, line_number: u64, record: &Record<'_>) -> Evidence {
@@ -187,7 +176,7 @@ impl Scanner<'_> {
         let message = &self.last_bare_message;
         let follows_message =
             reporter == ExitReporter::Supervisor && self.last_bare_line + 1 == self.stats.lines;
-        let last_message = Some(message.into()).filter(|_| follows_message && !message.is_empty());
+        let last_message = (follows_message && !message.is_empty()).then(|| Cow::from(message));
         let error = record.field("error").or(last_message);
         let failure = self.run.summary.failure.get_or_insert_with(|| Failure {
             evidence: evidence.clone(),
@@ -209,21 +198,19 @@ impl Scanner<'_> {
 
     /// Forgets the recorded failure if a new line with these `matches` describes the exit better.
     fn forget_superseded_failure(&mut self, matches: &[SignatureMatch]) {
-        // Drop a recorded failure that has no reason. systemd can log an exit before etcd's last lines, which
-        // give the reason.
-        let lacks_reason = |known: &mut Failure| {
-            known.evidence.text.is_empty()
-                || known.reporter == ExitReporter::Supervisor && known.ids.is_empty()
+        // If the process outlived the recorded failure, this line begins a new one.
+        let was_outlived = std::mem::take(&mut self.run.continued_after_failure);
+        let Some(recorded) = &self.run.summary.failure else {
+            return;
         };
-        self.run.summary.failure.take_if(lacks_reason);
-        // The process outlived any earlier failure, so this line begins a new one.
-        if std::mem::take(&mut self.run.continued_after_failure) {
-            // Keep an earlier failure that matched a signature if this line matches none. For example, etcd
-            // 3.5.30 logs "listener failed" after it learns that it was removed.
-            let explained = |existing: &Failure| !existing.ids.is_empty() && matches.is_empty();
-            if !self.run.summary.failure.as_ref().is_some_and(explained) {
-                self.run.summary.failure = None;
-            }
+        // systemd can log an exit before etcd's last lines, which give the reason.
+        let lacks_reason = recorded.evidence.text.is_empty()
+            || (recorded.reporter == ExitReporter::Supervisor && recorded.ids.is_empty());
+        // A failure that matched a signature says more than a line that matches none. For example, etcd
+        // 3.5.30 logs "listener failed" after it learns that it was removed.
+        let explains_more = !recorded.ids.is_empty() && matches.is_empty();
+        if lacks_reason || (was_outlived && !explains_more) {
+            self.run.summary.failure = None;
         }
     }
 
@@ -321,6 +308,16 @@ fn exit_reporter(line: &Line<'_>) -> ExitReporter {
         program if program.is_other_program_about_etcd() => ExitReporter::Host,
         _ => ExitReporter::Etcd,
     }
+}
+
+#[inline]
+fn peer_field<'l>(record: &Record<'l>) -> Option<Cow<'l, str>> {
+    // Most lines name no peer. One pass over the fields rules them out before the look-ups by name.
+    let mut fields = record.fields.iter();
+    if !fields.any(|(name, _)| PEER_FIELDS.contains(name)) {
+        return None;
+    }
+    PEER_FIELDS.iter().find_map(|name| record.field(name))
 }
 
 /// Returns the remote host of a rejected connection.

@@ -209,8 +209,12 @@ impl SplitLineJoiner {
         line.partial || !self.buffered.is_empty()
     }
 
-    /// Returns the complete line if `part` is its last part. `raw` is the part with its wrapper.
+    /// Returns the complete line if `part` is its last or only part. `raw` is the part with its wrapper.
+    #[inline]
     pub(crate) fn join<'l>(&mut self, raw: &str, part: Unwrapped<'l>) -> Option<Unwrapped<'l>> {
+        if !self.needs_joining(&part) {
+            return Some(part);
+        }
         // Unwrap `raw` again, and remove only the runtime's wrapper. The last part starts in the middle of a
         // record, so `unwrap_line` may have mistaken some of its text for another wrapper.
         let reparsed = runtime::strip_docker_json(raw).or_else(|| runtime::strip_cri(raw));
