@@ -3,7 +3,7 @@
 //! Builds a report from an API server's `/metrics`, for clusters that give no access to etcd.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::report::{KeyGroupUsage, Object, Rates, Report, Resource, Source};
 use crate::tally::LISTED_OBJECTS;
@@ -95,12 +95,13 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
     report
         .resources
         .sort_by_key(|it| Reverse((it.total.total_bytes(), it.total.objects)));
-    let writes = now.writes.iter().map(|(name, count)| {
-        let earlier_count = before.writes.get(name).unwrap_or(&0.0);
-        ((count - earlier_count) as u64, name)
-    });
-    let writes =
-        std::collections::BTreeSet::from_iter(writes.filter(|(count, _)| has_rates && *count > 0));
+    let mut writes = BTreeSet::new();
+    for (name, total) in &now.writes {
+        let count = (total - before.writes.get(name).unwrap_or(&0.0)) as u64;
+        if has_rates && count > 0 {
+            writes.insert((count, name));
+        }
+    }
     for (count, name) in writes.into_iter().rev().take(LISTED_OBJECTS) {
         report.most_written.push(Object {
             resource: Some(name.clone()),

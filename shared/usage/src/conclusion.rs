@@ -43,7 +43,7 @@ impl Report {
             .rewritten_object(most_history)
             .or_else(|| self.rewritten_resource());
         let conclusions = [
-            self.accumulation(),
+            self.accumulation().or_else(|| self.small_quota()),
             self.no_compaction(most_history),
             rewrites,
             self.free_pages(),
@@ -120,25 +120,15 @@ impl Report {
         dominates || bytes >= quota / 4 || fills_quota_soon
     }
 
-    /// Reports the resource that accumulates the most data, with the commands that delete it. If none stands
-    /// out, suggests a larger quota when the file is nearly full and current values take 25% of the quota.
+    /// Reports the resource that accumulates the most data, with the commands that delete it.
     fn accumulation(&self) -> Option<WeightedConclusion> {
-        let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
         let weight = |group: &KeyGroupUsage| {
             let growth = (self.growth_per_second(group) * HISTORY_SECONDS) as u64;
             group.current_bytes.unwrap_or(0).saturating_add(growth)
         };
         let resources = self.resources.iter();
         let accumulating = resources.filter(|resource| self.is_accumulating(&resource.total));
-        let Some(resource) = accumulating.max_by_key(|it| (weight(&it.total), it.total.objects))
-        else {
-            let text = format!(
-                "Current values take {}, but no single resource stands out. The cluster may need a larger quota.",
-                format_size(current)
-            );
-            let is_full = self.is_nearly_full() && current >= quota / 4;
-            return is_full.then(|| (current, conclusion(Cause::Accumulation, &text, None)));
-        };
+        let resource = accumulating.max_by_key(|it| (weight(&it.total), it.total.objects))?;
         let (usage, namespace) = dominant_namespace(resource, &weight);
         let objects = describe(resource, namespace);
         let mut text = format!("etcd holds {} {objects}", usage.objects);
@@ -175,6 +165,17 @@ impl Report {
         Some((weight(&resource.total), result))
     }
 
+    /// Suggests a larger quota if the file is nearly full and current values take 25% of the quota.
+    fn small_quota(&self) -> Option<WeightedConclusion> {
+        let current = self.current_bytes.unwrap_or(0);
+        let text = format!(
+            "Current values take {}, but no single resource stands out. The cluster may need a larger quota.",
+            format_size(current)
+        );
+        let is_full = self.is_nearly_full() && current >= self.quota() / 4;
+        is_full.then(|| (current, conclusion(Cause::Accumulation, &text, None)))
+    }
+
     /// Finds an object whose sampled writes predict a large history, or else whose stored history is large.
     fn rewritten_object(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
         let min_expected = (self.quota() / 10).clamp(1, 100 << 20);
@@ -202,10 +203,9 @@ impl Report {
             (name, _) => writer_sentence(name.as_deref()),
         };
         let text = format!("The object {} {activity}.{}", object.label(), writer_text);
-        Some((
-            history.max(self.expected_history_bytes(object.rates)),
-            conclusion(Cause::Rewrites, &text, kubectl::show_managed_fields(object)),
-        ))
+        let bytes = history.max(self.expected_history_bytes(object.rates));
+        let command = kubectl::show_managed_fields(object);
+        Some((bytes, conclusion(Cause::Rewrites, &text, command)))
     }
 
     /// Finds a resource whose updates together produce a large history.
@@ -260,14 +260,13 @@ impl Report {
             ),
             _ => return None,
         };
-        let command = "kubectl etcd-health";
+        let command = Some("kubectl etcd-health".to_owned());
         // If one object has most of the history, subtract its share, so that `rewritten_object` ranks first.
-        let dominant_bytes = most_history.first().and_then(|it| it.history_bytes);
-        let dominant_bytes = dominant_bytes.filter(|it| *it > history / 2);
-        Some((
-            history - dominant_bytes.unwrap_or(0),
-            conclusion(Cause::NoCompaction, &text, Some(command.to_owned())),
-        ))
+        let bytes = match most_history.first().and_then(|it| it.history_bytes) {
+            Some(largest) if largest > history / 2 => history - largest,
+            _ => history,
+        };
+        Some((bytes, conclusion(Cause::NoCompaction, &text, command)))
     }
 
     fn free_pages(&self) -> Option<WeightedConclusion> {

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Compares mount paths as the engine does.
+//! Compares mount paths as the engine does, and recognizes the volume names that it generates.
 
 /// Returns whether two container paths, such as `/data/` and `/data`, name one mount point. The
 /// engine stores paths as typed, but applies Go's `filepath.Clean` to mount them.
 pub fn same_path(a: &str, b: &str) -> bool {
     a == b || clean(a) == clean(b)
+}
+
+pub(super) fn is_generated_volume_name(name: &str) -> bool {
+    name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// Splits a path into normalised components. The engine accepts only absolute paths.

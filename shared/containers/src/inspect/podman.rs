@@ -5,6 +5,7 @@
 use serde_json::{Map, Value, json};
 
 use super::json::{insert_nested, int, is_true, list, map_get, text, texts};
+use super::paths::is_generated_volume_name;
 use super::{Endpoint, InspectSource};
 
 /// Podman's defaults, from containers.conf(5).
@@ -43,17 +44,16 @@ pub(super) fn subtract_defaults(
         }
     }
     convert_capabilities(host_config, source);
-    let ulimits: Vec<Value> = list(map_get(host_config, "Ulimits"))
-        .iter()
-        .filter_map(|ulimit| {
-            let name = text(&ulimit["Name"])
-                .trim_start_matches("RLIMIT_")
-                .to_lowercase();
-            let (soft, hard) = (int(&ulimit["Soft"]), int(&ulimit["Hard"]));
-            let is_default = soft == hard && DEFAULT_ULIMITS.contains(&(name.as_str(), soft));
-            (!is_default).then(|| json!({ "Name": name, "Soft": soft, "Hard": hard }))
-        })
-        .collect();
+    let mut ulimits = Vec::new();
+    for ulimit in list(map_get(host_config, "Ulimits")) {
+        let constant = text(&ulimit["Name"]);
+        let name = constant.trim_start_matches("RLIMIT_").to_lowercase();
+        let (soft, hard) = (int(&ulimit["Soft"]), int(&ulimit["Hard"]));
+        let is_default = soft == hard && DEFAULT_ULIMITS.contains(&(name.as_str(), soft));
+        if !is_default {
+            ulimits.push(json!({ "Name": name, "Soft": soft, "Hard": hard }));
+        }
+    }
     host_config.insert("Ulimits".to_owned(), json!(ulimits));
     resolve_network_mode(host_config, endpoints);
     // The test `NONE` disables the health check, so its other settings have no effect.
@@ -158,14 +158,13 @@ pub(super) fn request_fresh_volumes(
     host_config: &mut Map<String, Value>,
     source: &InspectSource,
 ) {
-    let is_generated = |name: &str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
     let image_volumes = &source.image_config()["Volumes"];
     let mut remaining_binds = Vec::new();
     for bind in texts(map_get(host_config, "Binds")) {
         let mut parts = bind.split(':');
         let name = parts.next().unwrap_or_default();
         let destination = parts.next().unwrap_or_default();
-        if !is_generated(name) {
+        if !is_generated_volume_name(name) {
             remaining_binds.push(bind.to_owned());
         } else if image_volumes.get(destination).is_none() {
             insert_nested(config, "Volumes", destination, json!({}));

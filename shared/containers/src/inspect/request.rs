@@ -9,7 +9,7 @@ use super::json::{int, is_empty, is_true, list, map_get, pairs, text, texts, to_
 use super::merge::{
     CommandLine, env_name, missing_variables, requested_command, requested_env, strings,
 };
-use super::paths::same_path;
+use super::paths::{is_generated_volume_name, same_path};
 use super::references::resolve_references;
 use super::spec::Loss;
 use super::system_paths::subtract_system_paths;
@@ -199,19 +199,18 @@ impl CreateRequest {
         }
         let published = map_get(&self.host_config, "PortBindings");
         for key in ["Labels", "Volumes", "ExposedPorts"] {
-            if let (Some(Value::Object(actual)), Value::Object(default)) =
-                (config.get_mut(key), &image[key])
-            {
+            let Some(Value::Object(entries)) = config.get_mut(key) else {
+                continue;
+            };
+            let inherited = &image[key];
+            entries.retain(|name, value| match key {
+                "Labels" => inherited.get(name) != Some(&*value),
+                // The engine publishes only ports that are exposed as well (moby
+                // `daemon/network.go`), and another image may not expose this one.
+                "ExposedPorts" if !is_empty(&published[name]) => true,
                 // For volumes and ports, only the keys matter.
-                let is_inherited = |name: &str, value: &Value| match default.get(name) {
-                    // The engine publishes only ports that are exposed as well (moby
-                    // `daemon/network.go`), and another image may not expose this one.
-                    Some(_) if key == "ExposedPorts" && !is_empty(&published[name]) => false,
-                    Some(default) => key != "Labels" || default == value,
-                    None => false,
-                };
-                actual.retain(|name, value| !is_inherited(name, value));
-            }
+                _ => inherited.get(name).is_none(),
+            });
         }
         // The engine treats null and false as equal.
         if is_true(map_get(config, "ArgsEscaped")) == is_true(&image["ArgsEscaped"]) {
@@ -354,17 +353,14 @@ fn foreign_platform(source: &InspectSource) -> Option<String> {
 
 /// Returns whether `reference` is a tag, digest or ID in the image's inspect data.
 pub fn refers_to_image(reference: &str, image: &Value) -> bool {
-    let bare = |id: &str| id.trim_start_matches("sha256:").to_owned();
-    let names = texts(&image["RepoTags"])
-        .into_iter()
-        .chain(texts(&image["RepoDigests"]));
+    let id = text(&image["Id"]).trim_start_matches("sha256:");
     // A reference of under seven characters, such as `db`, could match the ID by chance.
-    let is_id_prefix =
-        reference.len() >= 7 && bare(text(&image["Id"])).starts_with(&bare(reference));
-    is_id_prefix
-        || names
-            .map(full_reference)
-            .any(|name| name == full_reference(reference))
+    if reference.len() >= 7 && id.starts_with(reference.trim_start_matches("sha256:")) {
+        return true;
+    }
+    let wanted = full_reference(reference);
+    let names = [texts(&image["RepoTags"]), texts(&image["RepoDigests"])].concat();
+    names.iter().any(|name| full_reference(name) == wanted)
 }
 
 /// Expands a reference, so that `nginx` becomes `docker.io/library/nginx:latest`.
@@ -396,14 +392,11 @@ fn volume_name(mount: &Value) -> &str {
     if !reported_name.is_empty() || text(&mount["Driver"]) != "local" {
         return reported_name;
     }
-    let is_generated =
-        |name: &&str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
-    let source = text(&mount["Source"]).strip_suffix("/_data");
-    source
-        .and_then(|path| path.rsplit_once("/volumes/"))
-        .map(|(_, name)| name)
-        .filter(is_generated)
-        .unwrap_or_default()
+    let directory = text(&mount["Source"]).strip_suffix("/_data");
+    match directory.and_then(|path| path.rsplit_once("/volumes/")) {
+        Some((_, name)) if is_generated_volume_name(name) => name,
+        _ => "",
+    }
 }
 
 /// Finds the volumes created by the image, by `-v /path`, or by `--mount` without a source.

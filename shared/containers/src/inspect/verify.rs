@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use super::json::{int, is_empty, map_get, pairs, text, texts};
+use super::json::{int, is_empty, list, map_get, pairs, text, texts};
 use super::references::parse_link;
 use super::{CreateRequest, InspectSource, mask_field};
 
@@ -42,13 +42,12 @@ pub fn differing_fields(sent: &CreateRequest, created: &InspectSource) -> Vec<St
                 || (!candidate.network_id.is_empty() && candidate.network_id == endpoint.network_id)
         });
         let name = format!("NetworkSettings.Networks[{}]", endpoint.network);
-        match actual_endpoint {
-            None => fields.push(format!("{name} is missing")),
-            Some(actual_endpoint) => fields.extend(
-                differing_settings(&endpoint.settings, &actual_endpoint.settings)
-                    .into_iter()
-                    .map(|key| format!("{name}.{key}")),
-            ),
+        let Some(actual_endpoint) = actual_endpoint else {
+            fields.push(format!("{name} is missing"));
+            continue;
+        };
+        for key in differing_settings(&endpoint.settings, &actual_endpoint.settings) {
+            fields.push(format!("{name}.{key}"));
         }
     }
     fields
@@ -72,32 +71,29 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
     if is_same(requested, derived) || requested == stored {
         return true;
     }
-    match (key, requested, stored) {
+    match key {
         // `[""]` clears the entrypoint, and the engine then stores none.
-        ("Entrypoint", _, _) => (is_cleared(requested) || is_empty(requested)) && is_empty(stored),
-        ("Env", Value::Array(requested), Value::Array(stored)) => {
-            // The engine appends the image's variables.
-            stored.starts_with(requested)
+        "Entrypoint" => (is_cleared(requested) || is_empty(requested)) && is_empty(stored),
+        // The engine appends the image's variables.
+        "Env" if requested.is_array() && stored.is_array() => {
+            list(stored).starts_with(list(requested))
         }
-        ("Binds", _, _) => text_set(requested) == text_set(derived),
+        "Binds" => text_set(requested) == text_set(derived),
         // Engines before 25 store "" for an omitted policy, which means "no".
-        ("RestartPolicy", _, _) => restart_policy(requested) == restart_policy(derived),
+        "RestartPolicy" => restart_policy(requested) == restart_policy(derived),
         // A stored link includes the container's own name, which may have changed.
-        ("Links", _, _) => links(requested) == links(derived),
-        (
-            "Labels" | "Volumes" | "ExposedPorts" | "Healthcheck",
-            Value::Object(requested),
-            Value::Object(stored),
-        ) => {
+        "Links" => links(requested) == links(derived),
+        "Labels" | "Volumes" | "ExposedPorts" | "Healthcheck" => {
+            let (Value::Object(requested), Value::Object(stored)) = (requested, stored) else {
+                return false;
+            };
+            let is_stored = |key: &String| stored.get(key) == requested.get(key);
             // The image may add entries, so look for extra keys in `derived`, which omits those.
             let mut derived_keys = derived.as_object().into_iter().flat_map(Map::keys);
             let has_unrequested_key = derived_keys.any(|key| !requested.contains_key(key));
-            !has_unrequested_key
-                && requested
-                    .iter()
-                    .all(|(key, value)| stored.get(key) == Some(value))
+            !has_unrequested_key && requested.keys().all(is_stored)
         }
-        ("LogConfig", _, _) => {
+        "LogConfig" => {
             text(&requested["Type"]) == text(&derived["Type"])
                 && is_same(&requested["Config"], &derived["Config"])
         }

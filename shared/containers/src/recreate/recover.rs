@@ -92,20 +92,22 @@ pub(super) async fn remove_orphans(engine: &Engine, finished_run: &OldContainerN
 
 /// Names the unstarted replacements and copies whose name and machine match `finished_run`.
 fn orphans(list: &[Value], finished_run: &OldContainerName) -> Vec<String> {
-    let is_same_origin =
-        |name: &str, machine: &str| name == finished_run.name && machine == finished_run.machine_id;
-    let is_temporary = |full_name: &str| {
-        parse_temporary_new_name(full_name)
-            .is_some_and(|new| is_same_origin(&new.name, &new.machine_id))
-            || parse_temporary_old_name(full_name).is_some_and(|record| {
-                record.policy == AUTO_REMOVE && is_same_origin(&record.name, &record.machine_id)
-            })
-    };
-    let names = list.iter().flat_map(names_and_states);
-    names
-        .filter(|(full_name, state)| *state == "created" && is_temporary(full_name))
-        .map(|(full_name, _)| full_name.to_owned())
-        .collect()
+    let mut orphans = Vec::new();
+    for (full_name, state) in list.iter().flat_map(names_and_states) {
+        let (name, machine) = if let Some(new) = parse_temporary_new_name(full_name) {
+            (new.name, new.machine_id)
+        } else if let Some(copy) = parse_temporary_old_name(full_name)
+            && copy.policy == AUTO_REMOVE
+        {
+            (copy.name, copy.machine_id)
+        } else {
+            continue;
+        };
+        if state == "created" && name == finished_run.name && machine == finished_run.machine_id {
+            orphans.push(full_name.to_owned());
+        }
+    }
+    orphans
 }
 
 /// The current inspect data of the containers of an interrupted run.
@@ -169,16 +171,14 @@ fn decide(record: &OldContainerName, observed: &Observed) -> Result<Resolution, 
         };
     }
     // No replacement is running. A rollback needs the name to be free, or its holder to have no data.
-    match name_holder {
-        None => Ok(Resolution::RollBack),
-        // The holder never ran: it is the new container, or comes from an unfinished `--rm` rollback.
-        Some(container)
-            if run_state(container) == RunState::Unused && (auto_remove || is_new(container)) =>
-        {
-            Ok(Resolution::RollBack)
-        }
-        Some(_) => Err(Ambiguity::NameHolderStopped),
+    let Some(holder) = name_holder else {
+        return Ok(Resolution::RollBack);
+    };
+    // The holder never ran: it is the new container, or comes from an unfinished `--rm` rollback.
+    if run_state(holder) == RunState::Unused && (auto_remove || is_new(holder)) {
+        return Ok(Resolution::RollBack);
     }
+    Err(Ambiguity::NameHolderStopped)
 }
 
 fn created_at(container: &Value) -> Option<Timestamp> {

@@ -121,15 +121,14 @@ async fn check_name_is_free(engine: &Engine, plan: &Plan) -> Result<(), Recreate
     if *wanted == plan.name {
         return Ok(());
     }
-    match engine.inspect_named(wanted).await {
-        Err(EngineError::NotFound { .. }) => Ok(()),
-        Err(error) => Err(error.into()),
-        Ok(_) => Err(RecreateError::Refused {
-            name: plan.name.clone(),
-            why: format!("a container \"{wanted}\" already exists"),
-            hint: "choose another `--name`".to_owned(),
-        }),
+    if if_exists(engine.inspect_named(wanted).await)?.is_none() {
+        return Ok(());
     }
+    Err(RecreateError::Refused {
+        name: plan.name.clone(),
+        why: format!("a container \"{wanted}\" already exists"),
+        hint: "choose another `--name`".to_owned(),
+    })
 }
 
 /// Refuses if setting the current restart policy again shows that the engine cannot change it (Podman 4).
@@ -280,7 +279,7 @@ async fn retire_old_container(
 ) -> Result<(), StepError> {
     let temporary_name = temporary_old_name(record);
     let (old_policy, _) = &plan.old_policy;
-    let mut is_restart_disabled = !is_auto_restart(old_policy);
+    let mut may_still_restart = false;
     if let Some(original) = &plan.auto_removed {
         progress("keeping a copy of the old container, which Docker removes when it stops");
         let mut copy = without_restart(&original.request);
@@ -291,11 +290,11 @@ async fn retire_old_container(
     } else {
         let renamed = rename_old(engine, &plan.old_id, &temporary_name).await;
         renamed.map_err(failed_at("renaming the old container"))?;
-        if !is_restart_disabled {
+        if is_auto_restart(old_policy) {
             // The engine may reject this while a crashing container waits to restart (moby
             // `daemon/update.go`). In that case it is repeated after the stop.
             let updated = engine.set_restart_policy(&plan.old_id, "no", 0).await;
-            is_restart_disabled = updated.is_ok();
+            may_still_restart = updated.is_err();
         }
     }
     check_cancelled(cancellation)?;
@@ -307,7 +306,7 @@ async fn retire_old_container(
         Err(EngineError::NotFound { .. }) if plan.auto_removed.is_some() => {}
         other => other.map_err(failed_at("stopping the old container"))?,
     }
-    if !is_restart_disabled && plan.auto_removed.is_none() {
+    if may_still_restart {
         let updated = engine.set_restart_policy(&plan.old_id, "no", 0).await;
         updated.map_err(failed_at("setting the old container's restart policy"))?;
     }

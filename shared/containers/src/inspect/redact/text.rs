@@ -47,18 +47,18 @@ fn mask_each_word(text: &str, depth: usize) -> String {
     while let Some((word, mut separator)) = words.next() {
         // A word is empty between two separators.
         if !word.is_empty() {
-            let (open_quote, unquoted, close_quote) = split_quotes(word);
+            let (quote, unquoted) = split_quotes(word);
             let masked = mask_option_value(unquoted, &mut scanner).unwrap_or_else(|| {
                 scanner.advance(unquoted);
                 if unquoted.strip_suffix(':').is_some_and(is_secret) {
                     scanner.next = ExpectedWord::Secret;
                 }
-                mask_within_word(unquoted, open_quote, depth + 1)
+                mask_within_word(unquoted, quote, depth + 1)
             });
-            out.extend([open_quote, &masked.text, close_quote]);
+            out.extend([quote, &masked.text, quote]);
             // Drop the rest of the secret. Quotes and `--` end it, because they suggest a list of arguments.
             while masked.secret_may_continue
-                && close_quote.is_empty()
+                && quote.is_empty()
                 && matches!(separator, "," | "?")
                 && let Some((_, next)) = words.next_if(|(rest, _)| !rest.starts_with("--"))
             {
@@ -160,7 +160,7 @@ fn mask_escaped(text: &str, depth: usize) -> String {
 
 /// Masks a secret header such as `X-Api-Key:value`. [`mask_nested`] handles the form with a space.
 pub(super) fn mask_header(word: &str) -> Option<String> {
-    let (open_quote, header, close_quote) = split_quotes(word);
+    let (quote, header) = split_quotes(word);
     let (name, value) = header.split_once(':')?;
     let is_name = name
         .chars()
@@ -169,7 +169,7 @@ pub(super) fn mask_header(word: &str) -> Option<String> {
     // `-H` can also name a host, as in `docker -H auth:2375`.
     let is_port = value.parse::<u16>().is_ok();
     (is_name && is_attached && !is_port && is_secret(name))
-        .then(|| format!("{open_quote}{name}:{MASK}{close_quote}"))
+        .then(|| format!("{quote}{name}:{MASK}{quote}"))
 }
 
 /// Splits text into pairs of a word and its following separator. Quoted text is not split.
@@ -189,11 +189,7 @@ fn split_words(text: &str) -> Vec<(&str, &str)> {
             Some(open_quote) if c == open_quote => quote = None,
             Some(_) => {}
             // A quote opens only if it is closed later, unlike the apostrophe in `it's`.
-            None if matches!(c, '\'' | '"')
-                && text.get(index + 1..).is_some_and(|t| t.contains(c)) =>
-            {
-                quote = Some(c);
-            }
+            None if matches!(c, '\'' | '"') && chars.as_str().contains(c) => quote = Some(c),
             None if is_separator(c) => {
                 let end = index + c.len_utf8();
                 words.push((&text[begin..index], &text[index..end]));
@@ -206,17 +202,16 @@ fn split_words(text: &str) -> Vec<(&str, &str)> {
     words
 }
 
-/// Splits a word into its opening quote, content and closing quote.
-fn split_quotes(word: &str) -> (&str, &str, &str) {
+/// Returns the quote that encloses a word, which is empty if none does, and the content.
+fn split_quotes(word: &str) -> (&str, &str) {
     for quote in ["'", "\""] {
-        let inner = word
-            .strip_prefix(quote)
-            .and_then(|rest| rest.strip_suffix(quote));
-        if let Some(inner) = inner {
-            return (quote, inner, quote);
+        if let Some(rest) = word.strip_prefix(quote)
+            && let Some(content) = rest.strip_suffix(quote)
+        {
+            return (quote, content);
         }
     }
-    ("", word, "")
+    ("", word)
 }
 
 /// Masks the password in every `scheme://user:password@host`.
@@ -238,9 +233,7 @@ fn mask_urls(text: &str) -> String {
 /// Returns the part of a URL between `://` and `@`. Allows an unescaped slash in the password.
 fn url_login(after_scheme: &str) -> Option<&str> {
     // Stop at the next URL, to keep the scan linear.
-    let url = after_scheme
-        .split_once("://")
-        .map_or(after_scheme, |(url, _)| url);
+    let url = after_scheme.split("://").next()?;
     let ends_url = |c: char| c.is_whitespace() || "'\"<>".contains(c);
     let url = url.split(ends_url).next()?;
     let authority = url.split(['/', '?', '#']).next()?;
@@ -250,9 +243,8 @@ fn url_login(after_scheme: &str) -> Option<&str> {
     // The text before the first slash is either `host:port` or the start of `user:pass/word@host`.
     let (_, port) = authority.split_once(':')?;
     let is_host = authority.starts_with('[') || port.bytes().all(|b| b.is_ascii_digit());
-    url.split_once('@')
-        .filter(|_| !is_host)
-        .map(|(login, _)| login)
+    let (login, _) = url.split_once('@')?;
+    (!is_host).then_some(login)
 }
 
 /// A user name of at least this length is treated as a token, as in `https://ghp_…@github.com`.
