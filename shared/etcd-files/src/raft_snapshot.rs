@@ -3,6 +3,7 @@
 //! Checks raft snapshot files (`*.snap`) and reads their metadata.
 
 use std::io;
+use std::ops::Range;
 
 use prost::Message;
 use serde::Serialize;
@@ -58,7 +59,7 @@ struct Metadata {
 /// The value of a protobuf field. A byte string is not read, but only located in the file.
 enum Field {
     Varint(u64),
-    Bytes { offset: u64, bytes: u64 },
+    Bytes(Range<u64>),
 }
 
 /// Checks the raft snapshot `name` and reads its metadata, but does not decode its v2 store. The file is a
@@ -127,7 +128,7 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
     if source.is_empty() {
         return Ok(ReadOutcome::Broken("it is empty"));
     }
-    let Some(outer) = fields(&mut reader, 0, source.len())? else {
+    let Some(outer) = fields(&mut reader, 0..source.len())? else {
         return Ok(ReadOutcome::Broken("it is not a protobuf message"));
     };
     let mut stored = None;
@@ -135,33 +136,30 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
     for (number, field) in outer {
         match (number, field) {
             (1, Field::Varint(crc)) => stored = u32::try_from(crc).ok(),
-            (2, Field::Bytes { offset, bytes }) => data = Some((offset, bytes)),
+            (2, Field::Bytes(range)) => data = Some(range),
             _ => {}
         }
     }
-    let (Some(stored), Some((offset, bytes))) = (stored, data) else {
+    let (Some(stored), Some(data)) = (stored, data) else {
         return Ok(ReadOutcome::Broken("checksum or data is missing"));
     };
     let mut computed = 0;
-    let mut hashed_bytes = 0;
-    while hashed_bytes < bytes {
-        let chunk = (bytes - hashed_bytes).min(HASH_CHUNK_BYTES);
-        let part = reader.read(offset + hashed_bytes, usize::try_from(chunk).unwrap_or(0))?;
-        computed = crc32c::crc32c_append(computed, part);
-        hashed_bytes += chunk;
+    for offset in data.clone().step_by(HASH_CHUNK_BYTES as usize) {
+        let chunk_bytes = HASH_CHUNK_BYTES.min(data.end - offset) as usize;
+        computed = crc32c::crc32c_append(computed, reader.read(offset, chunk_bytes)?);
     }
     if computed != stored {
         return Ok(ReadOutcome::CrcMismatch { stored, computed });
     }
-    let Some(inner) = fields(&mut reader, offset, offset + bytes)? else {
+    let Some(inner) = fields(&mut reader, data)? else {
         return Ok(ReadOutcome::Broken("its content is not a protobuf message"));
     };
     for (number, field) in inner {
         // The metadata is field 2 of `raftpb.Snapshot`.
-        if let (2, Field::Bytes { offset, bytes }) = (number, field)
-            && bytes <= MAX_METADATA_BYTES
+        if let (2, Field::Bytes(Range { start, end })) = (number, field)
+            && end - start <= MAX_METADATA_BYTES
         {
-            let part = reader.read(offset, usize::try_from(bytes).unwrap_or(0))?;
+            let part = reader.read(start, (end - start) as usize)?;
             return Ok(Metadata::decode(part).map_or(
                 ReadOutcome::Broken("its metadata cannot be decoded"),
                 ReadOutcome::Sound,
@@ -174,32 +172,31 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
 /// The serialized v2 store inside a raft snapshot, unless it is missing or larger than `limit`.
 pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> {
     let mut reader = ReadAheadBuffer::new(source);
-    let mut find_bytes_field = |wanted: u64, from: u64, to: u64| {
-        let fields = fields(&mut reader, from, to).ok()??;
+    let mut find_bytes_field = |wanted: u64, message: Range<u64>| {
+        let fields = fields(&mut reader, message).ok()??;
         fields.into_iter().find_map(|(number, field)| match field {
-            Field::Bytes { offset, bytes } if number == wanted => Some((offset, bytes)),
+            Field::Bytes(range) if number == wanted => Some(range),
             _ => None,
         })
     };
     // The store is field 1 of `raftpb.Snapshot`, which is field 2 of `snappb.Snapshot`.
-    let (inner_start, inner_bytes) = find_bytes_field(2, 0, source.len())?;
-    let (store_start, store_bytes) = find_bytes_field(1, inner_start, inner_start + inner_bytes)?;
-    if store_bytes > limit {
+    let inner = find_bytes_field(2, 0..source.len())?;
+    let Range { start, end } = find_bytes_field(1, inner)?;
+    if end - start > limit {
         return None;
     }
-    let mut store = vec![0; usize::try_from(store_bytes).ok()?];
-    source.read_exact_at(store_start, &mut store).ok()?;
+    let mut store = vec![0; usize::try_from(end - start).ok()?];
+    source.read_exact_at(start, &mut store).ok()?;
     Some(store)
 }
 
-/// Returns the fields of the message in `from..to` with their field numbers, or `None` if it is invalid.
+/// Returns the fields of the message in this byte range with their field numbers, or `None` if it is invalid.
 fn fields(
     reader: &mut ReadAheadBuffer<'_>,
-    from: u64,
-    to: u64,
+    message: Range<u64>,
 ) -> io::Result<Option<Vec<(u64, Field)>>> {
     let mut fields = Vec::new();
-    let mut offset = from;
+    let (mut offset, to) = (message.start, message.end);
     while offset < to {
         let Some((tag, next)) = varint(reader, offset, to)? else {
             return Ok(None);
@@ -215,11 +212,7 @@ fn fields(
                 offset = next;
             }
             2 if value <= to - next => {
-                let field = Field::Bytes {
-                    offset: next,
-                    bytes: value,
-                };
-                fields.push((number, field));
+                fields.push((number, Field::Bytes(next..next + value)));
                 offset = next + value;
             }
             _ => return Ok(None),

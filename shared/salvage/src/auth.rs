@@ -148,9 +148,9 @@ fn check_against_log<'a>(
     // etcd 3.4 can commit an authentication change without updating the consistent index, so a copy can be
     // newer than its index. The index is reliable only if no change follows it, or if a write comes before
     // the next change.
-    let is_dated = consistent_index <= log.last_index()
-        && (unchanged.end == log.entries.len()
-            || write.is_some_and(|write| write.entry >= entries_in_copy));
+    let no_change_follows = unchanged.end == log.entries.len();
+    let write_follows = write.is_some_and(|write| write.entry >= entries_in_copy);
+    let is_dated = consistent_index <= log.last_index() && (no_change_follows || write_follows);
     let (is_enabled, revision) = (copy.buckets.is_auth_enabled(), copy.buckets.auth_revision());
     // Whether the revision in the header of `write` matches the copy. `None` if there is no `write`.
     let is_confirmed = write.map(|write| match log.entries[write.entry].auth_revision {
@@ -214,21 +214,20 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
         Reverse((list.trust, list.consistent_index, auth_version(buckets)))
     });
     let best = own_copies.first()?;
-    let others = inputs
+    let others: Vec<_> = inputs
         .authoritative_databases()
-        .filter(|db| !std::ptr::eq(*db, database));
-    let others: Vec<_> = others
+        .filter(|db| !std::ptr::eq(*db, database))
         .flat_map(auth_copies)
         .filter(|other| is_same_version(best, other))
         .collect();
-    let mut all_copies = inputs.databases.iter().flat_map(auth_copies);
-    // `best` is confirmed if a meta page points to it. It is also confirmed if it has the highest version in
-    // its file, and agrees with a `CurrentMeta` copy in any file.
-    let mut versions = own_copies.iter().map(|copy| auth_version(&copy.buckets));
-    let is_confirmed = best.list.trust >= Trust::PreviousMeta
-        || (versions.all(|version| version <= auth_version(&best.buckets))
-            && all_copies
-                .any(|other| other.list.trust == Trust::CurrentMeta && other.agrees_with(best)));
+    let versions = own_copies.iter().map(|copy| auth_version(&copy.buckets));
+    let is_newest_in_file = versions.max() == Some(auth_version(&best.buckets));
+    let matches_current_copy = || {
+        let mut all_copies = inputs.databases.iter().flat_map(auth_copies);
+        all_copies.any(|other| other.list.trust == Trust::CurrentMeta && other.agrees_with(best))
+    };
+    let has_meta_page = best.list.trust >= Trust::PreviousMeta;
+    let is_confirmed = has_meta_page || (is_newest_in_file && matches_current_copy());
     // If `best` is unconfirmed, any version in its file may be the real one, so all of them are compared.
     let must_agree = own_copies
         .iter()
@@ -262,10 +261,13 @@ impl AuthRequirements {
     /// Derives the requirements for a result whose data is in `state`. Authentication was off at the raft
     /// index `off_at`, so earlier signs that it was on are ignored. `was_off` is the user's `--auth-was-off`.
     pub fn from_inputs(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
-        let newer_copy = last_committed_buckets(inputs)
-            .filter(|(index, _)| matches!(state, AuthState::AtIndex(known) if *index > known));
-        if let Some((index, _)) = newer_copy {
-            state = AuthState::AtIndex(index);
+        let mut newer_buckets = None;
+        if let Some((stored_index, buckets)) = last_committed_buckets(inputs)
+            && let AuthState::AtIndex(index) = state
+            && stored_index > index
+        {
+            state = AuthState::AtIndex(stored_index);
+            newer_buckets = Some(buckets);
         }
         let known_index = match state {
             AuthState::AtIndex(index) => index,
@@ -291,7 +293,7 @@ impl AuthRequirements {
         });
         Self {
             newest: newest_version(inputs),
-            newer_buckets: newer_copy.map(|(_, buckets)| buckets),
+            newer_buckets,
             is_lost,
             is_uncertain,
             is_enabled_in_log: logged_setting == Some(true),
@@ -324,12 +326,14 @@ impl AuthRequirements {
         let was_on = self.is_enabled_in_log || self.enabled_revision >= Some(revision);
         let has_newer_request = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
         let is_current = !self.is_lost && !has_newer_request;
-        let is_off_allowed = !was_on && (self.user_says_off || (is_current && !self.is_uncertain));
-        match is_enabled {
-            true if !is_current => Err(SalvageError::AuthUnreadable { was_on: true }),
-            false if !is_off_allowed => Err(SalvageError::AuthUnreadable { was_on }),
-            _ => Ok(()),
+        let is_known_off = self.user_says_off || (is_current && !self.is_uncertain);
+        if is_enabled && !is_current {
+            return Err(SalvageError::AuthUnreadable { was_on: true });
         }
+        if !is_enabled && (was_on || !is_known_off) {
+            return Err(SalvageError::AuthUnreadable { was_on });
+        }
+        Ok(())
     }
 }
 

@@ -15,7 +15,7 @@ use etcd_files::format::Revision;
 use crate::anchors::Timeline;
 use crate::database::Database;
 use crate::error::SalvageError;
-use crate::keys::{KeyId, LeaseId};
+use crate::keys::LeaseId;
 use crate::overflow::Flaw;
 use crate::pages::{Record, is_before, next_sub_revision};
 
@@ -159,14 +159,15 @@ impl<'a> Variant<'a> {
         self.page_evidence >= RecordEvidence::Backup
     }
 
-    fn revision_and_key(&self) -> (Revision, KeyId) {
-        (self.record.revision, self.record.key)
+    /// Whether both put the same key, or both delete it.
+    fn has_same_key_as(&self, other: &Self) -> bool {
+        self.record.revision == other.record.revision && self.record.key == other.record.key
     }
 
     /// Rates the doubt that `rival` casts on this chosen variant. `has_majority` means that at
     /// least two members link this variant, and that they outvote all rivals together.
     fn dispute_with(&self, rival: &Self, has_majority: bool) -> Dispute {
-        if rival.revision_and_key() != self.revision_and_key() {
+        if !rival.has_same_key_as(self) {
             // Against a linked variant, an unlinked rival counts only if a changed byte can explain
             // the difference and the WAL does not settle it.
             let is_credible = rival.is_in_any_tree()
@@ -196,8 +197,7 @@ impl<'a> Variant<'a> {
     /// All deletions have the same value, so only the length of their keys (in `bytes`) tells them apart.
     fn resembles(&self, other: &Self) -> bool {
         let without_key = |r: &Record| (r.revision, r.content, r.counters_checksum, r.bytes);
-        self.revision_and_key() == other.revision_and_key()
-            || without_key(self.record) == without_key(other.record)
+        self.has_same_key_as(other) || without_key(self.record) == without_key(other.record)
     }
 }
 
@@ -247,10 +247,11 @@ pub(crate) fn best_copies<'a>(
                 return Err(SalvageError::different_clusters(first, second));
             }
         }
-        match record.content.lease {
-            _ if !best.is_confirmed() => {}
-            LeaseId::NONE => drop(leases.remove(&record.key)),
-            lease => drop(leases.insert(record.key, lease)),
+        if best.is_confirmed() {
+            match record.content.lease {
+                LeaseId::NONE => leases.remove(&record.key),
+                lease => leases.insert(record.key, lease),
+            };
         }
         found.push(best);
     }
@@ -264,11 +265,10 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
         // The WAL overrules `Linked` or better evidence only if a changed byte can explain the difference.
         let log_can_decide =
             || best_on_pages.page_evidence < RecordEvidence::Linked || v.resembles(best_on_pages);
-        let has_same_key = v.revision_and_key() == best_on_pages.revision_and_key();
         v.is_in_any_tree()
             || v.page_evidence == best_on_pages.page_evidence
             || (v.is_logged && log_can_decide())
-            || (v.page_evidence > RecordEvidence::Fragment && has_same_key)
+            || (v.page_evidence > RecordEvidence::Fragment && v.has_same_key_as(best_on_pages))
     });
     let best = eligible.max_by_key(|v| {
         let on_page = v.page_evidence.min(RecordEvidence::Linked);
@@ -277,28 +277,21 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
         let agreement = (v.votes, v.has_several_offsets, v.copy_count);
         (evidence, agreement, earliest_copy)
     })?;
+    let intact = variants.iter().filter(|v| v.is_intact);
+    let others = intact.filter(|v| !std::ptr::eq(*v, best));
     // A rival is another intact variant that is no worse in its flaws or its support by the WAL.
-    let rivals = variants.iter().filter(|v| {
-        let is_credible = v.is_intact && v.record.flaw <= best.record.flaw;
-        !std::ptr::eq(*v, best) && is_credible && v.is_logged >= best.is_logged
-    });
+    let rivals = others
+        .clone()
+        .filter(|v| v.record.flaw <= best.record.flaw && v.is_logged >= best.is_logged);
     let rival_votes: usize = rivals.clone().map(|rival| rival.votes).sum();
     let has_majority = best.votes > rival_votes && best.votes >= 2;
     let disputes = rivals.map(|rival| best.dispute_with(rival, has_majority));
     let dispute = disputes.fold(Dispute::None, Dispute::max);
     let is_in_doubt = !best.is_intact || dispute != Dispute::None;
-    let alternatives = variants.iter().filter(|v| {
-        is_in_doubt
-            && v.is_intact
-            && v.revision_and_key() == best.revision_and_key()
-            && !std::ptr::eq(*v, best)
-    });
+    let alternatives = others.filter(|v| is_in_doubt && v.has_same_key_as(best));
     let alternative = alternatives.max_by_key(|v| {
-        (
-            Reverse(v.record.flaw),
-            v.has_several_offsets,
-            v.page_evidence,
-        )
+        let least_flawed = Reverse(v.record.flaw);
+        (least_flawed, v.has_several_offsets, v.page_evidence)
     });
     Some(FoundRecord {
         record: best.record,

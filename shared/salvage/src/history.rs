@@ -67,11 +67,14 @@ impl<'a> History<'a> {
             let mut authoritative = inputs.authoritative_databases().chain([primary]);
             let is_authoritative = authoritative.any(|db| std::ptr::eq(db, database));
             let tree = &database.verified.tree;
-            match tree.intact_until().main > compact_revision {
-                _ if !is_authoritative => RecordEvidence::Backup,
-                true => RecordEvidence::Complete,
-                false if tree.is_whole() && database.is_sound => RecordEvidence::Backup,
-                false => RecordEvidence::Linked,
+            let reaches_compaction = tree.intact_until().main > compact_revision;
+            let is_merely_old = !reaches_compaction && tree.is_whole() && database.is_sound;
+            if !is_authoritative || is_merely_old {
+                RecordEvidence::Backup
+            } else if reaches_compaction {
+                RecordEvidence::Complete
+            } else {
+                RecordEvidence::Linked
             }
         };
         let databases = &inputs.databases;
@@ -348,7 +351,7 @@ fn anchor_records(inputs: &Inputs, wanted: RecordEvidence) -> impl Iterator<Item
 fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = RecordCopy<'_>> {
     let pages = &database.pages;
     let positions = pages.nodes.values().flat_map(|node| match node {
-        Node::Leaf { records, .. } => records.clone(),
+        Node::Leaf(leaf) => leaf.records.clone(),
         Node::Branch(_) => 0..0,
     });
     let in_leaves = positions.map(move |index| match database.verified.is_linked[index] {

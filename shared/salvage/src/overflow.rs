@@ -62,17 +62,16 @@ pub(crate) fn detect_flaw(
             return Flaw::None;
         }
         let is_zeroed = is_all_zeros(content);
-        // Check for a run of zeros that begins exactly at this page, and ends with a page or the record.
-        let has_aligned_zeros = is_zeroed && bytes[..start].last() != Some(&0) && {
-            let zeros = bytes[start..record.end].iter().position(|byte| *byte != 0);
-            zeros.map_or(content.len() >= MIN_PADDING, |zeros| {
-                zeros % page_bytes == 0
-            })
+        let begins_zero_run = is_zeroed && bytes[..start].last() != Some(&0);
+        let zeros_end_at_boundary = || match bytes[start..record.end].iter().position(|&b| b != 0) {
+            Some(zero_count) => zero_count % page_bytes == 0,
+            // The zeros last until the end of the record.
+            None => content.len() >= MIN_PADDING,
         };
+        let page = first_page + (start / page_bytes) as u64;
+        let has_header = matching_header(content, page).is_some();
         let ends_like_leaf = has_padding(content) && (end == record.end || bytes[end] != 0);
-        if has_aligned_zeros
-            || matching_header(content, first_page + (start / page_bytes) as u64).is_some()
-        {
+        if has_header || (begins_zero_run && zeros_end_at_boundary()) {
             Flaw::Likely
         } else if is_zeroed || ends_like_leaf || Fragment::find(bytes, start..end).is_some() {
             Flaw::Possible

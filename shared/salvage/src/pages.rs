@@ -46,12 +46,14 @@ impl Record {
 pub(crate) enum Node {
     /// The first revision and the page of each child.
     Branch(Vec<(Revision, u64)>),
-    Leaf {
-        /// Positions in [`Pages::records`].
-        records: Range<usize>,
-        /// Whether the leaf may have had more records, which could not be read.
-        lacks_end: bool,
-    },
+    Leaf(Leaf),
+}
+
+pub(crate) struct Leaf {
+    /// Positions in [`Pages::records`].
+    pub records: Range<usize>,
+    /// Whether the leaf may have had more records, which could not be read.
+    pub lacks_end: bool,
 }
 
 impl Node {
@@ -80,9 +82,16 @@ impl Pages {
         })
     }
 
+    pub fn starting_at(&self, start: Revision) -> impl Iterator<Item = u64> {
+        self.nodes.iter().filter_map(move |(page, node)| {
+            let (first, _) = self.revision_range(node)?;
+            (first == start).then_some(*page)
+        })
+    }
+
     pub fn records_of(&self, node: &Node) -> &[Record] {
         match node {
-            Node::Leaf { records, .. } => &self.records[records.clone()],
+            Node::Leaf(leaf) => &self.records[leaf.records.clone()],
             Node::Branch(_) => &[],
         }
     }
@@ -99,6 +108,10 @@ impl Pages {
         let records = self.records_of(node);
         Some((records.first()?.revision, records.last()?.revision))
     }
+}
+
+pub(crate) fn next_child_start(children: &[(Revision, u64)], position: usize) -> Option<Revision> {
+    children.get(position + 1).map(|&(start, _)| start)
 }
 
 pub(crate) fn parse_plausible_revision(key: &[u8]) -> Option<Revision> {

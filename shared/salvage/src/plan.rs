@@ -87,15 +87,15 @@ impl Planner<'_> {
         }
         let is_best_log =
             |position: Option<usize>| self.best_logs().any(|(best, _)| position == Some(best));
-        let plan = match self.plan_from_pages(/* is_retry */ false) {
-            Ok(plan) if is_exact(&plan) && is_best_log(plan.log_position) => return Ok(plan),
-            Err(error @ SalvageError::DifferentClusters { .. }) => return Err(error),
-            plan => plan,
+        let from_pages = self.plan_from_pages(/* is_retry */ false);
+        let pages_match_log = match &from_pages {
+            Ok(plan) if is_exact(plan) && is_best_log(plan.log_position) => return from_pages,
+            Ok(plan) => plan.log_position.is_some() && plan.auth != AuthState::Lost,
+            Err(SalvageError::DifferentClusters { .. }) => return from_pages,
+            Err(_) => false,
         };
-        let pages_match_log = plan
-            .as_ref()
-            .is_ok_and(|plan| plan.log_position.is_some() && plan.auth != AuthState::Lost);
-        self.plan_from_whole_log(pages_match_log)?.map_or(plan, Ok)
+        let from_whole_log = self.plan_from_whole_log(pages_match_log)?;
+        from_whole_log.map_or(from_pages, Ok)
     }
 
     /// Sorts the databases that can decide the result by revision, because a restore resets raft indexes.
@@ -212,10 +212,8 @@ impl Planner<'_> {
     /// unless the WAL begins with a restore, which is assumed to have used the newest backup. No backup is
     /// assumed if the pages already give a base (`pages_match_log`).
     fn plan_from_whole_log(&self, pages_match_log: bool) -> Result<Option<Plan>, SalvageError> {
-        let whole_log = self
-            .best_logs()
-            .find(|(_, log)| log.index_before_first == 0 && self.replay == Replay::Possible);
-        let Some((position, log)) = whole_log else {
+        let whole_log = self.best_logs().find(|(_, it)| it.index_before_first == 0);
+        let (Some((position, log)), Replay::Possible) = (whole_log, self.replay) else {
             return Ok(None);
         };
         let mut base = Plan {
@@ -236,10 +234,12 @@ impl Planner<'_> {
             let is_long_enough = self.reaches_highest_revision(1, &log.entries);
             return Ok(is_long_enough.then(|| self.flag_force_removed_writes(base)));
         }
+        if pages_match_log {
+            return Ok(None);
+        }
         // The restored backup predates the restore, so its raft indexes are not those of the WAL.
         let backups = self.inputs.databases.iter().enumerate();
-        let backups =
-            backups.filter(|(_, db)| db.is_sound && !db.has_comparable_indexes && !pages_match_log);
+        let backups = backups.filter(|(_, db)| db.is_sound && !db.has_comparable_indexes);
         let Some((backup, database)) = backups.max_by_key(|(_, db)| db.revision()) else {
             return Ok(None);
         };
@@ -294,8 +294,10 @@ impl Planner<'_> {
         }
         // No WAL has a usable anchor, so accept a last commit even if its tree is damaged.
         let newest = self.databases_newest_first().next();
-        self.plan_from_last_commit(newest.ok_or(SalvageError::NoRecords)?)?
-            .map_or_else(|| self.plan_without_log(), Ok)
+        match self.plan_from_last_commit(newest.ok_or(SalvageError::NoRecords)?)? {
+            Some(plan) => Ok(plan),
+            None => self.plan_without_log(),
+        }
     }
 
     /// Takes the state after the entry of `anchor` as the base. `position` selects the WAL.

@@ -15,7 +15,7 @@ use etcd_files::format::Revision;
 
 use crate::buckets::{BucketList, Trust};
 use crate::keys::KeyId;
-use crate::pages::{Node, Pages, Record};
+use crate::pages::{Node, Pages, Record, next_child_start};
 use crate::tree::{MAX_DEPTH, Tree};
 
 /// The most roots to try in one file. Each commit leaves an old root, but bbolt soon reuses those pages.
@@ -101,7 +101,7 @@ impl RootVerifier<'_> {
         // Walk each tree. A lost page may be replaced by a version whose puts the WAL confirms.
         let (live_puts, inner_pages) = (self.oldest_live_puts(), self.listed_inner_pages());
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
-            Some(Node::Leaf { records, .. }) => self.are_all_puts_logged(records.clone()),
+            Some(Node::Leaf(leaf)) => self.are_all_puts_logged(leaf.records.clone()),
             _ => evidence_by_page
                 .get(&page)
                 .is_some_and(|evidence| evidence.logged_puts > 0),
@@ -170,7 +170,8 @@ impl RootVerifier<'_> {
         let listed_compaction = lists.map(|list| list.compact_revision).max();
         let may_be_outdated = self.has_meta && !self.is_sound;
         if tree.has_last_record
-            && let Some((last, listed)) = tree.runs.last_mut().zip(listed_compaction)
+            && let Some(last) = tree.runs.last_mut()
+            && let Some(listed) = listed_compaction
         {
             let compacted_until = match may_be_outdated {
                 true => 0,
@@ -242,29 +243,27 @@ impl RootVerifier<'_> {
             .into_iter()
             .map(|page| (page, self.subtree_evidence(page, evidence_by_page, 0)))
             .collect();
-        let max_over_roots = |metric: fn(&SubtreeEvidence) -> u64| {
-            roots.iter().map(|(_, it)| metric(it)).fold(0, u64::max)
-        };
-        let most_leaves = max_over_roots(|evidence| evidence.leaves as u64);
-        let most_logged = max_over_roots(|evidence| evidence.logged_puts as u64);
-        let last_put_index = max_over_roots(|evidence| evidence.last_put_index);
+        let (mut most_leaves, mut most_logged, mut last_put_index) = (0, 0, 0);
+        for (_, evidence) in &roots {
+            most_leaves = evidence.leaves.max(most_leaves);
+            most_logged = evidence.logged_puts.max(most_logged);
+            last_put_index = evidence.last_put_index.max(last_put_index);
+        }
         let newest_list = self.lists.first();
         let current_list = newest_list.filter(|list| list.trust == Trust::CurrentMeta);
         let current_root = current_list.and_then(|list| list.key_root);
         // If the real branches are lost, a small imitated branch could be the largest one left. So compare
         // each root with at least the size of a minimal inner branch, or with half the nodes in a small file.
         let min_rival_leaves = (self.pages.nodes.len() / 2).min(MIN_SIBLING_LEAVES);
-        let most_leaves = most_leaves.max(min_rival_leaves as u64);
-        // Keep a root that has at least half as many logged puts or leaves as the best one, holds
-        // the newest logged put, or is named by the current meta page.
+        let most_leaves = min_rival_leaves.max(most_leaves);
+        // "Many" and "large" mean at least half as many logged puts or leaves as the best root has.
         roots.retain(|(page, evidence)| {
-            let is_logged = evidence.logged_puts > 0
-                && (2 * evidence.logged_puts as u64 >= most_logged
-                    || evidence.last_put_index == last_put_index);
-            let is_current =
-                current_root == Some(*page) && (most_logged == 0 || evidence.logged_puts > 0);
-            let is_large = 2 * evidence.leaves as u64 >= most_leaves;
-            evidence.leaves > 0 && (is_logged || is_current || is_large)
+            let has_logged_put = evidence.logged_puts > 0;
+            let has_many_puts = has_logged_put && 2 * evidence.logged_puts >= most_logged;
+            let has_newest_put = has_logged_put && evidence.last_put_index == last_put_index;
+            let is_current = current_root == Some(*page) && (has_logged_put || most_logged == 0);
+            let is_large = 2 * evidence.leaves >= most_leaves;
+            evidence.leaves > 0 && (has_many_puts || has_newest_put || is_current || is_large)
         });
         if self.is_sound && roots.iter().any(|(page, _)| Some(*page) == current_root) {
             roots.retain(|(page, _)| Some(*page) == current_root);
@@ -282,20 +281,20 @@ impl RootVerifier<'_> {
         depth: usize,
     ) -> SubtreeEvidence {
         let mut evidence = SubtreeEvidence::default();
-        match self.pages.nodes.get(&page).filter(|_| depth < MAX_DEPTH) {
-            None => {}
-            Some(Node::Leaf { records, .. }) => return self.leaf_evidence(records.clone()),
+        let children = match self.pages.nodes.get(&page) {
+            None => return evidence,
+            Some(_) if depth >= MAX_DEPTH => return evidence,
+            Some(Node::Leaf(leaf)) => return self.leaf_evidence(leaf.records.clone()),
             Some(Node::Branch(_)) if cache.contains_key(&page) => return cache[&page],
-            Some(Node::Branch(children)) => {
-                for (child_index, &(child_start, child)) in children.iter().enumerate() {
-                    let next = children.get(child_index + 1).map(|(revision, _)| *revision);
-                    if self.pages.fits_parent_range(child, child_start, next) {
-                        evidence = evidence.add(self.subtree_evidence(child, cache, depth + 1));
-                    }
-                }
-                cache.insert(page, evidence);
+            Some(Node::Branch(children)) => children,
+        };
+        for (position, &(child_start, child)) in children.iter().enumerate() {
+            let child_end = next_child_start(children, position);
+            if self.pages.fits_parent_range(child, child_start, child_end) {
+                evidence = evidence.add(self.subtree_evidence(child, cache, depth + 1));
             }
         }
+        cache.insert(page, evidence);
         evidence
     }
 
@@ -333,19 +332,16 @@ impl RootVerifier<'_> {
     /// it. In a damaged file, so is a list that names a page in `roots`, provided that its compact revision
     /// is requested in a WAL or reached by the records below that page.
     fn stored_compaction(&self, roots: &[(u64, SubtreeEvidence)]) -> i64 {
-        let lists = self.lists.iter();
-        let meta_lists = lists.filter(|list| list.trust >= Trust::PreviousMeta);
-        let tree_lists = roots.iter().flat_map(|(page, evidence)| {
-            self.lists_with_root(*page).filter(|list| {
-                !self.is_sound
-                    && (list.compact_revision <= evidence.highest_record
-                        || self.compactions.contains(&list.compact_revision))
-            })
+        let credible_lists = self.lists.iter().filter(|list| {
+            let is_requested = self.compactions.contains(&list.compact_revision);
+            let fits_a_root = roots.iter().any(|(page, evidence)| {
+                let is_reached = list.compact_revision <= evidence.highest_record;
+                list.key_root == Some(*page) && (is_requested || is_reached)
+            });
+            list.trust >= Trust::PreviousMeta || (!self.is_sound && fits_a_root)
         });
-        meta_lists
-            .chain(tree_lists)
-            .map(|list| list.compact_revision)
-            .fold(0, i64::max)
+        let revisions = credible_lists.map(|list| list.compact_revision);
+        revisions.fold(0, i64::max)
     }
 
     /// Returns the first revision of `tree`, or `None` if its top page may be an inner page. An outdated list
@@ -414,7 +410,7 @@ impl RootVerifier<'_> {
         let listed_roots: HashSet<_> = self.lists.iter().filter_map(|list| list.key_root).collect();
         let children = self.pages.nodes.values().flat_map(|node| match node {
             Node::Branch(children) => &children[1..],
-            Node::Leaf { .. } => &[],
+            Node::Leaf(_) => &[],
         });
         children
             .filter(|(_, page)| listed_roots.contains(page))

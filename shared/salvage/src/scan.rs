@@ -21,7 +21,9 @@ use crate::fragments::Fragment;
 use crate::keys::{ContentDigest, KeyInterner};
 use crate::memory::{MemoryBudget, RECORD_BYTES};
 use crate::overflow::{Flaw, detect_flaw, ends_leaf, matching_header};
-use crate::pages::{Node, Pages, Record, is_before, parse_plausible_revision};
+use crate::pages::{
+    Leaf, Node, Pages, Record, is_before, next_child_start, parse_plausible_revision,
+};
 
 /// Limits the scan, because a sparse file can claim any size. No real etcd database has more pages.
 const MAX_PAGES: u64 = 1 << 26;
@@ -37,9 +39,7 @@ struct Scan<'a> {
     database: u16,
     keys: &'a mut KeyInterner,
     memory: &'a mut MemoryBudget,
-    /// Reads a node in full if another header lies among its overflow pages. `None` only while it is in use.
-    overlap_reader: Option<ReadAheadBuffer<'a>>,
-    /// Limits the reads of `overlap_reader`, because every page could claim the whole file.
+    /// Limits the reads of nodes that overlap another, because every page could claim the whole file.
     overlap_bytes_left: u64,
 }
 
@@ -62,10 +62,10 @@ pub(crate) fn scan_pages(
         database,
         keys,
         memory,
-        overlap_reader: Some(ReadAheadBuffer::new(&bolt.source)),
         overlap_bytes_left: file_bytes,
     };
     let mut window = ReadAheadBuffer::new(&bolt.source);
+    let mut overlap_reader = ReadAheadBuffer::new(&bolt.source);
     // `run` holds the pages since the last header, `start` is the first of them, and `claimed_bytes` is the
     // size that the header states. Pages 0 and 1 are the meta pages.
     let (mut run, mut start, mut claimed_bytes) = (Vec::new(), 2, 0);
@@ -80,7 +80,7 @@ pub(crate) fn scan_pages(
         let is_unused = run.len() >= claimed_bytes && is_all_zeros(bytes);
         // A run ends at the next header, an unreadable page, an unused page or the size limit.
         if header.is_some() || bytes.is_empty() || is_unused || run.len() >= MAX_NODE_BYTES {
-            scan.read_page_run(start, &run, claimed_bytes)?;
+            scan.read_page_run(start, &run, claimed_bytes, &mut overlap_reader)?;
             run.clear();
             let pages = header.map_or(0, |header| u64::from(header.overflow) + 1);
             claimed_bytes = (pages * bolt.page_bytes).min(MAX_NODE_BYTES as u64) as usize;
@@ -92,7 +92,7 @@ pub(crate) fn scan_pages(
             run.extend_from_slice(bytes);
         }
     }
-    scan.read_page_run(start, &run, claimed_bytes)?;
+    scan.read_page_run(start, &run, claimed_bytes, &mut overlap_reader)?;
     scan.pages.records.shrink_to_fit();
     repair_pointers(&mut scan.pages);
     Ok(scan.pages)
@@ -106,16 +106,16 @@ impl Scan<'_> {
         page: u64,
         bytes: &[u8],
         claimed_bytes: usize,
+        overlap_reader: &mut ReadAheadBuffer<'_>,
     ) -> Result<(), SalvageError> {
         let (first, file_offset) = (self.pages.records.len(), page * self.page_bytes as u64);
-        let mut window = self.overlap_reader.take();
+        let mut node = bytes.get(..claimed_bytes);
         // If another header cut the run short, read the node's full size from the file.
-        let whole = bytes.get(..claimed_bytes).or_else(|| {
-            self.overlap_bytes_left = self.overlap_bytes_left.checked_sub(claimed_bytes as u64)?;
-            window.as_mut()?.read(file_offset, claimed_bytes).ok()
-        });
-        self.read_node(page, whole.unwrap_or(bytes));
-        self.overlap_reader = window;
+        if node.is_none() && self.overlap_bytes_left >= claimed_bytes as u64 {
+            self.overlap_bytes_left -= claimed_bytes as u64;
+            node = overlap_reader.read(file_offset, claimed_bytes).ok();
+        }
+        self.read_node(page, node.unwrap_or(bytes));
         let records = &self.pages.records[first..];
         self.memory
             .reserve(records.len() * RECORD_BYTES, self.keys)?;
@@ -196,41 +196,39 @@ impl Scan<'_> {
             verified_count(bytes, LeafElement::parse(bytes, 0)?.key_offset).unwrap_or(header_count);
         let file_offset = page * self.page_bytes as u64 + offset_in_page;
         let first = self.pages.records.len();
-        let (mut previous_end, mut last_was_unreadable) = (0, false);
+        let mut previous_end = 0;
+        // The index of the element after the last readable one.
+        let mut expected_index = 0;
         for index in 0..count {
             let Some(element) = LeafElement::parse(bytes, index) else {
-                last_was_unreadable = true;
                 break;
             };
-            let previous = self.pages.records[first..].last().map(|last| last.revision);
-            let revision = element
-                .key(bytes)
-                .and_then(parse_plausible_revision)
-                .filter(|revision| {
-                    element.key_offset >= previous_end
-                        && previous.is_none_or(|last| is_before(last, *revision))
-                });
-            let record = revision.and_then(|revision| {
-                let end = element.end_offset();
-                previous_end = end;
-                let range =
-                    usize::try_from(element.value_offset()).ok()?..usize::try_from(end).ok()?;
-                self.read_record(bytes, file_offset, revision, range)
-            });
-            let follows_gap = std::mem::replace(&mut last_was_unreadable, record.is_none());
-            if let Some(mut record) = record {
+            let Some(revision) = element.key(bytes).and_then(parse_plausible_revision) else {
+                continue;
+            };
+            let previous = self.pages.records[first..].last();
+            let is_in_order = previous.is_none_or(|it| is_before(it.revision, revision));
+            if !is_in_order || element.key_offset < previous_end {
+                continue;
+            }
+            previous_end = element.end_offset();
+            if let Ok(start) = usize::try_from(element.value_offset())
+                && let Ok(end) = usize::try_from(element.end_offset())
+                && let Some(mut record) = self.read_record(bytes, file_offset, revision, start..end)
+            {
                 let next = LeafElement::parse(bytes, index + 1).filter(|_| index + 1 < count);
                 if !self.has_intact_end(bytes, element, next) {
                     record.flaw = Flaw::Certain;
                 }
-                record.follows_gap = follows_gap;
+                record.follows_gap = index != expected_index;
+                expected_index = index + 1;
                 self.pages.records.push(record);
             }
         }
         let records = first..self.pages.records.len();
         if !records.is_empty() {
-            let lacks_end = last_was_unreadable || packed_end(bytes, count).is_err();
-            let leaf = Node::Leaf { records, lacks_end };
+            let lacks_end = expected_index < count || packed_end(bytes, count).is_err();
+            let leaf = Node::Leaf(Leaf { records, lacks_end });
             self.pages.nodes.insert(page, leaf);
         }
         Some(())
@@ -329,7 +327,7 @@ fn repair_pointers(pages: &mut Pages) {
             continue;
         };
         for (position, &(first_revision, child)) in children.iter().enumerate() {
-            let next = children.get(position + 1).map(|&(start, _)| start);
+            let next = next_child_start(children, position);
             if repairs.len() < MAX_REPAIRS
                 && !pages.fits_parent_range(child, first_revision, next)
                 && children.iter().filter(|(_, page)| *page == child).count() > 1

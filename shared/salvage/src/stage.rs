@@ -23,6 +23,7 @@ use crate::base_keys::{BaseRecord, Origin};
 use crate::bolt::{BoltFile, BoltWriter, BucketRecords, BucketWriter};
 use crate::buckets::{AUTH_BUCKETS, FINISHED_COMPACTION, Lease, SCHEDULED_COMPACTION};
 use crate::error::SalvageError;
+use crate::finish::required_bucket;
 use crate::log::Entry;
 use crate::past_reads::encode_failing_reads;
 use crate::request::{Request, put_value};
@@ -107,13 +108,10 @@ fn encode_end_marker() -> Vec<u8> {
 
 /// Whether the etcd that writes `database` has committed the whole staged WAL.
 pub fn is_replay_finished(database: &Path) -> bool {
-    let alarms = || {
-        let bolt = BoltFile::open(database).ok()?;
-        bolt.read_bucket(bolt.buckets().ok()?.get(&b"alarm"[..])?)
-            .ok()
-    };
-    let mut alarms = alarms().into_iter().flat_map(BucketRecords::into_keys);
-    alarms.any(|key| Alarm::parse(&key).is_some_and(|alarm| alarm.member_id == END_OF_REPLAY))
+    let alarms = BoltFile::open(database)
+        .and_then(|bolt| bolt.read_bucket(&required_bucket(&bolt, "alarm")?));
+    let mut keys = alarms.unwrap_or_default().into_keys();
+    keys.any(|key| Alarm::parse(&key).is_some_and(|alarm| alarm.member_id == END_OF_REPLAY))
 }
 
 impl Salvage {
@@ -244,32 +242,32 @@ impl Salvage {
         Ok(record.encode_to_vec())
     }
 
-    /// Encodes the requests to replay. A request that read a compacted revision failed in the cluster. The
-    /// replay omits compactions, so such a request gets an extra read that makes it fail again.
-    fn requests(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
-        let to_replay = self.entries_to_replay().into_iter();
-        to_replay.flat_map(move |(log, entries)| {
-            // Track the cluster's compact revision at each entry. `reachable` is the highest revision that
-            // the cluster can have had by then. A compaction beyond it is ignored, because etcd rejected it.
-            let mut compact_revision = self.compact_revision_before(entries);
-            let mut reachable = self.plan.revision;
-            log.indexed_entries().filter_map(move |(index, entry)| {
-                if let Request::Compact { revision } = entry.request
-                    && revision <= reachable
-                {
-                    compact_revision = compact_revision.max(revision);
-                }
-                let is_in_base = index <= self.plan.applied_index;
-                if is_in_base || !entry.request.needs_replay() || entry.is_force_removed {
-                    return None;
-                }
-                reachable += i64::from(entry.request.changes_keys());
-                Some(log.load(entry).map(|loaded| {
-                    let failing = encode_failing_reads(&loaded.data, compact_revision);
-                    [loaded.data, failing.unwrap_or_default()].concat()
-                }))
-            })
-        })
+    /// Passes each request to replay to `visit`. A request that read a compacted revision failed in the
+    /// cluster. The replay omits compactions, so such a request gets an extra read that makes it fail again.
+    fn visit_requests(&self, mut visit: impl FnMut(Vec<u8>) -> io::Result<()>) -> io::Result<()> {
+        let Some((log, entries)) = self.entries_to_replay() else {
+            return Ok(());
+        };
+        // Track the cluster's compact revision at each entry. `reachable` is the highest revision that
+        // the cluster can have had by then. A compaction beyond it is ignored, because etcd rejected it.
+        let mut compact_revision = self.compact_revision_before(entries);
+        let mut reachable = self.plan.revision;
+        for (index, entry) in log.indexed_entries() {
+            if let Request::Compact { revision } = entry.request
+                && revision <= reachable
+            {
+                compact_revision = compact_revision.max(revision);
+            }
+            let is_in_base = index <= self.plan.applied_index;
+            if is_in_base || !entry.request.needs_replay() || entry.is_force_removed {
+                continue;
+            }
+            reachable += i64::from(entry.request.changes_keys());
+            let request = log.load(entry)?.data;
+            let failing_reads = encode_failing_reads(&request, compact_revision);
+            visit([request, failing_reads.unwrap_or_default()].concat())?;
+        }
+        Ok(())
     }
 
     /// Returns the compact revision at the start of the replay, which is normally the base's. Returns 0 if
@@ -313,10 +311,12 @@ impl Salvage {
             data: addition.encode_to_vec(),
         };
         append(RecordKind::Entry, entry.encode_to_vec())?;
-        for request in self.requests().chain([Ok(encode_end_marker())]) {
-            (entry.kind, entry.index, entry.data) = (ENTRY_NORMAL, entry.index + 1, request?);
-            append(RecordKind::Entry, entry.encode_to_vec())?;
-        }
+        let mut append_request = |request: Vec<u8>| {
+            (entry.kind, entry.index, entry.data) = (ENTRY_NORMAL, entry.index + 1, request);
+            append(RecordKind::Entry, entry.encode_to_vec())
+        };
+        self.visit_requests(&mut append_request)?;
+        append_request(encode_end_marker())?;
         let state = State {
             term: BOOTSTRAP_TERM,
             vote: 0,

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use etcd_files::format::Revision;
 
-use crate::pages::{Node, Pages, is_before, next_sub_revision};
+use crate::pages::{Leaf, Node, Pages, is_before, next_child_start, next_sub_revision};
 
 /// No real tree is this deep, but a damaged one can contain a cycle.
 pub(crate) const MAX_DEPTH: usize = 16;
@@ -28,14 +28,23 @@ pub(crate) struct RecordRun {
 
 #[derive(Clone, Default)]
 pub(crate) struct Tree {
+    /// Where the walk began. In a damaged file, this can be an inner page instead of the root.
     pub top_page: u64,
     pub runs: Vec<RecordRun>,
     /// The first revision of each page on the way from `top_page` to the compact revision.
     path_to_compaction: Vec<Revision>,
     /// The first revision in `top_page`. `RootVerifier::verify` sets it only if that page is a real root.
     pub root_start: Option<Revision>,
+    /// Whether the end of the rightmost leaf is readable.
     pub has_last_record: bool,
     pub has_gap: bool,
+}
+
+/// How much of a tree survives up to the compact revision. A better tree compares as greater.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Coverage {
+    is_intact: bool,
+    covered_revisions: i64,
 }
 
 impl Tree {
@@ -57,40 +66,46 @@ impl Tree {
         compact_revision: i64,
         depth: usize,
     ) {
-        match pages.nodes.get(&page).filter(|_| depth < MAX_DEPTH) {
+        match pages.nodes.get(&page) {
             None => self.has_gap = true,
-            Some(Node::Leaf { records, lacks_end }) => {
-                let mut start = records.start;
-                for run in pages.records[records.clone()].chunk_by(|_, b| !b.follows_gap) {
-                    let end = start + run.len();
-                    let ends_leaf = end == records.end && !lacks_end;
-                    let until = next
-                        .filter(|_| ends_leaf)
-                        .unwrap_or(next_sub_revision(run[run.len() - 1].revision));
-                    self.runs.push(RecordRun {
-                        records: start..end,
-                        first: run[0].revision,
-                        until,
-                    });
-                    self.has_last_record = next.is_none() && ends_leaf;
-                    self.has_gap |= !ends_leaf || run[0].follows_gap;
-                    start = end;
-                }
-            }
+            Some(_) if depth >= MAX_DEPTH => self.has_gap = true,
+            Some(Node::Leaf(leaf)) => self.add_leaf(pages, leaf, next),
             Some(Node::Branch(children)) => {
                 for (position, &(child_start, child)) in children.iter().enumerate() {
-                    let next = children.get(position + 1).map(|&(start, _)| start).or(next);
-                    let ends_after_compaction =
-                        next.is_none_or(|next| next.main > compact_revision);
-                    if child_start.main <= compact_revision && ends_after_compaction {
+                    let child_end = next_child_start(children, position).or(next);
+                    let spans_compaction = child_start.main <= compact_revision
+                        && child_end.is_none_or(|end| end.main > compact_revision);
+                    if spans_compaction {
                         self.path_to_compaction.push(child_start);
                     }
-                    match pages.fits_parent_range(child, child_start, next) {
-                        true => self.descend(pages, child, next, compact_revision, depth + 1),
+                    match pages.fits_parent_range(child, child_start, child_end) {
+                        true => self.descend(pages, child, child_end, compact_revision, depth + 1),
                         false => self.has_gap = true,
                     }
                 }
             }
+        }
+    }
+
+    /// Splits a leaf into runs at its unreadable records.
+    fn add_leaf(&mut self, pages: &Pages, leaf: &Leaf, next_leaf_start: Option<Revision>) {
+        let mut start = leaf.records.start;
+        for run in pages.records[leaf.records.clone()].chunk_by(|_, next| !next.follows_gap) {
+            let end = start + run.len();
+            let ends_leaf = end == leaf.records.end && !leaf.lacks_end;
+            let until = match next_leaf_start {
+                // The tree has no records between the end of a leaf and the next leaf.
+                Some(next_start) if ends_leaf => next_start,
+                _ => next_sub_revision(run[run.len() - 1].revision),
+            };
+            self.runs.push(RecordRun {
+                records: start..end,
+                first: run[0].revision,
+                until,
+            });
+            self.has_last_record = next_leaf_start.is_none() && ends_leaf;
+            self.has_gap |= !ends_leaf || run[0].follows_gap;
+            start = end;
         }
     }
 
@@ -103,21 +118,26 @@ impl Tree {
         self.root_start.is_some() && !self.has_gap
     }
 
-    /// Ranks the tree's part up to the compact revision: by whether it is intact, then by how many revisions
-    /// it covers. The revisions before `root_start` count as covered.
-    pub fn coverage(&self, compact_revision: i64) -> (bool, i64) {
+    pub fn coverage(&self, compact_revision: i64) -> Coverage {
         let end = compact_revision + 1;
-        let runs = self.runs.iter();
-        let covered = runs.map(|run| run.until.main.min(end) - run.first.main.min(end));
-        let before_root = self.root_start.map_or(0, |oldest| oldest.main.min(end));
-        let is_intact = self.intact_until().main >= end;
-        (is_intact, before_root + covered.sum::<i64>())
+        // A tree has no records before the start of its root, so those revisions count as covered.
+        let mut covered_revisions = self.root_start.map_or(0, |start| start.main.min(end));
+        for run in &self.runs {
+            covered_revisions += run.until.main.min(end) - run.first.main.min(end);
+        }
+        Coverage {
+            is_intact: self.intact_until().main > compact_revision,
+            covered_revisions,
+        }
     }
 
     /// The first revision from which records may be lost. An empty store is at revision 1.
     pub fn intact_until(&self) -> Revision {
-        let start = Revision::first_of(2);
-        (self.root_start).map_or(start, |oldest| self.contiguous_until(oldest).max(start))
+        let first_write = Revision::first_of(2);
+        match self.root_start {
+            Some(start) => self.contiguous_until(start).max(first_write),
+            None => first_write,
+        }
     }
 
     /// Advances `until` over consecutive runs, and returns the revision at which the first gap begins.
@@ -146,23 +166,21 @@ impl Tree {
         }
         // Try the subtrees that span both the gap and the compact revision, the smallest first. A page that
         // starts at the same revision as a subtree counts as a version of it.
-        let deepest_first = self.path_to_compaction.iter().rev();
-        for &first in deepest_first.filter(|revision| !is_before(gap_start, **revision)) {
-            let nodes = pages.nodes.iter();
-            let versions = nodes.filter(|(page, node)| {
-                let range = pages.revision_range(node);
-                range.is_some_and(|(start, _)| start == first) && is_confirmed(**page)
-            });
-            let mut versions = (versions.take(MAX_VERSIONS))
-                .map(|(page, _)| Self::walk(pages, *page, compact_revision));
-            if let Some(other) =
-                versions.find(|t| t.contiguous_until(first).main > compact_revision)
-            {
-                self.runs.retain(|run| run.first < first);
-                self.runs.extend(other.runs);
-                // The tree now mixes two commits and drops its own later runs, so it must not pass as whole.
-                (self.has_last_record, self.has_gap) = (false, true);
-                break;
+        for &subtree_start in self.path_to_compaction.iter().rev() {
+            if is_before(gap_start, subtree_start) {
+                continue;
+            }
+            let versions = pages.starting_at(subtree_start);
+            for page in versions.filter(|&it| is_confirmed(it)).take(MAX_VERSIONS) {
+                let version = Self::walk(pages, page, compact_revision);
+                if version.contiguous_until(subtree_start).main > compact_revision {
+                    self.runs.retain(|run| run.first < subtree_start);
+                    self.runs.extend(version.runs);
+                    // The tree now mixes two commits and lacks its own later runs, so it is not whole.
+                    self.has_last_record = false;
+                    self.has_gap = true;
+                    return self;
+                }
             }
         }
         self

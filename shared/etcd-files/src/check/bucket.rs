@@ -121,7 +121,7 @@ impl BucketTree {
     /// Walks the whole bucket on this thread.
     pub(crate) fn walk(&self, walker: &mut Walker<'_, '_>, sink: &mut dyn Sink) -> SubtreeTally {
         if self.is_inline() {
-            walker.walk_inline(&self.name, self.order, &self.path, &self.inline_page, sink)
+            walker.walk_inline(self, sink)
         } else {
             walker.walk(&self.name, self.order, &self.as_subtree(), sink)
         }
@@ -138,7 +138,7 @@ impl BucketTree {
             0 | 1 => 0,
             _ => self.split_depth(walker.context),
         };
-        walker.split_into_subtrees(&self.name, self.order, &self.as_subtree(), depth)
+        walker.split_into_subtrees(self, depth)
     }
 
     /// Chooses the depth whose pages are the subtree roots. Descends until a level has enough pages, or
@@ -157,8 +157,10 @@ impl BucketTree {
                     // This level has a leaf or a damaged page.
                     return depth;
                 };
-                key_bytes += children.iter().map(|child| child.key_bytes).sum::<u64>();
-                next_level.extend(children.into_iter().map(|child| child.page));
+                for element in children {
+                    key_bytes += u64::from(element.key_bytes);
+                    next_level.push(element.child);
+                }
                 if next_level.len() > MAX_SUBTREES || key_bytes > MAX_SUBTREE_KEY_BYTES {
                     return depth;
                 }
@@ -177,17 +179,12 @@ impl BucketTree {
     }
 }
 
-struct Child {
-    key_bytes: u64,
-    page: u64,
-}
-
 /// Returns `None` unless `page` is a readable branch page without overflow pages.
 fn children(
     context: &WalkContext<'_>,
     reader: &mut ReadAheadBuffer<'_>,
     page: u64,
-) -> Option<Vec<Child>> {
+) -> Option<Vec<BranchElement>> {
     if page >= context.page_limit() {
         return None;
     }
@@ -199,9 +196,5 @@ fn children(
     }
     let page = reader.read(offset, bytes).ok()?;
     let elements = (0..header.count).map_while(|index| BranchElement::parse(page, index));
-    let children = elements.map(|element| Child {
-        key_bytes: u64::from(element.key_bytes),
-        page: element.child,
-    });
-    Some(children.collect())
+    Some(elements.collect())
 }

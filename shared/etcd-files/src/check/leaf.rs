@@ -41,14 +41,20 @@ impl Sink for DiscardSink {
     }
 }
 
+/// The key range `from..to` that a parent assigns to a page. `None` leaves that end open.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct KeyRange<'k> {
+    pub(crate) from: Option<&'k [u8]>,
+    pub(crate) to: Option<&'k [u8]>,
+}
+
 /// Checks that `key` follows `previous` and is in `from..to`, as bbolt's own check does. Only a
 /// page's first key is compared with `from`, because the order covers the later ones.
 pub(crate) fn order_fault(
     index: u16,
     key: &[u8],
     previous: Option<&[u8]>,
-    from: Option<&[u8]>,
-    to: Option<&[u8]>,
+    KeyRange { from, to }: KeyRange<'_>,
 ) -> Option<FaultKind> {
     let is_below = previous.is_none() && from.is_some_and(|from| key < from);
     match previous {
@@ -90,9 +96,10 @@ impl LeafFindings {
 /// header, a table of *elements*, and the *records* (key and value) that they point to.
 /// Only with `verify` does it check the layout and the key order, update the CRC, and collect nested buckets.
 pub(crate) fn visit_leaf_records(
-    (page_id, page): (u64, &[u8]),
+    page_id: u64,
+    page: &[u8],
     count: u16,
-    (from, to): (Option<&[u8]>, Option<&[u8]>),
+    range: KeyRange<'_>,
     verify: bool,
     tally: &mut SubtreeTally,
     sink: &mut dyn Sink,
@@ -125,7 +132,7 @@ pub(crate) fn visit_leaf_records(
         tally.key_bytes += u64::from(element.key_bytes);
         tally.value_bytes += u64::from(element.value_bytes);
         if verify {
-            if let Some(kind) = order_fault(index, key, previous, from, to) {
+            if let Some(kind) = order_fault(index, key, previous, range) {
                 findings.add_fault(index, kind, |kind| {
                     let messages = panic_messages::key_order(kind, PageKind::Leaf, page_id, key);
                     messages.into_iter().collect()

@@ -5,6 +5,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::Builder;
 
+use super::bucket::BucketTree;
 use super::context::{LostRange, WalkContext};
 use super::leaf::Sink;
 use super::subtree::{Subtree, SubtreeTally};
@@ -24,12 +25,12 @@ pub(crate) struct WalkResults<K> {
     pub(crate) sinks: Vec<K>,
 }
 
-/// Walks the subtrees that `is_wanted` selects by index. `name` and `order` are those of their bucket.
+/// Walks the subtrees of `bucket` that `is_wanted` selects by index.
 /// Each thread passes its records to its own sink from `make_sink`.
 pub(crate) fn walk_subtrees<K: Sink>(
     context: &WalkContext<'_>,
     mode: Mode,
-    (name, order): (&str, u32),
+    bucket: &BucketTree,
     subtrees: &[Subtree],
     threads: usize,
     is_wanted: impl Fn(usize) -> bool + Sync,
@@ -53,7 +54,8 @@ pub(crate) fn walk_subtrees<K: Sink>(
             for (index, subtree) in subtrees.iter().enumerate().skip(first).take(batch_size) {
                 if is_wanted(index) {
                     sink.begin_subtree(index);
-                    tallies.push((index, walker.walk(name, order, subtree, &mut sink)));
+                    let tally = walker.walk(&bucket.name, bucket.order, subtree, &mut sink);
+                    tallies.push((index, tally));
                 }
             }
         }

@@ -3,7 +3,7 @@
 //! Predicts how etcd fails on a database that ends in the middle of a page.
 
 use super::context::WalkContext;
-use super::leaf::{DiscardSink, order_fault, visit_leaf_records};
+use super::leaf::{DiscardSink, KeyRange, order_fault, visit_leaf_records};
 use super::subtree::SubtreeTally;
 use crate::fault::{EtcdMessage, panic_messages};
 use crate::layout::{BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind};
@@ -13,7 +13,7 @@ const ENOUGH_MESSAGES: usize = 4;
 /// No supported machine has larger pages.
 const MAX_PAGE_BYTES: u64 = 64 * 1024;
 
-/// Predicts etcd's messages for a file that ends within page `id`. The page's keys belong in `from..to`,
+/// Predicts etcd's messages for a file that ends within page `id`. The page's keys belong in `range`,
 /// and `stack` lists the pages from the bucket's root to it.
 ///
 /// The rest of a mapped page reads as zeros (mmap(2)), so etcd sees zeroed keys, empty keys and
@@ -22,7 +22,7 @@ const MAX_PAGE_BYTES: u64 = 64 * 1024;
 pub(crate) fn truncated_page_messages(
     context: &WalkContext<'_>,
     id: u64,
-    (from, to): (Option<&[u8]>, Option<&[u8]>),
+    range: KeyRange<'_>,
     stack: &[u64],
 ) -> Vec<EtcdMessage> {
     let page = read_padded_page(context, id).unwrap_or_default();
@@ -41,8 +41,7 @@ pub(crate) fn truncated_page_messages(
             let count = elements_that_fit(&page, header.count, LeafElement::BYTES);
             let mut tally = SubtreeTally::default();
             let (verify, sink) = (true, &mut DiscardSink);
-            let findings =
-                visit_leaf_records((id, &page), count, (from, to), verify, &mut tally, sink);
+            let findings = visit_leaf_records(id, &page, count, range, verify, &mut tally, sink);
             let messages = findings
                 .faults
                 .into_iter()
@@ -58,7 +57,7 @@ pub(crate) fn truncated_page_messages(
                 let Some((element, key)) = element.and_then(|e| Some((e, e.key(&page)?))) else {
                     break;
                 };
-                let fault = order_fault(index, key, previous, from, to);
+                let fault = order_fault(index, key, previous, range);
                 let messages = fault.and_then(|kind| {
                     panic_messages::key_order(&kind, PageKind::Branch, element.child, key)
                 });

@@ -9,11 +9,12 @@
 use std::io;
 
 use super::branch::{MAX_BRANCH_BYTES, branch_keys};
+use super::bucket::BucketTree;
 use super::claim::{OpenPage, claim_page, reopen_page};
 use super::context::{LostRange, WalkContext, fault_location};
 use super::leaf::{
-    DiscardSink, HEAD_BYTES, MAX_BUCKETS, MAX_BUFFERED_BYTES, MAX_KEY_BYTES, PIECE_BYTES, Sink,
-    element_messages, order_fault, out_of_bounds, visit_leaf_records,
+    DiscardSink, HEAD_BYTES, KeyRange, MAX_BUCKETS, MAX_BUFFERED_BYTES, MAX_KEY_BYTES, PIECE_BYTES,
+    Sink, element_messages, order_fault, out_of_bounds, visit_leaf_records,
 };
 use super::subtree::{Subtree, SubtreeTally};
 use super::truncated_page::truncated_page_messages;
@@ -59,13 +60,6 @@ pub(crate) struct Split {
     pub(crate) subtrees: Vec<Subtree>,
 }
 
-/// The key range that a parent assigns to a page.
-#[derive(Clone, Copy, Default)]
-struct KeyRange<'k> {
-    from: Option<&'k [u8]>,
-    to: Option<&'k [u8]>,
-}
-
 /// A page and its place in the tree, at which its faults are reported.
 struct PageSite<'k> {
     id: u64,
@@ -93,16 +87,15 @@ impl<'g, 'a> Walker<'g, 'a> {
     /// Walks the pages above `depth`, and returns the subtrees that start at `depth` without walking them.
     pub(crate) fn split_into_subtrees(
         &mut self,
-        name: &str,
-        order: u32,
-        root: &Subtree,
+        bucket: &BucketTree,
         depth: usize,
     ) -> (Vec<Subtree>, SubtreeTally) {
         self.split = Some(Split {
             depth,
             subtrees: Vec::new(),
         });
-        let tally = self.walk(name, order, root, &mut DiscardSink);
+        let root = bucket.as_subtree();
+        let tally = self.walk(&bucket.name, bucket.order, &root, &mut DiscardSink);
         let subtrees = self.split.take().map(|split| split.subtrees);
         (subtrees.unwrap_or_default(), tally)
     }
@@ -191,7 +184,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         for fault in page_faults {
             let messages = match fault.kind {
                 FaultKind::BeyondFile { .. } if self.file_ends_within(id) => {
-                    truncated_page_messages(self.context, id, (range.from, range.to), &stack())
+                    truncated_page_messages(self.context, id, range, &stack())
                 }
                 _ => fault.messages,
             };
@@ -260,7 +253,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                         end: element.key_offset + u64::from(element.key_bytes),
                         page_bytes: open_page.bytes,
                     }),
-                    Some(key) => order_fault(index, key, previous, range.from, range.to),
+                    Some(key) => order_fault(index, key, previous, range),
                 };
                 if let Some(kind) = fault {
                     let child = element.child;
@@ -292,12 +285,12 @@ impl<'g, 'a> Walker<'g, 'a> {
         open_page: OpenPage,
         sink: &mut dyn Sink,
     ) -> io::Result<()> {
-        let (id, bounds) = (site.id, (site.range.from, site.range.to));
+        let PageSite { id, range, .. } = *site;
         let count = self.elements_that_fit(site, open_page, LeafElement::BYTES);
         let read_bytes = usize::try_from(open_page.bytes).unwrap_or(0);
         let page = self.reader.read(open_page.offset, read_bytes)?;
         let verify = self.mode == Mode::Verify;
-        let findings = visit_leaf_records((id, page), count, bounds, verify, &mut self.tally, sink);
+        let findings = visit_leaf_records(id, page, count, range, verify, &mut self.tally, sink);
         for (index, name, value) in findings.buckets {
             if !self.add_nested_bucket(site, index, name, value) {
                 break;
@@ -332,24 +325,18 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     /// Walks an inline bucket, whose page is stored in the bucket's value.
-    pub(crate) fn walk_inline(
-        &mut self,
-        name: &str,
-        order: u32,
-        bucket_path: &[TreePathStep],
-        page: &[u8],
-        sink: &mut dyn Sink,
-    ) -> SubtreeTally {
-        name.clone_into(&mut self.bucket_name);
-        self.bucket_order = order;
-        self.root_bucket_steps = bucket_path.len();
+    pub(crate) fn walk_inline(&mut self, bucket: &BucketTree, sink: &mut dyn Sink) -> SubtreeTally {
+        let page = bucket.inline_page.as_slice();
+        self.bucket_name.clone_from(&bucket.name);
+        self.bucket_order = bucket.order;
+        self.root_bucket_steps = bucket.path.len();
         self.tally = SubtreeTally::default();
         // An inline page has no id, so its faults are reported at the leaf that contains it.
-        let id = bucket_path.last().map_or(0, |step| step.page);
+        let id = bucket.path.last().map_or(0, |step| step.page);
         let site = &PageSite {
             id,
             range: KeyRange::default(),
-            path: bucket_path,
+            path: &bucket.path,
         };
         let mut report_broken = |why: String| {
             self.report_lost(site, FaultKind::InlineBucketBroken { why }, Vec::new());
@@ -369,8 +356,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             bytes: page.len() as u64,
         };
         let count = self.elements_that_fit(site, open_page, LeafElement::BYTES);
-        let (bounds, verify) = ((None, None), true);
-        let findings = visit_leaf_records((id, page), count, bounds, verify, &mut self.tally, sink);
+        let (range, verify) = (site.range, true);
+        let findings = visit_leaf_records(id, page, count, range, verify, &mut self.tally, sink);
         for (index, kind, messages) in findings.faults {
             self.report_element_fault(site, kind, messages, index);
         }
@@ -414,7 +401,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             let key_bytes = element.key_bytes as usize;
             let key = self.reader.read(key_offset, key_bytes)?.to_vec();
             if self.mode == Mode::Verify {
-                let fault = order_fault(index, &key, previous.as_deref(), range.from, range.to);
+                let fault = order_fault(index, &key, previous.as_deref(), range);
                 if let Some(kind) = fault {
                     let messages = panic_messages::key_order(&kind, PageKind::Leaf, id, &key);
                     let messages = messages.into_iter().collect();

@@ -147,10 +147,8 @@ fn last_write(
     if bucket.is_inline() {
         bucket.walk(&mut walker, &mut sink);
     } else {
-        let (name, order) = (&bucket.name, bucket.order);
-        let depth = bucket.split_depth(context);
-        let (subtrees, _) = walker.split_into_subtrees(name, order, &bucket.as_subtree(), depth);
-        walker.walk(name, order, subtrees.last()?, &mut sink);
+        let (subtrees, _) = walker.split_into_subtrees(bucket, bucket.split_depth(context));
+        walker.walk(&bucket.name, bucket.order, subtrees.last()?, &mut sink);
     }
     change.map(LastWrite::Record)
 }

@@ -73,10 +73,9 @@ impl AppliedLogTail {
             if may_be_last_write && matches!(self.last_write, LastWrite::Record(_)) {
                 self.replayed_last_write_index = Some(index);
             }
-            request
-                .writes
-                .iter()
-                .for_each(|write| self.note_replayed_write(write));
+            for write in &request.writes {
+                self.note_replayed_write(write);
+            }
         }
     }
 

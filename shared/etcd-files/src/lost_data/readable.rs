@@ -66,7 +66,6 @@ pub(super) fn find_readable(
     context.begin_phase(CheckPhase::Readable, context.source.len());
     context.revisited.clear();
     let mut walker = Walker::new(context, Mode::Reread);
-    let (name, order) = (bucket.name.as_str(), bucket.order);
     let sinks = if bucket.is_inline() {
         let mut sink = make_sink();
         bucket.walk(&mut walker, &mut sink);
@@ -76,7 +75,7 @@ pub(super) fn find_readable(
         walk_subtrees(
             context,
             Mode::Reread,
-            (name, order),
+            bucket,
             &subtrees,
             threads,
             |_subtree| true,

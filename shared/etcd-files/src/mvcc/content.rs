@@ -212,7 +212,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         let mut walked = walk_subtrees(
             context,
             Mode::Verify,
-            (&bucket.name, bucket.order),
+            bucket,
             &subtrees,
             threads,
             |_subtree| true,
@@ -274,7 +274,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             walk_subtrees(
                 self.context,
                 Mode::Reread,
-                (&self.bucket.name, self.bucket.order),
+                self.bucket,
                 &self.subtrees,
                 self.threads,
                 |_subtree| true,
@@ -290,7 +290,7 @@ impl<'s, 'a> Scan<'s, 'a> {
     fn hash(&mut self, compact_revision: i64, revision: i64) -> HashKv {
         let has_live_keys = self.count.live > 0;
         let mut crcs: Vec<Option<CrcAndBytes>> = (0..self.tallies.len())
-            .map(|subtree| self.derived_crc(subtree, compact_revision, revision, has_live_keys))
+            .map(|subtree| self.derived_crc(subtree, compact_revision, revision))
             .collect();
         let make_sink =
             || HashSink::new(&self.superseded, compact_revision, revision, has_live_keys);
@@ -301,7 +301,6 @@ impl<'s, 'a> Scan<'s, 'a> {
             self.bucket.walk(&mut walker, &mut sink);
             vec![sink]
         } else {
-            let name_and_order = (self.bucket.name.as_str(), self.bucket.order);
             let needs_reread = |subtree: usize| crcs.get(subtree).is_some_and(Option::is_none);
             let tallies = self.tallies.iter().enumerate();
             let to_reread = tallies.filter(|(subtree, _)| needs_reread(*subtree));
@@ -311,7 +310,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             walk_subtrees(
                 self.context,
                 Mode::Reread,
-                name_and_order,
+                self.bucket,
                 &self.subtrees,
                 self.threads,
                 needs_reread,
@@ -342,7 +341,6 @@ impl<'s, 'a> Scan<'s, 'a> {
         subtree: usize,
         compact_revision: i64,
         revision: i64,
-        has_live_keys: bool,
     ) -> Option<CrcAndBytes> {
         let tally = self.tallies.get(subtree)?;
         let whole = (tally.crc, tally.key_bytes + tally.value_bytes);
@@ -362,7 +360,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             return None;
         }
         // etcd omits no compacted record from the hash if no key exists.
-        if !has_live_keys {
+        if self.count.live == 0 {
             return Some(whole);
         }
         let superseded = self.superseded.bits(subtree);

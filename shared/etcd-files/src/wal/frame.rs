@@ -66,19 +66,15 @@ pub fn frame_at(reader: &mut ReadAheadBuffer<'_>, offset: u64) -> Frame {
     }
     let start = offset + LENGTH_BYTES;
     let padded_bytes = usize::try_from(bytes + padding).unwrap_or(usize::MAX);
-    match reader.read(start, padded_bytes) {
-        Err(error) => Frame::Unreadable(error),
-        Ok(data) => {
-            let body = data
-                .get(..usize::try_from(bytes).unwrap_or(0))
-                .unwrap_or_default();
-            match Record::decode(body) {
-                Ok(record) => Frame::Record(record, start + bytes + padding),
-                Err(_) => Frame::Garbage {
-                    is_torn: has_zero_sector(start, data),
-                },
-            }
-        }
+    let padded = match reader.read(start, padded_bytes) {
+        Ok(padded) => padded,
+        Err(error) => return Frame::Unreadable(error),
+    };
+    match Record::decode(padded.get(..bytes as usize).unwrap_or_default()) {
+        Ok(record) => Frame::Record(record, start + bytes + padding),
+        Err(_) => Frame::Garbage {
+            is_torn: has_zero_sector(start, padded),
+        },
     }
 }
 
@@ -110,10 +106,8 @@ pub(crate) fn is_torn(reader: &mut ReadAheadBuffer<'_>, offset: u64, next: u64) 
 }
 
 fn has_zero_sector(start: u64, data: &[u8]) -> bool {
-    let bytes_to_boundary = usize::try_from(SECTOR_BYTES - start % SECTOR_BYTES)
-        .unwrap_or(0)
-        .min(data.len());
-    let (head, rest) = data.split_at(bytes_to_boundary);
+    let bytes_to_boundary = (SECTOR_BYTES - start % SECTOR_BYTES) as usize;
+    let (head, rest) = data.split_at(bytes_to_boundary.min(data.len()));
     std::iter::once(head)
         .chain(rest.chunks(SECTOR_BYTES as usize))
         .any(|sector| !sector.is_empty() && sector.iter().all(|&byte| byte == 0))
