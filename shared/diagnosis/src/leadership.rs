@@ -14,20 +14,26 @@ const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 /// The WAL fsync time that etcd's FAQ still accepts. Differences below it do not matter.
 const FAST_FSYNC: Duration = Duration::from_millis(10);
 
-/// The total seconds and the number of WAL fsyncs since the member started.
-fn fsync_totals(sample: &MetricSample) -> Option<(f64, f64)> {
-    let value = |suffix| sample.values.get(&format!("{FSYNC}_{suffix}")).copied();
-    value("sum").zip(value("count"))
+/// The number of WAL fsyncs in a period, and the time that they took in total.
+struct Fsyncs {
+    seconds: f64,
+    count: f64,
 }
 
-/// The increase in `fsync_totals` between two scrapes. `None` after a restart, or without a sync.
-fn recent_fsync_totals(member: &MemberView<'_>) -> Option<(f64, f64)> {
+fn fsyncs_since_start(sample: &MetricSample) -> Option<Fsyncs> {
+    let seconds = *sample.values.get(&format!("{FSYNC}_sum"))?;
+    let count = *sample.values.get(&format!("{FSYNC}_count"))?;
+    Some(Fsyncs { seconds, count })
+}
+
+/// The fsyncs between two scrapes. `None` after a restart, or without a sync.
+fn recent_fsyncs(member: &MemberView<'_>) -> Option<Fsyncs> {
     let metrics = member.observed.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
     let is_same_process = (now.process_start_seconds - before.process_start_seconds).abs() < 1.0;
-    let (old_seconds, old_count) = fsync_totals(before)?;
-    let (seconds, count) = fsync_totals(now)?;
-    (is_same_process && count > old_count).then_some((seconds - old_seconds, count - old_count))
+    let (old, new) = (fsyncs_since_start(before)?, fsyncs_since_start(now)?);
+    let (seconds, count) = (new.seconds - old.seconds, new.count - old.count);
+    (is_same_process && count > 0.0).then_some(Fsyncs { seconds, count })
 }
 
 impl<'a> ClusterView<'a> {
@@ -35,11 +41,11 @@ impl<'a> ClusterView<'a> {
     /// period, returns the mean since the member started. Returns `None` if another voter finished a sync and
     /// this member did not, because its disk may be stalled.
     pub fn fsync_time(&self, member: &MemberView<'_>) -> Option<Duration> {
-        let (seconds, count) = match self.voters().any(|it| recent_fsync_totals(it).is_some()) {
-            true => recent_fsync_totals(member)?,
-            false => fsync_totals(&member.observed.metrics.value()?.now)?,
+        let fsyncs = match self.voters().any(|it| recent_fsyncs(it).is_some()) {
+            true => recent_fsyncs(member)?,
+            false => fsyncs_since_start(&member.observed.metrics.value()?.now)?,
         };
-        Duration::try_from_secs_f64(seconds / count).ok()
+        Duration::try_from_secs_f64(fsyncs.seconds / fsyncs.count).ok()
     }
 
     /// The leader that the healthy voters follow. It need not be healthy itself.
@@ -51,22 +57,25 @@ impl<'a> ClusterView<'a> {
     /// Whether the member's disk is slow, and at least twice as slow as the leader's.
     pub fn is_slower_than_leader(&self, member: &MemberView<'_>) -> bool {
         let leader = self.current_leader().and_then(|it| self.fsync_time(it));
-        let times = self.fsync_time(member).zip(leader);
-        times.is_some_and(|(member_time, leader)| {
-            member_time > FAST_FSYNC && member_time / 2 > leader
-        })
+        match (self.fsync_time(member), leader) {
+            (Some(time), Some(leader_time)) => time > FAST_FSYNC && time / 2 > leader_time,
+            _ => false,
+        }
     }
 
     /// Whether the member could overwrite good data, because a leader sends its database to any follower
     /// that falls behind.
     fn could_spread_wrong_data(&self, member: &MemberView<'_>) -> bool {
-        self.has_wrong_data(member.id())
-            || self.current_leader().is_some_and(|leader| {
-                // A leader that differs from the majority can still be right if that majority was wiped.
-                let leader_may_be_right = !self.has_wrong_data(leader.id())
-                    || self.majority_data_loss_evidence(leader).is_some();
-                leader_may_be_right && self.data_differs(leader, member)
-            })
+        if self.has_wrong_data(member.id()) {
+            return true;
+        }
+        let Some(leader) = self.current_leader() else {
+            return false;
+        };
+        // A leader that differs from the majority can still be right if that majority was wiped.
+        let leader_may_be_right =
+            !self.has_wrong_data(leader.id()) || self.majority_data_loss_evidence(leader).is_some();
+        leader_may_be_right && self.data_differs(leader, member)
     }
 
     /// Whether the member is known to harm the cluster as its leader. No operation makes such a member lead.

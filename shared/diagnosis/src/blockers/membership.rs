@@ -67,11 +67,12 @@ fn managed_list_refusal(owner: &str, text: &str, commands: Vec<String>) -> Refus
 impl Candidate<'_> {
     /// The Kubernetes name of the target's node. Most distributions name a member after its node.
     pub fn node_name(&self) -> String {
-        let node = self.member().and_then(|it| it.observed.node.as_ref());
+        if let Some(node) = self.member().and_then(|it| it.observed.node.as_ref()) {
+            return node.name.clone();
+        }
         let procedures = self.view.observation.procedures();
         let name = procedures.node_of(&self.target.name);
-        node.map_or(name.unwrap_or(&self.target.name), |node| &node.name)
-            .to_owned()
+        name.unwrap_or(&self.target.name).to_owned()
     }
 
     /// Returns the distribution that would undo a replacement by this tool, if any. Always returns `None` if
@@ -80,28 +81,27 @@ impl Candidate<'_> {
         let process = self.member().and_then(|it| it.observed.process.as_ref());
         let is_plain_container = process
             .is_some_and(|p| p.kind == ProcessKind::DockerContainer && !p.is_kubelet_managed());
-        let distribution = self.view.observation.distribution();
-        distribution
-            .filter(|owner| !is_plain_container && owner.procedures().member_procedures().is_some())
+        let distribution = self.view.observation.distribution()?;
+        let manages_members = distribution.procedures().member_procedures().is_some();
+        (manages_members && !is_plain_container).then_some(distribution)
     }
 
     /// Returns the distribution's own replacement procedure, or `None` if `managed_by` finds none.
     /// The caller must first check the blockers of a replacement, which apply to this one too.
     pub fn distribution_procedure(&self) -> Option<Remedy> {
         let owner = self.managed_by()?;
-        let started = self
-            .member()
-            .filter(|it| it.listed().is_some_and(|entry| entry.is_started()));
-        let repair =
-            started.and_then(|it| RepairContext::new(&self.view, it, self.most_advanced()?));
         // Exact commands need a member that has started, and a healthy peer.
-        let Some(repair) = repair else {
-            let name = owner.name();
-            let text = format!("Join the node again as the documentation of {name} describes.");
-            return Some(Remedy::new(text, []));
-        };
-        let procedures = owner.procedures().member_procedures()?;
-        Some(procedures.replace_member(&repair))
+        if let Some(member) = self.member()
+            && member.listed().is_some_and(|entry| entry.is_started())
+            && let Some(peer) = self.most_advanced()
+            && let Some(repair) = RepairContext::new(&self.view, member, peer)
+        {
+            let procedures = owner.procedures().member_procedures()?;
+            return Some(procedures.replace_member(&repair));
+        }
+        let name = owner.name();
+        let text = format!("Join the node again as the documentation of {name} describes.");
+        Some(Remedy::new(text, []))
     }
 
     /// Refuses a removal if a distribution or Cluster API manages the member, and gives its procedure.

@@ -32,7 +32,9 @@ impl Procedures for Kubespray {
             "Change to your kubespray directory, and set INVENTORY to this cluster's inventory."
                 .to_owned(),
         ];
-        steps.extend(removal.old_node.map(|_| remove_host(removal)));
+        if removal.has_old_machine {
+            steps.push(remove_host(removal));
+        }
         steps.push(step(text, install));
         removal.after_deleting_node(steps)
     }
@@ -67,11 +69,13 @@ fn remove_host(removal: &RemovalContext<'_>) -> String {
         "If the old machine is the first host of `etcd` or `kube_control_plane`, move it \
                     down the list, because the playbook runs tasks on the first host. "
             .to_owned();
-    let host = removal.known_old_node().map(quote).unwrap_or_else(|| {
-        let address = removal.old_address().unwrap_or("the old machine");
+    let host = if let Some(node) = removal.old_node {
+        quote(node)
+    } else {
+        let address = removal.old_address.unwrap_or("the old machine");
         text += &format!("Set OLD_HOST to the inventory's name for {address}. ");
         r#""${OLD_HOST:?}""#.to_owned()
-    });
+    };
     let command = format!(
         "{PLAYBOOK} remove-node.yml -e node={host} -e reset_nodes=false -e allow_ungraceful_removal=true"
     );

@@ -18,15 +18,15 @@ impl Procedures for Rke1 {
     fn add_machine(&self, removal: &RemovalContext<'_>) -> Vec<String> {
         // This takes two runs of `rke up`. RKE identifies a host by its address, so a single run would
         // add no member if the new machine has the old address.
-        let steps = [
-            "Remove the old machine from cluster.yml. If RKE can reach it, this deletes its \
-             /var/lib/etcd, including any data that was set aside there. Run:",
-            "Add the new machine to cluster.yml. It must have no etcd data. Run:",
-        ];
-        // There is no old node if the member never started, or if another member already has its name.
-        let skips_removal = removal.old_node.is_none();
-        let steps = steps.into_iter().skip(usize::from(skips_removal));
-        removal.after_deleting_node(steps.map(|text| step(text, ["rke up".to_owned()])))
+        let mut steps = Vec::new();
+        if removal.has_old_machine {
+            let remove = "Remove the old machine from cluster.yml. If RKE can reach it, this deletes its \
+                          /var/lib/etcd, including any data that was set aside there. Run:";
+            steps.push(step(remove, ["rke up".to_owned()]));
+        }
+        let add = "Add the new machine to cluster.yml. It must have no etcd data. Run:";
+        steps.push(step(add, ["rke up".to_owned()]));
+        removal.after_deleting_node(steps)
     }
 
     fn raise_quota(&self, bytes: u64) -> String {

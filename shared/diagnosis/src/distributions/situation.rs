@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The facts from which a distribution's printed repair and removal commands are built.
+//! The input of `Procedures`, which prints a distribution's manual steps. A `RepairContext` describes a
+//! member that is still in the member list, and a `RemovalContext` one that has been removed.
 
 use base::shell::quote;
 
@@ -9,11 +10,13 @@ use crate::model::{ListedMember, MemberObservation};
 use crate::script::{bracket_ipv6, step};
 use crate::view::{ClusterView, MemberView, Target, host};
 
+/// A member and the machine that runs it.
 pub struct MemberLocation<'a> {
     pub(super) entry: &'a ListedMember,
+    /// The name of its Kubernetes Node, or else the member's name.
     pub(super) node: &'a str,
     pub(super) address: &'a str,
-    member_observation: &'a MemberObservation,
+    observed: &'a MemberObservation,
     commands: Commands<'a>,
 }
 
@@ -25,8 +28,8 @@ impl<'a> MemberLocation<'a> {
         Some(Self {
             entry,
             node,
-            member_observation: member.observed,
-            commands: Commands(view.observation),
+            observed: member.observed,
+            commands: view.commands(),
             address: host(entry.peer_urls.first()?)?,
         })
     }
@@ -34,7 +37,7 @@ impl<'a> MemberLocation<'a> {
     /// Wraps a command so that it runs as root on the member's node.
     pub(super) fn ssh(&self, command: &str) -> String {
         self.commands
-            .on_member_at(self.member_observation, self.address, command)
+            .on_member_at(self.observed, self.address, command)
     }
 }
 
@@ -62,74 +65,64 @@ impl<'a> RepairContext<'a> {
     }
 
     pub(super) fn etcdctl(&self, arguments: &str) -> String {
-        self.view
-            .commands()
-            .etcdctl_command(self.peer.member_observation, arguments)
+        let commands = self.view.commands();
+        commands.etcdctl_command(self.peer.observed, arguments)
     }
 }
 
-/// A cluster after `target` was removed. `peer` is a healthy member, and `join_command` adds a new machine.
+/// A cluster from which a member was removed. The *old* machine is the one that ran that member.
 pub struct RemovalContext<'a> {
     pub(super) view: &'a ClusterView<'a>,
-    target: &'a Target,
-    peer: Option<&'a MemberView<'a>>,
+    healthy_peer: Option<MemberLocation<'a>>,
+    /// The command that adds a new machine.
     pub(super) join_command: String,
-    /// The name of the removed member's Kubernetes Node. `None` if the member never started, or if a member
-    /// that is listed now has the same member name.
+    /// False if the member never started, or if a current member has taken over its name.
+    pub(super) has_old_machine: bool,
+    pub(super) old_address: Option<&'a str>,
+    /// The old machine's Kubernetes Node, if its name is certain.
     pub(super) old_node: Option<&'a str>,
 }
 
 impl<'a> RemovalContext<'a> {
+    /// `node` is a guess at the name of the old machine's Node. It is empty if the member never started.
     pub(crate) fn new(
         view: &'a ClusterView<'a>,
-        target: &'a Target,
+        removed: &'a Target,
         node: &'a str,
-        peer: Option<&'a MemberView<'a>>,
+        healthy_peer: Option<&'a MemberView<'a>>,
         join_command: String,
     ) -> Self {
-        let is_name_reused = view.listed().any(|(entry, _)| entry.name == target.name);
+        let is_name_reused = view.listed().any(|(entry, _)| entry.name == removed.name);
+        let has_old_machine = !node.is_empty() && !is_name_reused;
+        let old_address = removed.peer_urls.first().and_then(|url| host(url));
+        // If no Node was found, the guess can be the member's own name, such as kubespray's `etcd1`. An
+        // unrelated Node could have that name, so the address must confirm it.
+        let is_node_certain = view.observation.procedures().names_members_after_nodes()
+            || node != removed.name
+            || old_address.is_some_and(|address| node_has_address(view, node, address));
         Self {
             view,
-            target,
-            peer,
+            healthy_peer: healthy_peer.and_then(|peer| MemberLocation::new(view, peer)),
             join_command,
-            old_node: (!node.is_empty() && !is_name_reused).then_some(node),
+            has_old_machine,
+            old_address,
+            old_node: (has_old_machine && is_node_certain).then_some(node),
         }
-    }
-
-    fn peer(&self) -> Option<MemberLocation<'a>> {
-        MemberLocation::new(self.view, self.peer?)
     }
 
     /// Returns a healthy member's host, formatted for a URL.
     pub(super) fn peer_address(&self) -> String {
-        bracket_ipv6(self.peer().map_or("ADDRESS", |peer| peer.address))
+        match &self.healthy_peer {
+            Some(peer) => bracket_ipv6(peer.address),
+            None => "ADDRESS".to_owned(),
+        }
     }
 
     pub(super) fn on_peer(&self, command: &str) -> String {
-        self.peer()
-            .map_or_else(|| format!("sudo {command}"), |peer| peer.ssh(command))
-    }
-
-    pub(super) fn old_address(&self) -> Option<&str> {
-        host(self.target.peer_urls.first()?)
-    }
-
-    /// Returns `old_node` only if it is known to name the removed member's Node.
-    ///
-    /// If no Node was found for the member, `old_node` can be the member's own name, such as kubespray's
-    /// `etcd1`. An unrelated Node could have that name. `old_node` is therefore trusted only if the
-    /// distribution names members after their nodes, if `old_node` differs from the member's name, or if the
-    /// Node of that name has the member's address.
-    pub(super) fn known_old_node(&self) -> Option<&'a str> {
-        let observation = self.view.observation;
-        let mut nodes = observation.kubernetes.iter().flat_map(|it| &it.nodes);
-        let is_old = |address: &String| Some(address.as_str()) == self.old_address();
-        self.old_node.filter(|name| {
-            observation.procedures().names_members_after_nodes()
-                || *name != self.target.name
-                || nodes.any(|node| node.name == *name && node.addresses.iter().any(is_old))
-        })
+        match &self.healthy_peer {
+            Some(peer) => peer.ssh(command),
+            None => format!("sudo {command}"),
+        }
     }
 
     /// Puts the deletion of the old Node before `steps`.
@@ -137,11 +130,17 @@ impl<'a> RemovalContext<'a> {
         &self,
         steps: impl IntoIterator<Item = String>,
     ) -> Vec<String> {
-        let delete = self.known_old_node().map(|node| {
+        let mut steps = Vec::from_iter(steps);
+        if let Some(node) = self.old_node {
             let delete = format!("delete node --ignore-not-found {}", quote(node));
             let command = self.view.commands().kubectl(&delete);
-            step("Delete the old Node:", [command])
-        });
-        delete.into_iter().chain(steps).collect()
+            steps.insert(0, step("Delete the old Node:", [command]));
+        }
+        steps
     }
+}
+
+fn node_has_address(view: &ClusterView<'_>, name: &str, address: &str) -> bool {
+    let mut nodes = view.observation.kubernetes.iter().flat_map(|it| &it.nodes);
+    nodes.any(|node| node.name == name && node.addresses.iter().any(|it| it == address))
 }

@@ -7,7 +7,8 @@ use base::shell::quote;
 
 use crate::blockers::Candidate;
 use crate::model::{
-    Choice, Distribution, Finding, ProbeErrorKind, ProcessState, Refusal, RefusalId, Version, Via,
+    Choice, Distribution, Finding, ProbeErrorKind, ProcessState, Refusal, RefusalId, Remedy,
+    Version, Via,
 };
 use crate::view::{ClusterView, MemberView, Target, labels, process_state};
 
@@ -27,12 +28,12 @@ impl<'a> ClusterView<'a> {
         // `is_former_member` can miss a removed member that founded the cluster, because its settings may
         // name no peers. `is_related` recognises that member, because the peers' settings name it.
         let is_removed_peer = member.was_removed() && self.is_related(member);
-        let is_unrelated = member.listed().is_none()
-            && !is_removed_peer
-            && !self.is_former_member(member)
-            && !self.runs_separate_cluster(member)
-            && self.reason_to_join(member).is_none();
-        if is_unrelated {
+        let belongs_to_cluster = member.listed().is_some()
+            || is_removed_peer
+            || self.is_former_member(member)
+            || self.runs_separate_cluster(member)
+            || self.reason_to_join(member).is_some();
+        if !belongs_to_cluster {
             return finding
                 .with_remedy("Do not replace it: nothing shows that it belonged to this cluster.");
         }
@@ -50,26 +51,14 @@ impl<'a> ClusterView<'a> {
             );
         }
         let candidate = self.candidate(member);
-        let commands = match first_blocker(&candidate) {
-            None => vec![self.replace_command(member, &[])],
-            Some(blocker) => match self.joint_replacement(&candidate) {
-                // Replace several members together only if no distribution would undo that.
-                Some((text, commands)) if candidate.managed_by().is_none() => {
-                    finding.remedy.text = text;
-                    commands
-                }
-                // The finding about the quorum says what to do.
-                _ if blocker.id == RefusalId::QuorumLost => {
-                    return finding
-                        .with_remedy(format!("Do not replace it yet: {}.", blocker.sentence));
-                }
-                _ => {
-                    let (id, sentence, remedy) = (blocker.id, &blocker.sentence, &blocker.remedy);
-                    let text = format!("Do not replace it yet: {sentence} ({id}). {remedy}");
-                    return finding.with_remedy(text).with_commands(blocker.commands);
-                }
-            },
-        };
+        let mut commands = vec![self.replace_command(member, &[])];
+        if let Some(blocker) = first_blocker(&candidate) {
+            let Some(joint) = self.joint_replacement(&candidate) else {
+                return explain_blocker(finding, blocker);
+            };
+            finding.remedy.text = joint.text;
+            commands = joint.commands;
+        }
         // If the distribution has its own way to replace a member, advise that instead.
         if let Some(procedure) = candidate.distribution_procedure() {
             return finding
@@ -203,7 +192,11 @@ impl<'a> ClusterView<'a> {
     /// Returns the text and commands that replace several members together. Older releases need this, because
     /// they add no member while another is down. Returns `None` unless the other unhealthy voters have all
     /// lost their data and nothing else blocks it. Every member's finding shows the same commands.
-    fn joint_replacement(&self, blocked: &Candidate<'_>) -> Option<(String, Vec<String>)> {
+    fn joint_replacement(&self, blocked: &Candidate<'_>) -> Option<Remedy> {
+        // A distribution that manages the members would undo it.
+        if blocked.managed_by().is_some() {
+            return None;
+        }
         let member = blocked.member()?;
         let mut broken: Vec<_> = blocked.unhealthy_voters().collect();
         if !broken.iter().all(|m| m.has_lost_its_data()) {
@@ -226,7 +219,7 @@ impl<'a> ClusterView<'a> {
              down, so the first command removes all of them.",
             labels(broken)
         );
-        Some((text, commands))
+        Some(Remedy::new(text, commands))
     }
 
     pub(super) fn replace_command(
@@ -289,6 +282,16 @@ impl<'a> ClusterView<'a> {
     }
 }
 
+fn explain_blocker(finding: Finding, blocker: Refusal) -> Finding {
+    let (id, sentence, remedy) = (blocker.id, &blocker.sentence, &blocker.remedy);
+    // The finding about the quorum says what to do.
+    if id == RefusalId::QuorumLost {
+        return finding.with_remedy(format!("Do not replace it yet: {sentence}."));
+    }
+    let text = format!("Do not replace it yet: {sentence} ({id}). {remedy}");
+    finding.with_remedy(text).with_commands(blocker.commands)
+}
+
 /// The first blocker that rules out advising a replacement. Skips those that only ask the user for consent.
 fn first_blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
     // `--watch` requests no hashes. A replacement will, so their absence must not block the advice.
@@ -297,7 +300,9 @@ fn first_blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
     let may_hold_only_copy = candidate
         .member()
         .is_some_and(|m| candidate.view.majority_data_loss_evidence(m).is_some());
-    let mut blockers = (candidate.blockers().into_iter())
-        .filter(|blocker| may_hold_only_copy || !blocker.id.asks_for_consent());
-    blockers.find(|blocker| has_hashes || blocker.id != RefusalId::HashUnknown)
+    candidate.blockers().into_iter().find(|it| match it.id {
+        RefusalId::HashUnknown => has_hashes,
+        id if id.asks_for_consent() => may_hold_only_copy,
+        _ => true,
+    })
 }

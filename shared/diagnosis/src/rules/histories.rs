@@ -116,58 +116,46 @@ impl ClusterView<'_> {
         finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        let (histories, name) = (self.histories(), member.label());
+        let name = member.label();
         let label = format!("Keep the data of the running cluster, and replace {name}.");
         let replace = Choice::new(label, finding.remedy.commands.clone());
-        let member_history = histories.iter().find(|history| history.has_member(member));
-        let cluster_history = histories
-            .iter()
-            .find(|history| history.most_advanced().answers_as_listed);
-        let (text, choices) = match member_history.zip(cluster_history) {
-            Some((member_history, cluster_history)) => (
-                self.choice_introduction(),
-                [
-                    replace.with_loss(describe_loss(cluster_history, [member_history].into_iter())),
-                    self.recovery_choice_with_loss(member_history),
-                ],
-            ),
-            // One side's data is unknown, so the losses can be described only in general.
-            None => (
-                CHOOSE_DATA_TEXT.to_owned(),
-                [
-                    replace.with_loss(format!("any writes that only {name} has")),
-                    self.recovery_choice(member, name)
-                        .with_loss("any writes that only the running cluster has"),
-                ],
-            ),
-        };
-        finding.with_remedy(text).with_choices(choices)
+        if let Some(of_member) = self.history_of(member)
+            && let Some(of_cluster) = self.cluster_history()
+        {
+            let recover = self.recovery_choice_with_loss(&of_member);
+            let replace = replace.with_loss(describe_loss(&of_cluster, &[of_member]));
+            return finding
+                .with_remedy(self.choice_introduction())
+                .with_choices([replace, recover]);
+        }
+        // One side's data is unknown, so the losses can be described only in general.
+        let recover = self.recovery_choice(member, name);
+        finding.with_remedy(CHOOSE_DATA_TEXT).with_choices([
+            replace.with_loss(format!("any writes that only {name} has")),
+            recover.with_loss("any writes that only the running cluster has"),
+        ])
     }
 
     /// The text above the choices. It recommends the newest history if that has every write.
     fn choice_introduction(&self) -> String {
-        match self.histories().split_first() {
-            Some((newest, others))
-                if others.iter().all(|other| newest.has_all_writes_of(other)) =>
-            {
-                format!(
-                    "The data of {} includes every write to a key that the other running members have, \
+        if let Some((newest, others)) = self.histories().split_first()
+            && others.iter().all(|other| newest.has_all_writes_of(other))
+        {
+            return format!(
+                "The data of {} includes every write to a key that the other running members have, \
                  so use it as the source unless you want to go back to older data. {CHOOSE_DATA_TEXT}",
-                    newest.names()
-                )
-            }
-            _ => CHOOSE_DATA_TEXT.to_owned(),
+                newest.names()
+            );
         }
+        CHOOSE_DATA_TEXT.to_owned()
     }
 
     fn recovery_choice_with_loss(&self, history: &History<'_>) -> Choice {
-        let histories = self.histories();
-        let others = histories
-            .iter()
-            .filter(|other| !other.has_member(history.most_advanced()));
+        let mut others = self.histories();
+        others.retain(|other| !other.has_member(history.most_advanced()));
         let data = format!("{} (revision {})", history.names(), history.revision());
         self.recovery_choice(history.most_advanced(), &data)
-            .with_loss(describe_loss(history, others))
+            .with_loss(describe_loss(history, &others))
     }
 
     fn recovery_choice(&self, source: &MemberView<'_>, data: &str) -> Choice {
@@ -179,22 +167,17 @@ impl ClusterView<'_> {
 }
 
 /// Describes the writes of `others` that a recovery from `kept` would lose.
-fn describe_loss<'h>(kept: &History<'_>, others: impl Iterator<Item = &'h History<'h>>) -> String {
-    let describe = |other: &History<'_>| match other.has_all_writes_of(kept) {
-        true => {
-            let count = pluralize(other.revision().abs_diff(kept.revision()), "later revision");
-            format!("{count} on {}", other.names())
-        }
-        false => format!(
-            "any writes that are only on {} (revision {})",
-            other.names(),
-            other.revision()
-        ),
-    };
-    let lost: Vec<_> = others
-        .filter(|other| !kept.has_all_writes_of(other))
-        .map(describe)
-        .collect();
+fn describe_loss(kept: &History<'_>, others: &[History<'_>]) -> String {
+    let mut lost = Vec::new();
+    for other in others.iter().filter(|other| !kept.has_all_writes_of(other)) {
+        let (names, revision) = (other.names(), other.revision());
+        lost.push(if other.has_all_writes_of(kept) {
+            let count = pluralize(revision.abs_diff(kept.revision()), "later revision");
+            format!("{count} on {names}")
+        } else {
+            format!("any writes that are only on {names} (revision {revision})")
+        });
+    }
     match lost.is_empty() {
         true => "no write to a key".to_owned(),
         false => lost.join(", and "),

@@ -26,11 +26,9 @@ impl MemberView<'_> {
     }
 
     pub(super) fn has_failed_to_join(&self) -> bool {
-        self.log().is_some_and(|log| {
-            log.problems().any(|problem| {
-                log.is_crash_cause(problem) && JOIN_ERRORS.contains(&problem.id.as_str())
-            })
-        })
+        let Some(log) = self.log() else { return false };
+        let mut problems = log.problems();
+        problems.any(|it| log.is_crash_cause(it) && JOIN_ERRORS.contains(&it.id.as_str()))
     }
 
     pub(super) fn is_down(&self) -> bool {
@@ -107,21 +105,21 @@ impl ClusterView<'_> {
                 "etcd is installed there without data, and it is not in the member list",
             );
         }
-        // Case 2: the cluster was recovered, and the etcd's `--initial-cluster` names current members. The
-        // cluster ids are not compared, because the recovery gave this cluster a new one. That is safe,
-        // because `etcd-replace node` later checks the member list in the etcd's files.
-        if self.is_recovered() && peers == InitialPeers::SomeAreMembers {
+        // It may have data, so its `--initial-cluster` must name current members.
+        if peers != InitialPeers::SomeAreMembers {
+            return None;
+        }
+        // Case 2: a recovery gave this cluster a new id, so the ids are not compared. That is safe, because
+        // `etcd-replace node` later checks the member list in the etcd's files.
+        if self.is_recovered() {
             return Some(
                 "its settings name members of this cluster, but it is not in the member list",
             );
         }
-        // Case 3: its `--initial-cluster` names current members, and it has this cluster's id. The id is
-        // taken from its log, or else derived from its flags.
-        let logged_cluster = member
-            .log()
-            .and_then(|log| log.diagnosis.identity.cluster_id.as_ref()?.parse().ok());
-        let data_cluster = logged_cluster.or_else(|| Some(bootstrap_ids(config)?.cluster));
-        (data_cluster == Some(cluster) && peers == InitialPeers::SomeAreMembers).then_some(
+        // Case 3: it has this cluster's id, according to its log or else its flags.
+        let id_from_flags = bootstrap_ids(config).map(|ids| ids.cluster);
+        let its_cluster = member.logged_cluster().or(id_from_flags)?;
+        (its_cluster == cluster).then_some(
             "it was set up as a member of this cluster, and it is no longer in the member list",
         )
     }

@@ -74,22 +74,24 @@ pub(super) fn from_log(
         // If the fsync latency was measured, the measurement describes the present and the log does not.
         // Otherwise the line is current if it is recent, or if the member still responds slowly.
         "slow-fsync" => {
-            Latency::from_member(member).is_none_or(|latency| latency.fsync.is_none())
-                && (!is_old || member.responds_slowly())
+            let was_measured = Latency::from_member(member).is_some_and(|it| it.fsync.is_some());
+            !was_measured && (!is_old || member.responds_slowly())
         }
         "overload" => !is_old,
         // The other messages show only symptoms. If the slowness continues, a measurement reports it.
         _ => false,
     };
-    let logged_at = log_finding.last.time;
-    let when = logged_at.map(|time| format!(", most recently at {}", human_time(time)));
-    let cause = format!("{symptom}{}", when.unwrap_or_default());
-    let mut finding = SLOW_EARLIER.finding(member.subject(), cause).with_evidence(
-        member.log()?.evidence_source(log_finding),
-        &log_finding.last.text,
-    );
+    if is_current {
+        return None;
+    }
+    let cause = match log_finding.last.time {
+        Some(time) => format!("{symptom}, most recently at {}", human_time(time)),
+        None => symptom.to_owned(),
+    };
+    let mut finding = SLOW_EARLIER.finding(member.subject(), cause);
     finding.symptoms.push(log_finding.into());
-    (!is_current).then_some(finding)
+    let source = member.log()?.evidence_source(log_finding);
+    Some(finding.with_evidence(source, &log_finding.last.text))
 }
 
 /// Runs `rules` on the latest period (from the sample `before` to `now`) and, if there is a third sample, on
@@ -139,8 +141,10 @@ fn downgrade_if_brief_or_old(finding: &mut Finding, member: &MemberView<'_>, per
 /// Restates a finding as `slow-earlier`. Returns `None` if its severity is only info, if it has no entry in
 /// `PAST_TENSE_TEXTS`, or if the start or end of `period` is unknown.
 fn as_past_finding(finding: &Finding, period: &Metrics) -> Option<Finding> {
-    let symptom =
-        past_tense_text(finding.id.as_str()).filter(|_| finding.severity > Severity::Info)?;
+    if finding.severity == Severity::Info {
+        return None;
+    }
+    let symptom = past_tense_text(finding.id.as_str())?;
     let (from, to) = (period.before.as_ref()?.taken_at?, period.now.taken_at?);
     let cause = format!(
         "{symptom} between {} and {}",

@@ -24,35 +24,33 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
             .iter_mut()
             .find(|f| f.subject == subject && f.rank >= rank::SYMPTOM);
         let Some(finding) = finding else { continue };
-        let mut complaints = peer_complaints(view, member);
-        complaints.retain(|(_, complaint)| is_about(complaint, member, is_only_unhealthy));
-        for (position, (witness, complaint)) in complaints.into_iter().enumerate() {
-            finding.symptoms.push(complaint.into());
-            if position < MAX_LINES {
-                finding.evidence.push(Evidence {
-                    source: format!("log of {}", witness.label()),
-                    text: complaint.last.text.clone(),
-                });
+        let mut lines = Vec::new();
+        for witness in view.members.iter().filter(|it| it.subject() != subject) {
+            for complaint in complaints_of(witness) {
+                if is_about(complaint, member, is_only_unhealthy) {
+                    finding.symptoms.push(complaint.into());
+                    lines.push(Evidence {
+                        source: format!("log of {}", witness.label()),
+                        text: complaint.last.text.clone(),
+                    });
+                }
             }
         }
+        finding.evidence.extend(lines.into_iter().take(MAX_LINES));
     }
 }
 
-/// Returns each complaint about any peer, with the member that logged it. The log of `about` is skipped.
-fn peer_complaints<'a>(
-    view: &'a ClusterView<'_>,
-    about: &MemberView<'_>,
-) -> Vec<(&'a MemberView<'a>, &'a LogFinding)> {
-    let about = about.subject();
+/// Returns the witness's complaints about any of its peers.
+fn complaints_of<'a>(witness: &'a MemberView<'_>) -> Vec<&'a LogFinding> {
     // A member that answers counts as healthy here, so its connection errors are about its peers.
-    let is_healthy = true;
-    view.members
-        .iter()
-        .filter(|m| m.observed.answered() && m.subject() != about)
-        .filter_map(|m| m.log().map(|log| (m, log)))
-        .flat_map(|(m, log)| log.all_findings().map(move |f| (m, f)))
-        .filter(|(_, f)| shows_no_own_fault(f, is_healthy) && f.id != RESTART_LOOP)
-        .collect()
+    let is_healthy = witness.observed.answered();
+    if is_healthy && let Some(log) = witness.log() {
+        return log
+            .all_findings()
+            .filter(|it| shows_no_own_fault(it, is_healthy) && it.id != RESTART_LOOP)
+            .collect();
+    }
+    Vec::new()
 }
 
 /// Whether the line names the member's id or address. A line that names no peer also counts if this

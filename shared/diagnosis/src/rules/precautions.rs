@@ -17,11 +17,8 @@ impl ClusterView<'_> {
     pub(crate) fn repair_precaution(&self, member: &MemberView<'_>) -> Option<Remedy> {
         let process = member.observed.process.as_ref()?;
         let is_joining = member.listed().is_some_and(|entry| !entry.is_started());
-        if self.may_start_members()
-            || !member.has_no_data()
-            || member.observed.answered()
-            || is_joining
-        {
+        let could_form_cluster = member.has_no_data() && !member.observed.answered() && !is_joining;
+        if self.may_start_members() || !could_form_cluster {
             return None;
         }
         let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
@@ -62,10 +59,12 @@ impl ClusterView<'_> {
         if self.may_start_members() || member.observed.answered() {
             return None;
         }
-        let (name, storage) = (member.label(), member.storage());
+        let name = member.label();
         // A hazard is only a doubt here, because the files may have been compared with a cached member list.
-        let has_hazard = storage.is_some_and(|it| self.hazard_in_files(member, it).is_some());
-        (has_hazard || storage.is_none() || self.quorum.unknown_voters > 0).then(|| {
+        let files_look_safe = member
+            .storage()
+            .is_some_and(|it| self.hazard_in_files(member, it).is_none());
+        (!files_look_safe || self.quorum.unknown_voters > 0).then(|| {
             format!(" If any member was wiped, restored or forced, stop {name} before the repair and leave it stopped.")
         })
     }
@@ -121,13 +120,12 @@ fn warn_if_data_is_doubtful(
         let is_node_fault = has_node_fault && it.rank >= super::rank::CAUSE && !is_outage_cause(it);
         it.subject == member.subject() && (is_storage_fault(it) || is_node_fault)
     };
-    if findings.iter().any(is_member_fault) {
+    if findings.iter().any(is_member_fault)
+        && let Some(warning) = view.doubtful_data_warning(member)
+    {
         let needs_warning = |it: &Finding| it.id == LOST.id || is_member_fault(it);
         for finding in findings.iter_mut().filter(|it| needs_warning(it)) {
-            finding
-                .remedy
-                .text
-                .extend(view.doubtful_data_warning(member));
+            finding.remedy.text += &warning;
         }
     }
 }
@@ -180,10 +178,10 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
 fn postpone_recovery(view: &ClusterView<'_>, findings: &mut [Finding]) {
     let names = labels(view.members.iter().filter(|member| {
         let is_denied = |it: &Finding| it.id == "perm" && it.subject == member.subject();
-        process_state(member.observed) == Some(ProcessState::Restarting)
-            && !member.has_no_data()
-            && (findings.iter().any(is_denied)
-                || member.storage().is_some_and(StorageFacts::is_unwritable))
+        let lacks_access = findings.iter().any(is_denied)
+            || member.storage().is_some_and(StorageFacts::is_unwritable);
+        let is_restarting = process_state(member.observed) == Some(ProcessState::Restarting);
+        is_restarting && lacks_access && !member.has_no_data()
     }));
     if !names.is_empty()
         && let Some(quorum_loss) = findings.iter_mut().find(|it| it.id == LOST.id)

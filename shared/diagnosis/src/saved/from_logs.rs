@@ -76,6 +76,26 @@ fn is_silent_about(log: &MemberLog, witness: &MemberLog, failure: &Finding) -> b
     !cannot_reach(log, witness) && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
 }
 
+/// Whether the leader in `log` is still credible, although the writer of `failed_log` has failed. `log` must
+/// be from the same incident, and either go on past the failure or show that the writer was merely isolated.
+fn is_leader_credible(
+    log: &MemberLog,
+    failed_log: &MemberLog,
+    failed_at: Option<Timestamp>,
+    is_majority_down: bool,
+) -> bool {
+    let is_much_older = is_after(end_time(failed_log), end_time(log), COLLECTION_TIME);
+    if is_much_older {
+        return false;
+    }
+    let outlasts_failure = is_after(end_time(log), failed_at, MAX_LOG_SKEW)
+        || is_after(log.leader_seen_at, failed_at, SignedDuration::ZERO);
+    let ends_before_failure = is_after(failed_at, end_time(log), MAX_LOG_SKEW);
+    let lost_failed_member = lost_peers(log).any(|(id, _)| failed_log.id == Some(id.0));
+    let saw_isolation = lost_failed_member && !ends_before_failure && !is_majority_down;
+    outlasts_failure || saw_isolation
+}
+
 /// Whether this is the systemd journal of RKE2, recognised by lines that another program wrote about etcd.
 /// etcd's own lines in that journal come from a temporary etcd, so `add_logs` prefers a pod's log.
 fn is_rke2_journal(log: &MemberLog) -> bool {
@@ -191,16 +211,7 @@ impl Roster {
                 _ => continue,
             };
             for (position, log) in latest {
-                // The leader in `log` is still credible if the log is from the same incident, and either goes
-                // on past the failure or shows that the failed member was merely isolated.
-                let outlasts_failure = is_after(end_time(log), failed_at, MAX_LOG_SKEW)
-                    || is_after(log.leader_seen_at, failed_at, SignedDuration::ZERO);
-                let saw_isolation = !is_majority_down
-                    && failed_log.id.is_some()
-                    && cannot_reach(log, failed_log)
-                    && !is_after(failed_at, end_time(log), MAX_LOG_SKEW);
-                let is_much_older = is_after(end_time(failed_log), end_time(log), COLLECTION_TIME);
-                let is_credible = (outlasts_failure || saw_isolation) && !is_much_older;
+                let is_credible = is_leader_credible(log, failed_log, failed_at, is_majority_down);
                 let member = &mut self.members[*position];
                 if member.state.shows_leader() && !is_credible {
                     let detail = "has a log that ends too early to show its current state";
@@ -225,8 +236,11 @@ impl Roster {
                 // A witness without a leader may itself be isolated, so it cannot overrule `Working`.
                 let is_witness_cut_off = witness.diagnosis.no_leader_finding().is_some();
                 let member = &mut self.members[position];
-                let may_be_gone = member.state == SavedState::Unknown
-                    || (member.state == SavedState::Working && !is_witness_cut_off);
+                let may_be_gone = match member.state {
+                    SavedState::Unknown => true,
+                    SavedState::Working => !is_witness_cut_off,
+                    _ => false,
+                };
                 let shows_no_life = log.is_none_or(|log| {
                     is_silent(log) || log.diagnosis.state == MemberState::Starting
                 });

@@ -17,7 +17,11 @@ pub fn member_health(observation: &Observation, member: &MemberObservation) -> M
     match deciding_read(member) {
         Probe::Answered { value, .. } => health_by_identity(observation, member, value),
         Probe::Failed { error } => health_after_error(observation, member, error),
-        Probe::NotTried | Probe::Skipped { .. } => health_without_read(member),
+        // The member has no client URL, or the access method cannot reach it.
+        Probe::NotTried | Probe::Skipped { .. } => match why_not_running(member) {
+            Some(reason) => unhealthy(reason),
+            None => unknown("was not checked"),
+        },
     }
 }
 
@@ -103,11 +107,8 @@ fn health_after_error(
     member: &MemberObservation,
     error: &ProbeError,
 ) -> MemberHealth {
-    if let Some(stopped) = health_if_stopped(member) {
-        return stopped;
-    }
-    if member.listed.as_ref().is_some_and(|l| !l.is_started()) {
-        return unhealthy("was added and never started");
+    if let Some(reason) = why_not_running(member) {
+        return unhealthy(reason);
     }
     // A pod's status is not trusted here, because the Kubernetes API keeps it after the machine is gone.
     let is_seen_on_node = member.process.as_ref().is_some_and(|p| p.pod.is_none());
@@ -142,39 +143,34 @@ fn health_after_error(
         ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader => {
             unhealthy("is running but cannot reach a quorum")
         }
-        kind if is_tls_or_protocol(kind) => health_after_protocol_error(observation, member, error),
         ProbeErrorKind::Other => unknown("could not be checked"),
-        _ => unhealthy("is running but fails reads"),
+        kind => health_after_rejection(observation, member, kind),
     }
 }
 
-/// Judges a TLS or protocol error. The member is at fault if any listed member answers. If none does, this
-/// tool's own settings may be wrong, so the member's health is unknown.
-fn health_after_protocol_error(
+/// Judges a failure of the handshake, the protocol or the read, where the network itself works.
+fn health_after_rejection(
     observation: &Observation,
     member: &MemberObservation,
-    error: &ProbeError,
+    kind: ProbeErrorKind,
 ) -> MemberHealth {
-    let reason = match error.kind {
+    let reason = match kind {
         ProbeErrorKind::UnknownCa => "its certificate is from another CA",
         ProbeErrorKind::CertificateExpired => "its certificate is expired or not yet valid",
         ProbeErrorKind::CertificateName => "its certificate does not name its address",
         ProbeErrorKind::ClientCertificate => "rejects the client certificate, or requires one",
         ProbeErrorKind::PlainHttp => "uses plain HTTP where TLS is expected, or the reverse",
         ProbeErrorKind::NotEtcd => "something else answers on its client port",
-        _ => "its TLS handshake fails",
+        ProbeErrorKind::Tls => "its TLS handshake fails",
+        _ => return unhealthy("is running but fails reads"),
     };
-    if any_member_answers(observation) && member.listed.is_some() {
+    // If no listed member answers, this tool's own settings may be wrong.
+    let access_works = observation.listed().any(|(_, other)| other.answered());
+    if access_works && member.listed.is_some() {
         unhealthy(reason)
     } else {
         unknown(reason)
     }
-}
-
-/// Whether any member responds, which shows that the access method works.
-fn any_member_answers(observation: &Observation) -> bool {
-    let mut members = observation.members.iter();
-    members.any(|member| member.listed.is_some() && member.answered())
 }
 
 fn all_refuse(observation: &Observation) -> bool {
@@ -198,42 +194,17 @@ pub(crate) fn listens_only_on_loopback(member: &MemberObservation) -> bool {
     !is_here && !listed.client_urls.is_empty() && listed.client_urls.iter().all(is_loopback)
 }
 
-/// Decides the health of a member that has no client URL, or that the access method cannot reach.
-fn health_without_read(member: &MemberObservation) -> MemberHealth {
-    if let Some(stopped) = health_if_stopped(member) {
-        return stopped;
+/// Says why the member is known not to run. That makes it unhealthy, regardless of the network.
+fn why_not_running(member: &MemberObservation) -> Option<&'static str> {
+    let is_unstarted = member.listed.as_ref().is_some_and(|it| !it.is_started());
+    match member.process.as_ref().map(|process| process.state) {
+        Some(ProcessState::Paused) => Some("its process is paused"),
+        Some(ProcessState::Restarting) => Some("is in a crash loop"),
+        Some(ProcessState::Exited) => Some("is not running"),
+        Some(ProcessState::Created) => Some("its process was never started"),
+        _ if is_unstarted => Some("was added and never started"),
+        Some(ProcessState::Running | ProcessState::Unknown) | None => None,
     }
-    match &member.listed {
-        Some(listed) if !listed.is_started() => unhealthy("was added and never started"),
-        _ => unknown("was not checked"),
-    }
-}
-
-/// A stopped process makes the member unhealthy, regardless of the network.
-fn health_if_stopped(member: &MemberObservation) -> Option<MemberHealth> {
-    let process = member.process.as_ref()?;
-    let reason = match process.state {
-        ProcessState::Running | ProcessState::Unknown => return None,
-        ProcessState::Paused => "its process is paused",
-        ProcessState::Restarting => "is in a crash loop",
-        ProcessState::Exited => "is not running",
-        ProcessState::Created => "its process was never started",
-    };
-    Some(unhealthy(reason))
-}
-
-/// Failures of the handshake or of the protocol, where the network itself works.
-pub(crate) fn is_tls_or_protocol(kind: ProbeErrorKind) -> bool {
-    matches!(
-        kind,
-        ProbeErrorKind::UnknownCa
-            | ProbeErrorKind::CertificateExpired
-            | ProbeErrorKind::CertificateName
-            | ProbeErrorKind::ClientCertificate
-            | ProbeErrorKind::Tls
-            | ProbeErrorKind::PlainHttp
-            | ProbeErrorKind::NotEtcd
-    )
 }
 
 fn unhealthy(reason: impl Into<String>) -> MemberHealth {

@@ -113,16 +113,24 @@ impl<'a> ClusterView<'a> {
 
     /// Whether hashes show that the observed cluster has every write of `target`, the member to replace.
     pub fn has_writes_of(&self, target: &Target) -> bool {
-        let (histories, member) = (self.histories(), self.member_of(target));
-        let of_target = histories
-            .iter()
-            .find(|it| member.is_some_and(|m| it.has_member(m)));
-        let of_cluster = histories
-            .iter()
-            .find(|it| it.most_advanced().answers_as_listed);
-        of_target
-            .zip(of_cluster)
-            .is_some_and(|(of_target, of_cluster)| of_cluster.has_all_writes_of(of_target))
+        let Some(member) = self.member_of(target) else {
+            return false;
+        };
+        match (self.cluster_history(), self.history_of(member)) {
+            (Some(of_cluster), Some(of_target)) => of_cluster.has_all_writes_of(&of_target),
+            _ => false,
+        }
+    }
+
+    /// The observed cluster's history with the highest revision.
+    pub(crate) fn cluster_history(&self) -> Option<History<'_>> {
+        let mut histories = self.histories().into_iter();
+        histories.find(|history| history.most_advanced().answers_as_listed)
+    }
+
+    pub(crate) fn history_of(&self, member: &MemberView<'_>) -> Option<History<'_>> {
+        let mut histories = self.histories().into_iter();
+        histories.find(|history| history.has_member(member))
     }
 
     /// Whether both members are in the same cluster, observed or not, and their data is not known to differ.
@@ -154,11 +162,12 @@ impl<'a> ClusterView<'a> {
     /// Whether the member has a quorum, and its own member list shares no id with the observed cluster's. A
     /// member that was just added or removed does not count, because its list still has the other members.
     pub(crate) fn has_own_quorum(&self, member: &MemberView<'_>) -> bool {
-        let list = member.observed.member_list.value();
-        member.observed.linearizable_read.value().is_some()
-            && list.is_some_and(|list| {
-                !list.is_empty() && list.iter().all(|entry| self.member(entry.id).is_none())
-            })
+        let Some(list) = member.observed.member_list.value() else {
+            return false;
+        };
+        let has_quorum = member.observed.linearizable_read.value().is_some();
+        let shares_an_id = list.iter().any(|entry| self.member(entry.id).is_some());
+        has_quorum && !list.is_empty() && !shares_an_id
     }
 
     /// Whether the member answers with the member list of a cluster on other nodes.
@@ -186,13 +195,11 @@ impl<'a> ClusterView<'a> {
             return false;
         }
         let process = member.observed.process.as_ref();
-        let ids_from_flags = process.and_then(|p| bootstrap_ids(&p.config));
+        let id_from_flags = process.and_then(|it| Some(bootstrap_ids(&it.config)?.cluster));
         // A member that starts without data derives its cluster id from its flags. The logged id therefore
         // shows a restore only if it differs from both that id and the observed cluster's.
-        member.logged_cluster().is_some_and(|logged| {
-            Some(logged) != self.observation.cluster_id
-                && Some(logged) != ids_from_flags.map(|ids| ids.cluster)
-        })
+        let logged = member.logged_cluster();
+        logged.is_some() && logged != self.observation.cluster_id && logged != id_from_flags
     }
 
     /// Whether the cluster seems to have been recovered, because its revision has reached `REVISION_BUMP`.
@@ -266,7 +273,7 @@ impl MemberView<'_> {
         Some(self.observed.header()?.cluster_id)
     }
 
-    fn logged_cluster(&self) -> Option<ClusterId> {
+    pub(crate) fn logged_cluster(&self) -> Option<ClusterId> {
         let identity = &self.log()?.diagnosis.identity;
         identity.cluster_id.as_ref()?.parse().ok()
     }

@@ -58,24 +58,25 @@ impl<'a> ClusterView<'a> {
     pub fn member_of(&self, target: &Target) -> Option<&MemberView<'a>> {
         let by_url = self
             .listed()
-            .find(|(l, _)| target.has_any_peer_url(&l.peer_urls));
+            .find(|(entry, _)| target.has_any_peer_url(&entry.peer_urls));
         let by_name = self
             .listed()
-            .find(|(l, _)| l.is_started() && l.name == target.name);
-        let mut unlisted = self.members.iter().filter(|m| m.listed().is_none());
-        by_url.or(by_name).map(|(_, member)| member).or_else(|| {
-            unlisted.find(|member| {
-                let mut urls = target.client_urls.iter();
-                urls.any(|url| url.trim_end_matches('/') == member.endpoint())
-            })
-        })
+            .find(|(entry, _)| entry.is_started() && entry.name == target.name);
+        if let Some((_, member)) = by_url.or(by_name) {
+            return Some(member);
+        }
+        let urls = Vec::from_iter(target.client_urls.iter().map(|it| it.trim_end_matches('/')));
+        let mut unlisted = self.members.iter().filter(|it| it.listed().is_none());
+        unlisted.find(|member| urls.contains(&member.endpoint()))
     }
 
     /// Returns which cluster answers for the target. A member that runs alone under this cluster's id has
     /// *split off*, and counts as another cluster.
     pub fn responder(&self, target: &Target) -> Responder {
-        let member = self.member_of(target);
-        let Some((member, header)) = member.and_then(|m| Some((m, m.observed.header()?))) else {
+        let Some(member) = self.member_of(target) else {
+            return Responder::Nobody;
+        };
+        let Some(header) = member.observed.header() else {
             return Responder::Nobody;
         };
         let port = |url: &str| {
@@ -112,24 +113,24 @@ impl<'a> ClusterView<'a> {
 
     /// Whether an unlisted process was a member of this cluster, by its answer or its configuration.
     pub(crate) fn is_former_member(&self, member: &MemberView<'_>) -> bool {
-        member.listed().is_none()
-            && match (member.observed.header(), &member.observed.process) {
-                (Some(header), _) => Some(header.cluster_id) == self.observation.cluster_id,
-                (None, Some(process)) => {
-                    self.initial_peers(&process.config) == InitialPeers::SomeAreMembers
-                }
-                (None, None) => false,
-            }
+        if member.listed().is_some() {
+            return false;
+        }
+        if let Some(header) = member.observed.header() {
+            return Some(header.cluster_id) == self.observation.cluster_id;
+        }
+        let process = member.observed.process.as_ref();
+        process.is_some_and(|it| self.initial_peers(&it.config) == InitialPeers::SomeAreMembers)
     }
 
     /// The only voter, if it is also the member that bootstrapped the cluster alone. Such a cluster
     /// looks the same whether it was scaled down or this member lost its data and started over.
     pub(crate) fn sole_bootstrap_member(&self) -> Option<&MemberView<'a>> {
         // Exclude a recovered cluster. A recovery also starts with one member, but it keeps the data.
-        if self.is_recovered() {
+        if self.is_recovered() || self.quorum.voters != 1 {
             return None;
         }
-        let voter = self.voters().next().filter(|_| self.quorum.voters == 1)?;
+        let voter = self.voters().next()?;
         // etcd derives the cluster id from the ids of the founding members.
         (Some(cluster_id([voter.id()])) == self.observation.cluster_id).then_some(voter)
     }

@@ -116,19 +116,24 @@ fn cpu_limit(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Findin
 }
 
 fn paging(latency: &Latency<'_, '_>) -> Option<Finding> {
-    let node = latency.node.filter(|_| latency.may_be_slow())?;
-    let faults = node.major_faults_per_second.filter(|rate| *rate >= 20.0)?;
+    let node = latency.node?;
+    let faults = node.major_faults_per_second?;
+    let lacks_memory = node.memory_pressure_share.is_none_or(|share| share >= 0.1);
+    let is_paging = faults >= 20.0 && lacks_memory;
+    if !is_paging || !latency.may_be_slow() {
+        return None;
+    }
     let cause = format!("etcd waited for a page from the disk or swap {faults:.0} times a second");
-    let pressure = node.memory_pressure_share;
-    let lacks_memory = pressure.is_none_or(|share| share >= 0.1);
-    lacks_memory.then(|| PAGING.finding(latency.member.subject(), cause))
+    Some(PAGING.finding(latency.member.subject(), cause))
 }
 
 /// Reports stolen CPU time or long CPU waits, if the member is slow or sees repeated elections.
 pub(super) fn cpu_starvation(latency: &Latency<'_, '_>) -> Option<Finding> {
-    let node = latency.node.filter(|_| {
-        latency.may_be_slow() || latency.counter_increase(ELECTIONS_METRIC) >= Some(2.0)
-    })?;
+    let node = latency.node?;
+    let has_repeated_elections = latency.counter_increase(ELECTIONS_METRIC) >= Some(2.0);
+    if !latency.may_be_slow() && !has_repeated_elections {
+        return None;
+    }
     let mut cause = match (node.steal_share, node.cpu_wait_share) {
         (Some(steal @ 0.2..), _) => format!(
             "the hypervisor withheld {} of the node's CPU time",
@@ -158,7 +163,8 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         None if logs_slow_syncs => (&disk::SLOW, committing, latency.slow_commit()?),
         None => (&disk::COMMIT_SLOW, committing, latency.slow_commit()?),
     };
-    let severity = if timing.mean() > 1.0 && *rule == disk::SLOW {
+    let are_syncs_slow = *rule == disk::SLOW;
+    let severity = if are_syncs_slow && timing.mean() > 1.0 {
         Severity::Degraded
     } else {
         Severity::Warning
@@ -169,7 +175,7 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     }
     let write_share = timing.seconds / latency.seconds;
     let lacks_cpu = node.is_some_and(|node| cpu_explains_writes(node, write_share));
-    if let Some(starved) = cpu_starvation(latency).filter(|_| lacks_cpu) {
+    if lacks_cpu && let Some(starved) = cpu_starvation(latency) {
         // Expensive requests may be what uses up the CPU, so they take precedence.
         return expensive_requests(view, latency).or(Some(starved));
     }
@@ -180,7 +186,7 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         format_duration(latency.seconds)
     );
     let device = node.and_then(|node| node.device.as_ref());
-    if let Some(device) = device.filter(|_| *rule == disk::SLOW) {
+    if are_syncs_slow && let Some(device) = device {
         cause += &format!(" to {}", sanitize(&device.name));
     }
     cause += &describe_other_causes(latency);
@@ -235,17 +241,15 @@ fn cpu_explains_writes(node: &NodeLoad, share: f64) -> bool {
 fn heavy_writer(node: &NodeLoad) -> Option<&DiskWriter> {
     let etcd_rate = node.written_bytes_per_second?;
     let min_rate = (etcd_rate * 3.0).max(MIB);
-    let writer = node
-        .top_writer
-        .as_ref()
-        .filter(|writer| writer.written_bytes_per_second >= min_rate)?;
-    let is_confirmed = node.device.as_ref().is_none_or(|device| {
-        let is_busy = device.queued_writes >= 0.5 || node.io_pressure_share >= Some(0.3);
-        is_busy
-            && device.written_bytes_per_second >= min_rate
-            && writer.written_bytes_per_second >= 0.3 * device.written_bytes_per_second
-    });
-    is_confirmed.then_some(writer)
+    let writer = node.top_writer.as_ref()?;
+    let is_heavy = writer.written_bytes_per_second >= min_rate;
+    let Some(device) = &node.device else {
+        return is_heavy.then_some(writer);
+    };
+    let is_disk_busy = device.queued_writes >= 0.5 || node.io_pressure_share >= Some(0.3);
+    let disk_rate = device.written_bytes_per_second;
+    let rates_fit = disk_rate >= min_rate && writer.written_bytes_per_second >= 0.3 * disk_rate;
+    (is_heavy && is_disk_busy && rates_fit).then_some(writer)
 }
 
 fn describe_writer(writer: &DiskWriter) -> String {
@@ -297,13 +301,15 @@ pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3
 
 /// Formats "; ruled out: …" for the causes whose figures were read, and "; not checked: …" for the rest.
 pub(super) fn describe_exclusions(checks: &[(&str, bool)]) -> String {
-    let (read, unread): (Vec<_>, Vec<_>) = checks.iter().partition(|(_, is_read)| *is_read);
-    let list = |label: &str, checks: Vec<&(&str, bool)>| {
-        let names = Vec::from_iter(checks.iter().map(|(name, _)| *name));
-        (!names.is_empty()).then(|| format!("; {label}: {}", names.join(", ")))
-    };
-    let lists = [list("ruled out", read), list("not checked", unread)];
-    lists.into_iter().flatten().collect()
+    let mut text = String::new();
+    for (label, was_read) in [("ruled out", true), ("not checked", false)] {
+        let matching = checks.iter().filter(|(_, is_read)| *is_read == was_read);
+        let causes = Vec::from_iter(matching.map(|(cause, _)| *cause));
+        if !causes.is_empty() {
+            text += &format!("; {label}: {}", causes.join(", "));
+        }
+    }
+    text
 }
 
 #[cfg(test)]

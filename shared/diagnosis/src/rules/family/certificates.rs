@@ -2,8 +2,6 @@
 
 //! Rules for a certificate's issuer, addresses and key usage. The `expiry` module checks its dates.
 
-use std::collections::BTreeMap;
-
 use crate::model::{CertificateFacts, Finding, ProcessState, Severity, TlsObservation};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::host;
@@ -98,7 +96,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn empty_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    let paths = Some(&member.host()?.empty_certificates).filter(|it| !it.is_empty())?;
+    let paths = &member.host()?.empty_certificates;
+    if paths.is_empty() {
+        return None;
+    }
     let cause = "the file is empty, truncated or not in PEM format";
     let mut finding = EMPTY_FILE
         .finding(member.subject(), cause)
@@ -208,25 +209,23 @@ fn missing_usage(port: &Port<'_>) -> Option<Finding> {
 /// Reports the certificates that fail verification and come from another CA than the other members'.
 fn foreign_issuers(ports: &[Port<'_>], kind: &str, findings: &mut Vec<Finding>) {
     let ports: Vec<_> = ports.iter().filter(|p| p.kind == kind).collect();
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for port in &ports {
-        if let Some(leaf) = port.leaf() {
-            *counts.entry(leaf.issuer.as_str()).or_default() += 1;
-        }
-    }
-    let majority_issuer = counts
+    let leaves = ports.iter().filter_map(|port| port.leaf());
+    let issuers = Vec::from_iter(leaves.map(|leaf| leaf.issuer.as_str()));
+    let count = |issuer: &str| issuers.iter().filter(|other| **other == issuer).count();
+    let majority_issuer = issuers
         .iter()
-        .find(|(_, count)| **count * 2 > ports.len())
-        .map(|(issuer, _)| *issuer);
+        .copied()
+        .find(|issuer| count(issuer) * 2 > ports.len());
     let any_verified = ports.iter().any(|p| p.tls.verified.is_ok());
     for port in &ports {
         let Some(leaf) = port.leaf() else { continue };
         // Another issuer is fine if the certificate verifies: it is an intermediate of the same CA.
-        let has_other_issuer = majority_issuer.is_some_and(|issuer| issuer != leaf.issuer)
-            && port.tls.verified.is_err();
+        let Err(reason) = &port.tls.verified else {
+            continue;
+        };
+        let has_other_issuer = majority_issuer.is_some_and(|issuer| issuer != leaf.issuer);
         // Two CAs can have the same name. Then only the failed verification tells them apart.
-        let error = port.tls.verified.as_ref().err();
-        let has_unknown_ca = any_verified && error.is_some_and(|reason| says_unknown_ca(reason));
+        let has_unknown_ca = any_verified && says_unknown_ca(reason);
         if !has_other_issuer && !has_unknown_ca {
             continue;
         }
@@ -234,14 +233,11 @@ fn foreign_issuers(ports: &[Port<'_>], kind: &str, findings: &mut Vec<Finding>) 
         let mut finding = FOREIGN_CA
             .finding(port.member.subject(), cause)
             .with_evidence(port.source(), format!("issued by {}", leaf.issuer));
-        if let Some(majority_issuer) = majority_issuer.filter(|_| has_other_issuer) {
+        if has_other_issuer && let Some(majority_issuer) = majority_issuer {
             let evidence = format!("issued by {majority_issuer}");
             finding = finding.with_evidence("the other members' certificates", evidence);
         }
-        if let Some(reason) = error {
-            finding = finding.with_evidence(port.source(), reason);
-        }
-        findings.push(finding);
+        findings.push(finding.with_evidence(port.source(), reason));
     }
 }
 

@@ -5,7 +5,7 @@
 
 use base::human::{human_bytes, pluralize};
 
-use super::space::{is_quota_guessed, quota_bytes};
+use super::space::is_quota_guessed;
 use crate::model::{Finding, MetricSample, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
@@ -64,8 +64,10 @@ const NOT_COMPACTED: Rule = Rule {
 impl MemberView<'_> {
     /// The quota, unless it is disabled or could only be guessed.
     pub fn known_quota_bytes(&self) -> Option<u64> {
-        let (bytes, _) = quota_bytes(self, self.observed.status.value()?)?;
-        (!is_quota_guessed(self)).then_some(bytes.unsigned_abs())
+        if is_quota_guessed(self) {
+            return None;
+        }
+        self.quota_bytes()
     }
 }
 
@@ -76,14 +78,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         return;
     }
     // Only healthy voters count, because a member that is catching up grows faster than the cluster.
-    let members = || {
-        view.voters()
-            .filter(|it| it.health.is_healthy() && it.observed.metrics.value().is_some())
-    };
-    let forecasts = members().filter_map(|it| forecast(view, it));
+    let voters = view.voters().filter(|it| it.health.is_healthy());
+    let forecasts = voters.clone().filter_map(|it| forecast(view, it));
     let soonest = forecasts.min_by(|a, b| a.seconds_left.total_cmp(&b.seconds_left));
     let growing = soonest.map(|forecast| forecast.finding);
-    let uncompacted = members().find_map(|member| not_compacted(view, member));
+    let uncompacted = voters.clone().find_map(|it| not_compacted(view, it));
     for finding in growing.into_iter().chain(uncompacted) {
         findings.push(finding.with_command(view.commands().with_access_flags(TOP_COMMAND)));
     }
@@ -245,8 +244,8 @@ fn suggests_growth(member: &MemberView<'_>) -> Option<bool> {
     let used = value(now, USED_BYTES)?;
     // A file grows only when it has no free pages, and regular compactions leave some, so few free pages
     // suggest growth. "Few" is the larger of 4 MiB and 2 % of `used`, but at most 25 % of `used`.
-    let has_few_free_pages =
-        value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
+    let few_bytes = (used / 50.0).max(4.0 * MIB).min(used / 4.0);
+    let has_few_free_pages = value(now, FILE_BYTES)? - used < few_bytes;
     let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);
     let may_fill_soon = mean_rate * RETENTION_SECONDS > quota - used;
     let is_large_enough = used >= (quota / 8.0).min(16.0 * MIB);

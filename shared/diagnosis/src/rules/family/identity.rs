@@ -136,37 +136,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         return;
     };
     findings.extend(several_clusters(view, cluster));
-    // The note is set if the cache of an earlier run records a larger cluster at these addresses.
-    if let Some(note) = view.observation.access.replaced_cluster_note() {
-        let cause = "it has different ids or older data than the cluster seen earlier";
-        let mut finding = CLUSTER_REPLACED.finding(Subject::Cluster, cause);
-        let processes = view
-            .responding_members()
-            .flat_map(|it| &it.observed.process);
-        let stops = Vec::from_iter(processes.filter_map(|it| view.commands().stop_command(it)));
-        if !stops.is_empty() {
-            let commands = stops.into_iter().chain([view.recover_dry_run_command()]);
-            finding = finding.with_remedy("Do not write to this cluster until you have decided.").with_choices([
-                Choice::new(
-                    "If it was started by mistake, stop it, and compare the members' files. Name every node of the earlier cluster in the access flags.",
-                    commands,
-                ),
-                Choice::new("If the change was intended, delete the cache file that the note names.", []),
-            ]);
-        }
-        findings.push(finding.with_evidence("cache", note));
-    }
+    findings.extend(replaced_cluster(view));
     for (listed, member) in view.listed() {
-        if let Some(cause) = view.majority_data_loss_evidence(member) {
-            let revision = format!("revision {}", view.majority_revision().unwrap_or(0));
-            let finding = MAJORITY_STARTED_OVER.finding(member.subject(), cause);
-            let finding = finding.with_evidence("status of the majority", revision);
-            let can_choose_data = member.answers_as_listed && view.histories().len() > 1;
-            findings.push(match can_choose_data {
-                true => view.advise_histories(finding),
-                false => finding.with_command(view.recover_dry_run_command()),
-            });
-        }
+        findings.extend(majority_started_over(view, member));
         let Some(header) = member.observed.header() else {
             continue;
         };
@@ -179,6 +151,39 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
     }
     findings.extend(possible_split(view));
+}
+
+/// Reports that the cache of an earlier run records a larger cluster at these addresses.
+fn replaced_cluster(view: &ClusterView<'_>) -> Option<Finding> {
+    let note = view.observation.access.replaced_cluster_note()?;
+    let cause = "it has different ids or older data than the cluster seen earlier";
+    let finding = CLUSTER_REPLACED
+        .finding(Subject::Cluster, cause)
+        .with_evidence("cache", note);
+    let processes = view
+        .responding_members()
+        .flat_map(|it| &it.observed.process);
+    let mut commands = Vec::from_iter(processes.filter_map(|it| view.commands().stop_command(it)));
+    if commands.is_empty() {
+        return Some(finding);
+    }
+    commands.push(view.recover_dry_run_command());
+    let stop = "If it was started by mistake, stop it, and compare the members' files. Name every node of the earlier cluster in the access flags.";
+    let keep = "If the change was intended, delete the cache file that the note names.";
+    let finding = finding.with_remedy("Do not write to this cluster until you have decided.");
+    Some(finding.with_choices([Choice::new(stop, commands), Choice::new(keep, [])]))
+}
+
+fn majority_started_over(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let cause = view.majority_data_loss_evidence(member)?;
+    let revision = format!("revision {}", view.majority_revision().unwrap_or(0));
+    let finding = MAJORITY_STARTED_OVER.finding(member.subject(), cause);
+    let finding = finding.with_evidence("status of the majority", revision);
+    let can_choose_data = member.answers_as_listed && view.histories().len() > 1;
+    if can_choose_data {
+        return Some(view.advise_histories(finding));
+    }
+    Some(finding.with_command(view.recover_dry_run_command()))
 }
 
 /// Reports a member that serves a cluster of one under this cluster's id. A replacement needs the
@@ -208,11 +213,9 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
 /// restarted without its data and formed the cluster again, or the others were removed on purpose.
 fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     let first_member = view.sole_bootstrap_member()?.label();
-    let others = view
-        .members
-        .iter()
-        .filter(|m| view.is_former_member(m) && !m.was_removed());
-    if others.clone().count() == 0 {
+    let mut others = Vec::from_iter(&view.members);
+    others.retain(|member| view.is_former_member(member) && !member.was_removed());
+    if others.is_empty() {
         return None;
     }
     let names = labels(others.clone());
@@ -221,18 +224,14 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
          {names}"
     );
     let evidence = format!("revision {}, does not list {names}", view.revision()?);
-    let are_others_stopped = others
-        .clone()
-        .all(|m| m.process_state() == ProcessState::Exited);
-    let finding = SPLIT
+    let mut finding = SPLIT
         .finding(Subject::Cluster, cause)
         .with_title("the cluster may be split")
-        .with_severity(if are_others_stopped {
-            Severity::Warning
-        } else {
-            SPLIT.severity
-        })
         .with_evidence(format!("status of {first_member}"), evidence);
+    let has_exited = |member: &MemberView<'_>| member.process_state() == ProcessState::Exited;
+    if others.into_iter().all(has_exited) {
+        finding.severity = Severity::Warning;
+    }
     Some(finding)
 }
 
@@ -265,18 +264,18 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
         );
         finding = view.advise_replacement(finding.with_remedy(remedy), member);
     }
-    Some(outsiders.iter().fold(finding, |finding, (member, header)| {
+    for (member, header) in &outsiders {
         let member_count = member.observed.member_list.value().map_or(0, Vec::len);
-        finding.with_evidence(
-            format!("response header of {}", member.endpoint()),
-            format!(
-                "cluster id {}, revision {}, {} in its member list",
-                header.cluster_id,
-                header.revision,
-                pluralize(member_count as u64, "member")
-            ),
-        )
-    }))
+        let source = format!("response header of {}", member.endpoint());
+        let evidence = format!(
+            "cluster id {}, revision {}, {} in its member list",
+            header.cluster_id,
+            header.revision,
+            pluralize(member_count as u64, "member")
+        );
+        finding = finding.with_evidence(source, evidence);
+    }
+    Some(finding)
 }
 
 pub(super) fn is_another_cluster(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {

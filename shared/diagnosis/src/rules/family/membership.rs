@@ -197,7 +197,7 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let aliases = possible_aliases(view, member);
         let mut finding = UNLISTED_ADDRESS.finding(member.subject(), cause);
         let may_join = !may_be_original_cluster || member.has_no_data();
-        if let Some(reason) = view.reason_to_join(member).filter(|_| may_join) {
+        if may_join && let Some(reason) = view.reason_to_join(member) {
             reason.clone_into(&mut finding.cause);
             let text =
                 "The `node` command sets any old data aside, and adds the machine as a new member.";
@@ -245,25 +245,23 @@ fn with_unlisted_evidence(
 
 /// Whether the endpoint or process matches no entry in the list and no other rule reports that.
 fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    // The `logs` family reports a process that exited because its member was removed.
-    let ended_by_removal = || {
-        let log = member.log().filter(|_| member.was_removed());
-        log.is_some_and(|log| log.diagnosis.cause.iter().any(|it| log.is_crash_cause(it)))
-    };
-    if member.listed().is_some() || identity::is_another_cluster(view, member) || ended_by_removal()
-    {
+    if member.listed().is_some() || identity::is_another_cluster(view, member) {
         return false;
     }
-    member.observed.process.as_ref().is_none_or(|process| {
-        // A process without a URL on a listed member's machine is a backup job or an earlier container.
-        let mut listed = view
-            .listed()
-            .filter_map(|(_, m)| m.observed.process.as_ref());
-        let is_leftover = member.observed.endpoint.is_none()
-            && listed.any(|other| other.seen_on == process.seen_on);
-        // The `process` family reports a running process, and the `pods` family a failing pod.
-        process.state != ProcessState::Running && process.pod.is_none() && !is_leftover
-    })
+    // The `logs` family reports a process that exited because its member was removed.
+    let logged_state = member.log().map(|log| log.diagnosis.state);
+    if member.was_removed() && logged_state == Some(etcd_logs::MemberState::Crashed) {
+        return false;
+    }
+    let Some(process) = &member.observed.process else {
+        return true;
+    };
+    // A process without a URL on a listed member's machine is a backup job or an earlier container.
+    let mut listed = view.listed().flat_map(|(_, it)| &it.observed.process);
+    let shares_machine = listed.any(|other| other.seen_on == process.seen_on);
+    let is_leftover = member.observed.endpoint.is_none() && shares_machine;
+    // The `process` family reports a running process, and the `pods` family a failing pod.
+    process.state != ProcessState::Running && process.pod.is_none() && !is_leftover
 }
 
 /// Names the listed members to which this unlisted address may belong: those that were not reached. Returns
@@ -331,19 +329,16 @@ fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     // With Helm charts, all members also advertise the URL of one Kubernetes Service. Such a shared URL is
     // not a conflict if each member also has a client URL of its own.
-    let is_unique = |url: &String| urls.get(url.as_str()).is_some_and(|ids| ids.len() == 1);
-    let service_urls: Vec<&str> = urls
-        .iter()
-        .filter(|(url, ids)| {
-            let mut holders = view.listed().filter(|(listed, _)| ids.contains(&listed.id));
-            holders.all(|(listed, _)| {
-                listed.client_urls.iter().any(|it| it == *url)
-                    && listed.client_urls.iter().any(is_unique)
-            })
-        })
-        .map(|(url, _)| *url)
-        .collect();
-    urls.retain(|url, _| !service_urls.contains(url));
+    let mut unique_urls = urls.clone();
+    unique_urls.retain(|_, ids| ids.len() == 1);
+    let is_service_url = |url: &str, entry: &ListedMember| {
+        let own_urls = Vec::from_iter(entry.client_urls.iter().map(String::as_str));
+        own_urls.contains(&url) && own_urls.iter().any(|it| unique_urls.contains_key(*it))
+    };
+    urls.retain(|url, ids| {
+        let mut holders = view.listed().filter(|(entry, _)| ids.contains(&entry.id));
+        !holders.all(|(entry, _)| is_service_url(url, entry))
+    });
     for (holders, rule, what) in [
         (names, DUPLICATE_NAME, "name"),
         (urls, DUPLICATE_URL, "URL"),
@@ -411,15 +406,15 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let Some(kubernetes) = &view.observation.kubernetes else {
         return;
     };
-    let members_with_nodes: Vec<_> = view
+    let member_nodes: Vec<_> = view
         .listed()
-        .map(|(listed, member)| (listed, member, node_of(&kubernetes.nodes, listed, member)))
+        .filter_map(|(listed, member)| node_of(&kubernetes.nodes, listed, member))
         .collect();
-    if members_with_nodes.iter().all(|(_, _, node)| node.is_none()) {
+    if member_nodes.is_empty() {
         return;
     }
-    for (listed, member, node) in &members_with_nodes {
-        if node.is_none() {
+    for (listed, member) in view.listed() {
+        if node_of(&kubernetes.nodes, listed, member).is_none() {
             let cause = "no node has an address of its peer or client URLs";
             let removal = view.remove_command(member);
             let finding = MEMBER_WITHOUT_NODE
@@ -432,9 +427,7 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     let roles = etcd_roles(kubernetes);
     for node in &kubernetes.nodes {
-        let has_member = members_with_nodes
-            .iter()
-            .any(|(_, _, n)| n.is_some_and(|n| n.name == node.name));
+        let has_member = member_nodes.iter().any(|it| it.name == node.name);
         let role = node.roles.iter().find(|r| roles.contains(&r.as_str()));
         if let Some(role) = role
             && !has_member

@@ -242,9 +242,9 @@ fn state_finding(
     member: &MemberView<'_>,
     process: &ProcessObservation,
 ) -> Option<Finding> {
-    let is_inactive = !matches!(
+    let is_inactive = matches!(
         process.state,
-        ProcessState::Running | ProcessState::Unknown | ProcessState::Restarting
+        ProcessState::Paused | ProcessState::Exited | ProcessState::Created
     );
     if is_inactive && member.health.is_healthy() {
         // Another process responds, so this one is left over from an earlier container runtime.
@@ -300,17 +300,7 @@ fn advise_next_step(
     command: Option<String>,
 ) -> Finding {
     let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
-    if is_stopped && process.config.is_true("force-new-cluster") {
-        finding = finding.with_remedy(
-            "Do not start it yet. Remove force-new-cluster from its configuration first, or it \
-             removes all other members.",
-        );
-    }
-    if let Some(run) = view
-        .observation
-        .unfinished_recovery()
-        .filter(|_| is_stopped)
-    {
+    if is_stopped && let Some(run) = view.observation.unfinished_recovery() {
         let finding = finding.with_remedy("Do not start it. Resume the unfinished recovery.");
         return finding.with_command(view.commands().resume_command(run));
     }
@@ -333,23 +323,25 @@ fn advise_next_step(
     if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
-    // Do not advise a start without a quorum, because only the member's files then show whether it is safe. A
-    // process with force-new-cluster skips this branch to keep the stronger warning that was set above. No
-    // start is printed for it either, because `start_command` returned `None` for it.
-    if is_stopped && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
-        return match view.quorum_is_lost() {
-            true => finding.with_remedy(
-                "Check its log to see why it stopped. Start it only as the finding about the quorum says.",
-            ),
-            false => finding
-                .with_remedy(
-                    "Check its log to see why it stopped. No quorum is confirmed, so start it only if \
-                     the dry run shows that it still has its data.",
-                )
-                .with_command(view.recover_dry_run_command()),
-        };
+    if is_stopped && process.config.is_true("force-new-cluster") {
+        return finding.with_remedy(
+            "Do not start it yet. Remove force-new-cluster from its configuration first, or it \
+             removes all other members.",
+        );
     }
-    finding.with_commands(command)
+    if !is_stopped || view.may_start_members() {
+        return finding.with_commands(command);
+    }
+    // Without a quorum, only the member's files show whether a start is safe.
+    if view.quorum_is_lost() {
+        let text = "Check its log to see why it stopped. Start it only as the finding about the quorum says.";
+        return finding.with_remedy(text);
+    }
+    let text = "Check its log to see why it stopped. No quorum is confirmed, so start it only if \
+                the dry run shows that it still has its data.";
+    finding
+        .with_remedy(text)
+        .with_command(view.recover_dry_run_command())
 }
 
 /// Whether the member of a supposedly stopped pod responds. The kubelet's status lags by seconds.
@@ -412,7 +404,9 @@ fn frequent_restarts(
 ) -> Option<Finding> {
     let count = process.restart_count?;
     let is_recent = process.state == ProcessState::Running && restarted_lately(view, process);
-    if !is_recent || count < MANY_RESTARTS || previous_run_was_long(process) {
+    // The count alone cannot show a crash loop, because a static pod's never resets and includes reboots.
+    let ran_long = previous_run_seconds(process).is_some_and(|seconds| seconds > LONG_RUN_SECONDS);
+    if !is_recent || count < MANY_RESTARTS || ran_long {
         return None;
     }
     let cause = format!(
@@ -430,15 +424,10 @@ fn frequent_restarts(
     Some(finding)
 }
 
-/// Whether the previous run was too long for a crash loop. The restart count alone cannot show a crash loop,
-/// because a static pod's count never resets and includes reboots.
-fn previous_run_was_long(process: &ProcessObservation) -> bool {
-    let pod = process.pod.as_ref();
-    let last = pod.and_then(|pod| pod.last_termination.as_ref());
-    let times = last.and_then(|last| Some((last.started_at?, last.finished_at?)));
-    times.is_some_and(|(began, ended)| {
-        ended.as_second().saturating_sub(began.as_second()) > LONG_RUN_SECONDS
-    })
+fn previous_run_seconds(process: &ProcessObservation) -> Option<i64> {
+    let run = process.pod.as_ref()?.last_termination.as_ref()?;
+    let (started, finished) = (run.started_at?, run.finished_at?);
+    Some(finished.as_second().saturating_sub(started.as_second()))
 }
 
 fn restarted_lately(view: &ClusterView<'_>, process: &ProcessObservation) -> bool {
