@@ -52,17 +52,16 @@ pub fn with_join_settings(text: &str, join: &JoinSettings) -> Result<String, Not
             }
             continue;
         }
-        is_in_dropped_entry = false;
-        let Some(key) = key_of(line) else {
-            lines.push(line.to_owned());
+        let key = key_of(line);
+        let is_removed = join.removed.iter().any(|flag| key == Some(flag.as_str()));
+        let update = updates.iter().find(|(flag, _)| key == Some(*flag));
+        is_in_dropped_entry = is_removed || update.is_some();
+        if is_removed {
             continue;
-        };
-        if join.removed.iter().any(|flag| flag == key) {
-            is_in_dropped_entry = true;
-        } else if let Some((flag, value)) = updates.iter().find(|(flag, _)| *flag == key) {
+        }
+        if let Some((flag, value)) = update {
             lines.push(format!("{flag}: {}", json!(value)));
             updated_flags.push(*flag);
-            is_in_dropped_entry = true;
         } else {
             lines.push(line.to_owned());
         }

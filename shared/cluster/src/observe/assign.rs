@@ -115,14 +115,13 @@ fn take_member_answers(
     }
     for ((member, answer), member_urls) in list.members.iter().zip(&mut answers).zip(endpoints) {
         if answer.is_none() {
-            *answer = remove_first(probes, |result| has_address(member_urls, &result.endpoint))
-                .or_else(|| {
-                    // A server that responds on another port of the host is not this member.
-                    remove_first(probes, |result| {
-                        result.header().is_none()
-                            && is_on_host_of(member, member_urls, &result.endpoint)
-                    })
-                });
+            *answer = remove_first(probes, |result| has_address(member_urls, &result.endpoint));
+        }
+        if answer.is_none() {
+            // A server that responds on another port of the host is not this member.
+            *answer = remove_first(probes, |result| {
+                result.header().is_none() && is_on_host_of(member, member_urls, &result.endpoint)
+            });
         }
     }
     // Servers that were each restored alone with etcd's default peer URL share their ids. Only

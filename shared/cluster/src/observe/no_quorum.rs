@@ -8,7 +8,7 @@
 
 use diagnosis::model::{ListedMember, MemberId, MetricSample, ProbeErrorKind};
 use diagnosis::view::quorum_size;
-use etcd_api::{Endpoint, EtcdError};
+use etcd_api::Endpoint;
 use futures_util::future::join_all;
 
 use super::Prober;
@@ -21,15 +21,14 @@ pub(super) async fn reason(
     member_id: MemberId,
     list: &[ListedMember],
 ) -> Option<String> {
-    let members = list.iter().zip(endpoints_by_member(list));
     let mut dials = Vec::new();
-    for (member, endpoints) in
-        members.filter(|(member, _)| !member.is_learner && member.id != member_id)
-    {
+    for (member, endpoints) in list.iter().zip(endpoints_by_member(list)) {
+        if member.is_learner || member.id == member_id {
+            continue;
+        }
         dials.push(async move {
-            is_unreachable(prober, endpoints.first()?)
-                .await
-                .then_some(member.id)
+            let is_down = is_unreachable(prober, endpoints.first()?).await;
+            is_down.then_some(member.id)
         });
     }
     let unreachable: Vec<_> = join_all(dials).await.into_iter().flatten().collect();
@@ -44,16 +43,16 @@ pub(super) async fn reason(
 /// Whether no connection can be opened. A starting member accepts one long before it answers.
 async fn is_unreachable(prober: &Prober, endpoint: &Endpoint) -> bool {
     use ProbeErrorKind::{DialTimeout, NoRoute, Other, Refused};
-    let wants_http2 = false;
-    let mut error = prober.dialer.open_stream(endpoint, wants_http2).await.err();
+    let dial = || async {
+        let stream = prober.dialer.open_stream(endpoint, /* h2 */ false).await;
+        stream.err().map(|error| error.probe_error_kind())
+    };
+    let mut failure = dial().await;
     // A member in a crash loop resets the connections that it accepted before it failed, so try again.
-    if error.as_ref().map(EtcdError::probe_error_kind) == Some(Other) {
-        error = prober.dialer.open_stream(endpoint, wants_http2).await.err();
+    if failure == Some(Other) {
+        failure = dial().await;
     }
-    matches!(
-        error.as_ref().map(EtcdError::probe_error_kind),
-        Some(Refused | NoRoute | DialTimeout)
-    )
+    matches!(failure, Some(Refused | NoRoute | DialTimeout))
 }
 
 /// Counts the `unreachable` voters to which the member has no connection, if it has no leader and the
@@ -75,8 +74,8 @@ fn missing_voters(
     };
     let missing = unreachable.iter().filter(is_missing).count();
     let is_leaderless = sample.values.get("etcd_server_has_leader") == Some(&0.0);
-    (is_leaderless && voter_count.saturating_sub(missing) < quorum_size(voter_count))
-        .then_some(missing)
+    let lacks_quorum = voter_count.saturating_sub(missing) < quorum_size(voter_count);
+    (is_leaderless && lacks_quorum).then_some(missing)
 }
 
 #[cfg(test)]

@@ -35,24 +35,25 @@ pub struct Recheck {
 /// Returns a reason to recheck if the first results may show only a transient state.
 pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<RecheckReason> {
     let voters: Vec<_> = list.members.iter().filter(|m| !m.is_learner).collect();
-    let voter_probes: Vec<&EndpointProbes> = probes
-        .iter()
-        .filter(|result| {
-            result.header().is_some_and(|h| {
-                Some(h.cluster_id) == list.cluster_id && voters.iter().any(|v| v.id == h.member_id)
-            })
-        })
-        .collect();
+    let mut voter_probes = Vec::new();
+    // This is a set, because a member may have been probed at two addresses.
+    let mut answering_voters = BTreeSet::new();
+    for result in probes {
+        if let Some(header) = result.header()
+            && Some(header.cluster_id) == list.cluster_id
+            && voters.iter().any(|voter| voter.id == header.member_id)
+        {
+            voter_probes.push(result);
+            answering_voters.insert(header.member_id);
+        }
+    }
     let without_leader = |probes: &&EndpointProbes| {
         use ProbeErrorKind::{NoAnswer, NoLeader};
         let error = probes.linearizable_read.error();
         error.is_some_and(|error| matches!(error.kind, NoLeader | NoAnswer))
     };
-    // A member may have been probed at two addresses.
-    let headers = voter_probes.iter().filter_map(|result| result.header());
-    let answering: BTreeSet<_> = headers.map(|header| header.member_id).collect();
-    let is_majority = answering.len() > voters.len() / 2;
-    if !voters.is_empty() && is_majority && voter_probes.iter().all(without_leader) {
+    let is_majority = answering_voters.len() > voters.len() / 2;
+    if is_majority && voter_probes.iter().all(without_leader) {
         return Some(RecheckReason::NoLeader);
     }
     answers_conflict(&voter_probes).then_some(RecheckReason::Contradiction)
@@ -60,20 +61,23 @@ pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<Rec
 
 /// Whether the diagnosis would report different leaders, terms or lists.
 fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
-    let statuses = voter_probes
-        .iter()
-        .filter_map(|result| Some((result, result.status.value()?)));
-    let leaders: BTreeSet<_> = statuses.clone().map(|(_, status)| status.leader).collect();
-    // A member without a quorum may be in a term of its own for as long as it is cut off.
-    let with_quorum = statuses.filter(|(result, _)| result.linearizable_read.value().is_some());
-    let terms: BTreeSet<u64> = with_quorum.map(|(_, status)| status.raft_term).collect();
-    let lists = voter_probes
-        .iter()
-        .filter_map(|result| result.member_list.value());
-    let lists: BTreeSet<String> = lists.map(|(_, list)| format_member_list(list)).collect();
-    // A member without a leader reports the id 0.
-    let leader_count = leaders.iter().filter(|leader| leader.0 != 0).count();
-    leader_count > 1 || terms.len() > 1 || lists.len() > 1
+    let (mut leaders, mut terms, mut lists) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    for result in voter_probes {
+        if let Some(status) = result.status.value() {
+            // A member without a leader reports the id 0.
+            if status.leader.0 != 0 {
+                leaders.insert(status.leader);
+            }
+            // A member without a quorum may be in a term of its own for as long as it is cut off.
+            if result.linearizable_read.value().is_some() {
+                terms.insert(status.raft_term);
+            }
+        }
+        if let Some((_, members)) = result.member_list.value() {
+            lists.insert(format_member_list(members));
+        }
+    }
+    leaders.len() > 1 || terms.len() > 1 || lists.len() > 1
 }
 
 /// Probes the responding members again. For `NoLeader`, it first waits up to one call timeout for a

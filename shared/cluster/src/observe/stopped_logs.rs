@@ -39,11 +39,10 @@ fn leader_process(observation: &Observation) -> Option<&ProcessObservation> {
                 && status.leader == status.header.member_id
         })
     });
-    leaders
-        .next()?
-        .process
-        .as_ref()
-        .filter(|_| leaders.next().is_none())
+    match (leaders.next(), leaders.next()) {
+        (Some(only_leader), None) => only_leader.process.as_ref(),
+        _ => None,
+    }
 }
 
 fn stored_state(member: &mut MemberObservation) -> Option<&mut StoredRaftState> {

@@ -38,12 +38,10 @@ pub(super) async fn add(
 ) {
     let view = ClusterView::new(observation);
     let may_investigate = options.investigate.is_some();
-    let automatic_window = || {
-        (may_investigate && measurement_triggers::needs_measurement(&view))
-            .then_some(DEFAULT_WINDOW)
-    };
-    let Some(window) = options.sample.or_else(automatic_window) else {
-        return;
+    let window = match options.sample {
+        Some(window) => window,
+        None if may_investigate && measurement_triggers::needs_measurement(&view) => DEFAULT_WINDOW,
+        None => return,
     };
     if let Some(progress) = &options.investigate {
         progress.notify_one();
@@ -121,11 +119,11 @@ async fn resample_stalled_members(observation: &mut Observation, listeners: &Htt
 fn machine_of(nodes: &DiscoveredNodes, member: &MemberObservation) -> Option<Arc<dyn Machine>> {
     let name = &member.listed.as_ref()?.name;
     let process = member.process.as_ref();
-    let by_process = process.and_then(|process| nodes.machine(&process.seen_on));
-    by_process.or_else(|| {
-        let node = nodes.all().into_iter().find(|node| node.has_name(name))?;
-        node.machine.ok()
-    })
+    if let Some(machine) = process.and_then(|process| nodes.machine(&process.seen_on)) {
+        return Some(machine);
+    }
+    let node = nodes.all().into_iter().find(|node| node.has_name(name))?;
+    node.machine.ok()
 }
 
 /// Times pairs of linearizable and serializable reads until the window ends.
@@ -135,13 +133,13 @@ async fn time_reads(client: &EtcdClient, window: Duration) -> Vec<ReadTimes> {
         let (began, client) = (Instant::now(), client.with_timeout(remaining + READ_GRACE));
         let read = async |is_serializable| {
             let result = client.read(is_serializable).await;
-            let error = result.err().map(|error| error.probe_error_kind());
-            // A read that timed out or found no leader still shows a delay. Other errors do not.
-            let has_waited = matches!(
-                error,
-                None | Some(ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader)
-            );
-            has_waited.then(|| began.elapsed().as_secs_f64())
+            match result.map_err(|error| error.probe_error_kind()) {
+                // A read that timed out or found no leader still shows a delay. Other errors do not.
+                Ok(_) | Err(ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader) => {
+                    Some(began.elapsed().as_secs_f64())
+                }
+                Err(_) => None,
+            }
         };
         if let (Some(linearizable_seconds), Some(serializable_seconds)) = tokio::join!(
             read(/* is_serializable */ false),

@@ -127,17 +127,14 @@ pub(super) fn check(
 ) -> (AsideView, Vec<Obstacle>) {
     let device = find_stat(data_lines, &paths.data_dir).map(|stat| stat.device);
     let data_paths = paths.dirs_to_set_aside();
-    let entries: Vec<&Stat> = data_lines
-        .iter()
-        .filter_map(|line| match line {
-            Outcome::Entry(stat) => Some(stat),
-            _ => None,
-        })
-        .filter(|stat| {
-            let mut directories = data_paths.iter();
-            directories.any(|directory| stat.path.starts_with(&format!("{directory}/")))
-        })
-        .collect();
+    let mut entries: Vec<&Stat> = Vec::new();
+    for line in data_lines {
+        let Outcome::Entry(stat) = line else { continue };
+        let contains_entry = |directory: &String| stat.path.starts_with(&format!("{directory}/"));
+        if data_paths.iter().any(contains_entry) {
+            entries.push(stat);
+        }
+    }
     let view = AsideView {
         folder: aside.node_path.clone(),
         copy_bytes: entries.iter().map(|stat| copy_size(stat)).sum(),
@@ -147,18 +144,18 @@ pub(super) fn check(
             .map(|stat| stat.disk_bytes)
             .sum(),
     };
-    let unfit_dir = aside
-        .find_problem(directory_lines, device, view.copy_bytes)
-        .map(|(what, remedy)| unfit(member_label, &aside.node_path, &what, remedy));
-    let uncopyable_file = entries.iter().find_map(|stat| uncopyable_reason(stat));
-    let uncopyable_file = uncopyable_file.map(|what| {
+    let mut obstacles = Vec::new();
+    if let Some((what, remedy)) = aside.find_problem(directory_lines, device, view.copy_bytes) {
+        obstacles.push(unfit(member_label, &aside.node_path, &what, remedy));
+    }
+    if let Some(what) = entries.iter().find_map(|stat| uncopyable_reason(stat)) {
         let sentence =
             format!("{member_label}: {what}, so `--aside-dir` cannot copy the data faithfully");
         let remedy =
             "move it out of the data directory, or omit `--aside-dir` to rename the data in place";
-        Obstacle::new(RefusalId::DataNotCopyable, sentence, remedy)
-    });
-    (view, unfit_dir.into_iter().chain(uncopyable_file).collect())
+        obstacles.push(Obstacle::new(RefusalId::DataNotCopyable, sentence, remedy));
+    }
+    (view, obstacles)
 }
 
 /// Builds the obstacle for an unusable `--aside-dir`. `what` is the problem, such as "is full".

@@ -44,9 +44,7 @@ impl NodeKind for Docker {
         let name = request.target_name;
         let engine_notes = &request.observation.access.without_process;
         let reports_no_container = |note: &String| note.contains("has no etcd container");
-        let note = engine_notes
-            .iter()
-            .find(|note| reports_no_container(note))?;
+        let note = engine_notes.first()?;
         if request.process.is_some() || !engine_notes.iter().all(reports_no_container) {
             return None;
         }

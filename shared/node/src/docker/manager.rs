@@ -99,7 +99,9 @@ impl MemberManager for DockerNode {
         let template = self.template().await?;
         self.invalidate_data_cache();
         let runner = self.runner(&template).await?;
-        if let Some(runner) = runner.as_ref().filter(|_| access == DataAccess::Lock) {
+        if access == DataAccess::Lock
+            && let Some(runner) = &runner
+        {
             data::create_data_dir(runner, &template.paths).await?;
         }
         Ok(runner.map(|runner| MemberData {
@@ -164,10 +166,8 @@ impl MemberManager for DockerNode {
         let aside_name = names::set_aside_name(&self.container, stamp);
         let has_no_old_data =
             !template.is_data_in_layer() || containers.set_aside_names.contains(&aside_name);
-        if containers.current.is_some()
-            && has_no_old_data
-            && command_line::has_join_settings(&process.config.flags, join)
-        {
+        let would_join = command_line::has_join_settings(&process.config.flags, join);
+        if containers.current.is_some() && has_no_old_data && would_join {
             return Ok(());
         }
         if containers.current.is_some() && inspect["State"]["Running"].as_bool() == Some(true) {
@@ -399,18 +399,15 @@ impl DockerNode {
         };
         let now = Timestamp::now().as_second();
         for helper in self.engine.list_containers(&filter).await? {
-            let is_of_this_run =
-                helper["Labels"][helper_names::LABEL].as_str() == Some(&self.run_id);
-            let is_abandoned = helper["State"].as_str() == Some("created")
-                && helper["Created"]
-                    .as_i64()
-                    .is_some_and(|created_at| now - created_at > ABANDONED_SECONDS);
+            let is_of_this_run = helper["Labels"][helper_names::LABEL] == self.run_id.as_str();
+            let age_seconds = now - helper["Created"].as_i64().unwrap_or(now);
+            let is_abandoned = helper["State"] == "created" && age_seconds > ABANDONED_SECONDS;
             if !is_of_this_run && !is_abandoned {
                 continue;
             }
             let is_in_use = strings(&helper["Names"])
                 .any(|name| cleanup::is_tracked(name.trim_start_matches('/')));
-            if let Some(id) = helper["Id"].as_str().filter(|_| !is_in_use) {
+            if !is_in_use && let Some(id) = helper["Id"].as_str() {
                 cleanup::remove_and_wait(&self.engine, id).await?;
             }
         }

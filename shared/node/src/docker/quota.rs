@@ -21,16 +21,19 @@ impl DockerNode {
         let template = self.template().await?;
         let change = match &template.settings_file {
             Some(file) => {
-                let edit = file.as_ref().ok().and_then(|file| {
-                    Some(FileEdit {
-                        path: file.node_path.clone()?,
+                if let Ok(file) = file
+                    && let Some(path) = &file.node_path
+                    && let Some(after) = set_quota_in_config(&file.text, bytes)
+                {
+                    QuotaChange::File(FileEdit {
+                        path: path.clone(),
                         before: Some(file.text.clone()),
-                        after: set_quota_in_config(&file.text, bytes)?,
+                        after,
                     })
-                });
-                QuotaChange::File(edit.ok_or_else(|| {
-                    quota_refusal(&self.display_name(), "its config file cannot be edited")
-                })?)
+                } else {
+                    let why = "its config file cannot be edited";
+                    return Err(quota_refusal(&self.display_name(), why));
+                }
             }
             None => QuotaChange::Container {
                 old: Box::new(MemberDefinition {

@@ -124,17 +124,15 @@ impl StaticPodNode {
         // With `--helper-image`, the helper's image may contain a different etcd.
         let helper_image = self.runner.image();
         let is_member_image = helper_image.is_none_or(|image| template.image() == Some(image));
-        let binary_version = if is_member_image {
-            data::etcd_version(self.runner.as_ref(), &template.etcd_binary()).await
-        } else {
-            None
-        };
-        let reported = match binary_version {
-            Some(_) => binary_version,
-            None => data::version_from_log(&self.observer.version_lines().await),
-        };
+        let mut version = None;
+        if is_member_image {
+            version = data::etcd_version(self.runner.as_ref(), &template.etcd_binary()).await;
+        }
+        if version.is_none() {
+            version = data::version_from_log(&self.observer.version_lines().await);
+        }
         // The start of the log may have been rotated away.
-        let version = reported.or_else(|| data::version_from_image_tag(template.image()?));
+        let version = version.or_else(|| data::version_from_image_tag(template.image()?));
         // A new pod may not have logged its version yet, so a failure is not cached.
         self.cache.borrow_mut().version = version;
         version

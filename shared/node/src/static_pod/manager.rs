@@ -140,15 +140,7 @@ impl MemberManager for StaticPodNode {
             }
             return Err(self.unexpected_manifest());
         }
-        // Reuse the staged manifest only if it equals the stopped manifest with the join settings applied. A
-        // manifest that an earlier replacement staged may have an old image and old flags.
-        let wanted = manifests.stopped.as_ref();
-        let wanted = wanted.and_then(|stopped| edit_manifest(stopped, join).ok());
-        let is_staged = manifests.staged.as_ref().is_some_and(|staged| {
-            has_join_settings(&staged.config().flags, join)
-                && wanted.as_ref().is_none_or(|wanted| *wanted == staged.text)
-        });
-        if !is_staged {
+        if !can_reuse_staged(&manifests, join) {
             let template = self.template(&manifests)?;
             let text = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
             let staged = names::staged_manifest_path();
@@ -412,4 +404,19 @@ impl StaticPodNode {
         ];
         self.runner.execute(&commands.join(&"--")).await
     }
+}
+
+/// Whether the staged manifest equals the stopped one with the join settings applied. A manifest
+/// that an earlier replacement staged may have an old image and old flags.
+fn can_reuse_staged(manifests: &Manifests, join: &JoinSettings) -> bool {
+    let Some(staged) = &manifests.staged else {
+        return false;
+    };
+    if let Some(stopped) = &manifests.stopped
+        && let Ok(wanted) = edit_manifest(stopped, join)
+        && wanted != staged.text
+    {
+        return false;
+    }
+    has_join_settings(&staged.config().flags, join)
 }

@@ -79,18 +79,17 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     for line in &lines {
         match line {
             // This `stat` is of the kubelet's directory. In a helper pod, that is always a mount point.
-            Outcome::Stat(stat)
-                if stat.kind != Kind::Folder
-                    || (stat.mount_point == Some(true) && !runner.has_separate_mounts()) =>
-            {
-                obstacles.push(unusable_directory(member_label, stat.kind));
+            Outcome::Stat(stat) => {
+                let is_node_mount = stat.mount_point == Some(true) && !runner.has_separate_mounts();
+                if stat.kind != Kind::Folder || is_node_mount {
+                    obstacles.push(unusable_directory(member_label, stat.kind));
+                }
             }
-            Outcome::Entry(stat)
-                if stat.kind == Kind::Symlink
-                    && name_in_manifest_dir(&stat.path)
-                        .is_some_and(|name| name.starts_with("etcd")) =>
-            {
-                obstacles.push(symlink_obstacle(member_label, &stat.path));
+            Outcome::Entry(stat) if stat.kind == Kind::Symlink => {
+                let name = name_in_manifest_dir(&stat.path).unwrap_or_default();
+                if name.starts_with("etcd") {
+                    obstacles.push(symlink_obstacle(member_label, &stat.path));
+                }
             }
             Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MAX_BYTES => {
                 // The kubelet ignores files whose names start with a dot.

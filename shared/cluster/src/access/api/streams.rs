@@ -62,27 +62,23 @@ impl PodStreams {
 impl StreamFactory for PodStreams {
     /// Forwards to the endpoint's pod. The helper is a fallback only if discovery saw no such pod.
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
-        let no_route = |why: String| EtcdError::NoRoute {
-            endpoint: endpoint.to_string(),
-            why,
-        };
         let existing_pod = self.pods.get(&endpoint.host);
-        let Some((namespace, pod)) =
-            existing_pod.or_else(|| self.expected_pods.get(&endpoint.host))
-        else {
-            if let Some(helper) = &self.helper {
-                return helper.connect(endpoint).await;
+        let why = match existing_pod.or_else(|| self.expected_pods.get(&endpoint.host)) {
+            Some((namespace, pod)) => {
+                match port_forward(&self.target, namespace, pod, endpoint.port).await {
+                    Ok(stream) => return Ok(Box::new(stream)),
+                    Err(error) => error.to_string(),
+                }
             }
-            let why = "no etcd pod has that address: there is nothing to forward to";
-            return Err(no_route(why.to_owned()));
+            None => "no etcd pod has that address: there is nothing to forward to".to_owned(),
         };
-        match port_forward(&self.target, namespace, pod, endpoint.port).await {
-            Ok(stream) => Ok(Box::new(stream)),
-            Err(error) => match &self.helper {
-                Some(helper) if existing_pod.is_none() => helper.connect(endpoint).await,
-                _ => Err(no_route(error.to_string())),
-            },
+        if existing_pod.is_none()
+            && let Some(helper) = &self.helper
+        {
+            return helper.connect(endpoint).await;
         }
+        let endpoint = endpoint.to_string();
+        Err(EtcdError::NoRoute { endpoint, why })
     }
 
     fn overhead(&self) -> Duration {
@@ -96,14 +92,16 @@ impl StreamFactory for PodStreams {
 /// Maps each address of a kubeadm node to the namespace and name of its etcd pod, even if that pod
 /// does not exist now. The kubelet names it `etcd-NODE` (kubernetes pkg/kubelet/config/common.go).
 fn expected_pods(observation: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
-    let is_kubeadm = has_kubeadm_static_pods(observation);
-    let nodes = observation.nodes.iter().filter(|_| is_kubeadm);
-    let addresses = nodes.flat_map(|node| {
-        let pod = (NAMESPACE.to_owned(), format!("etcd-{}", node.name));
-        let addresses = node.addresses.iter();
-        addresses.map(move |address| (address.clone(), pod.clone()))
-    });
-    addresses.collect()
+    let mut pods = BTreeMap::new();
+    if has_kubeadm_static_pods(observation) {
+        for node in &observation.nodes {
+            for address in &node.addresses {
+                let pod = (NAMESPACE.to_owned(), format!("etcd-{}", node.name));
+                pods.insert(address.clone(), pod);
+            }
+        }
+    }
+    pods
 }
 
 pub(super) fn has_kubeadm_static_pods(observation: &KubernetesObservation) -> bool {

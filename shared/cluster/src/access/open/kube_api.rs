@@ -160,7 +160,7 @@ impl Opener {
             Some(Err(error @ KubeError::Managed { .. })) => return Err(error.into()),
             Some(Err(error)) => (
                 error.to_string(),
-                receiver_with([result_from_error(task.server, error)]),
+                receiver_with([result_from_error(task.server, error, Vec::new())]),
             ),
             None => (
                 format!(

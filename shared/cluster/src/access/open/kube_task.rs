@@ -27,45 +27,39 @@ pub(super) type ApiResponse = (Arc<KubeTarget>, ApiDiscovery);
 /// A query of the Kubernetes API that runs in the background.
 pub(super) struct KubeTask {
     pub server: String,
-    result: JoinHandle<Result<ApiResponse, KubeError>>,
+    task: JoinHandle<Result<ApiResponse, KubeError>>,
     /// Caps the timeouts of `into_receiver` and `Opener::list_nodes`. `Opener::visit_cached_nodes` lowers it
     /// if too few members are running for a quorum.
     pub max_wait: Duration,
-    /// The time from which a new wait measures its timeout. See [`Self::spawn`].
-    started_at: watch::Receiver<Option<Instant>>,
+    /// The time from which timeouts count. It is `None` until a required query has logged in.
+    /// The task owns the sender, so the channel closes when the task ends.
+    clock_start: watch::Receiver<Option<Instant>>,
 }
 
 impl KubeTask {
     /// Logs in, and lists the nodes and the etcd pods, optionally in one namespace.
-    ///
-    /// Timeouts count from the end of the login, which may be interactive. A query without `is_required` only
-    /// adds to the report, so a wait that begins during its login counts from the call to `spawn` instead.
     pub fn spawn(login: KubeLogin, namespace: Option<String>, is_required: bool) -> Self {
         let server = login.server.clone();
-        let (start_sender, started_at) = watch::channel((!is_required).then(Instant::now));
-        let result = tokio::spawn(async move {
+        // An optional query only adds to the report, so its timeouts apply even during the login.
+        let (clock, clock_start) = watch::channel((!is_required).then(Instant::now));
+        let task = tokio::spawn(async move {
             let target = Arc::new(login.log_in().await?);
-            start_sender.send_replace(Some(Instant::now()));
-            let discovered = match observe_with_retries(&target, namespace.as_deref()).await {
-                Err(error) if error.is_transient() && is_up_without_etcd(&target).await => {
-                    let server = target.server.clone();
-                    return Err(KubeError::NoEtcd { server });
-                }
-                discovered => discovered?,
-            };
-            Ok((target, discovered))
+            // The login may be interactive, so later waits count from its end.
+            clock.send_replace(Some(Instant::now()));
+            let discovery = discover(&target, namespace.as_deref()).await?;
+            Ok((target, discovery))
         });
         Self {
             server,
-            result,
+            task,
             max_wait: Duration::MAX,
-            started_at,
+            clock_start,
         }
     }
 
     /// Waits for the result without a timeout.
     pub async fn result(&mut self) -> Result<ApiResponse, KubeError> {
-        (&mut self.result).await.unwrap_or_else(|error| {
+        (&mut self.task).await.unwrap_or_else(|error| {
             Err(KubeError::Other {
                 server: self.server.clone(),
                 what: "the nodes".to_owned(),
@@ -74,32 +68,32 @@ impl KubeTask {
         })
     }
 
-    /// Waits until `limit` after `started_at`. On a timeout, returns `None` and lets the query run.
+    /// Waits until `limit` after `clock_start`. On a timeout, returns `None` and lets the query run.
     pub async fn result_within(
         &mut self,
         limit: Duration,
     ) -> Option<Result<ApiResponse, KubeError>> {
-        match self.wait_for_start_time().await {
-            Some(began) => timeout_at(began + limit, self.result()).await.ok(),
+        match self.deadline(limit).await {
+            Some(deadline) => timeout_at(deadline, self.result()).await.ok(),
             // The login failed, so the task has finished.
             None => Some(self.result().await),
         }
     }
 
-    /// Whether the query is still running `limit` after `started_at`.
+    /// Whether the query is still running `limit` after `clock_start`.
     pub async fn takes_longer_than(&mut self, limit: Duration) -> bool {
-        let Some(began) = self.wait_for_start_time().await else {
+        let Some(deadline) = self.deadline(limit).await else {
             return false;
         };
-        // The condition never holds, so this waits until the task ends and thereby closes the channel.
-        let task_end = self.started_at.wait_for(|_| false);
-        timeout_at(began + limit, task_end).await.is_err()
+        // Wait for the channel to close, because awaiting the task would consume its result.
+        let task_end = self.clock_start.wait_for(|_| false);
+        timeout_at(deadline, task_end).await.is_err()
     }
 
-    /// Returns `started_at`. A required query first waits for its login, and gives `None` if that fails.
-    async fn wait_for_start_time(&mut self) -> Option<Instant> {
-        let began = self.started_at.wait_for(Option::is_some).await;
-        began.ok().and_then(|instant| *instant)
+    /// Waits for the clock to start, and adds `limit`. Returns `None` if a required login fails.
+    async fn deadline(&mut self, limit: Duration) -> Option<Instant> {
+        let start = *self.clock_start.wait_for(Option::is_some).await.ok()?;
+        Some(start? + limit)
     }
 
     /// Sends the result through a channel. After `limit`, it cancels the query and sends a timeout.
@@ -108,7 +102,7 @@ impl KubeTask {
         let (sender, receiver) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             let result = self.result_within(limit).await.unwrap_or_else(|| {
-                self.result.abort();
+                self.task.abort();
                 Err(KubeError::TimedOut {
                     server: self.server.clone(),
                     what: "listing the nodes".to_owned(),
@@ -118,12 +112,8 @@ impl KubeTask {
             let _ = sender.send(match result {
                 Ok((_, discovered)) => SourceResult::Found(discovered.observation),
                 Err(error) => {
-                    let why = error.to_string();
-                    let mut result = result_from_error(self.server, error);
-                    if let SourceResult::Found(discovered) = &mut result {
-                        discovered.notes.push(why);
-                    }
-                    result
+                    let notes = vec![error.to_string()];
+                    result_from_error(self.server, error, notes)
                 }
             });
         });
@@ -135,11 +125,13 @@ impl KubeTask {
 pub(super) fn result_from_error(
     server: String,
     error: KubeError,
+    notes_if_reachable: Vec<String>,
 ) -> SourceResult<KubernetesObservation> {
     if error.is_rejection() {
         return SourceResult::Found(KubernetesObservation {
             server,
             reachable: Some(Ok(())),
+            notes: notes_if_reachable,
             ..KubernetesObservation::default()
         });
     }
@@ -159,21 +151,23 @@ pub(super) fn receiver_with<T>(results: impl IntoIterator<Item = T>) -> mpsc::Un
 }
 
 /// Retries transient errors, because a load balancer takes seconds to notice a failed API server.
-async fn observe_with_retries(
-    target: &KubeTarget,
-    namespace: Option<&str>,
-) -> Result<ApiDiscovery, KubeError> {
+async fn discover(target: &KubeTarget, namespace: Option<&str>) -> Result<ApiDiscovery, KubeError> {
     let began = Instant::now();
-    let mut attempts_left = MAX_ATTEMPTS;
-    loop {
-        attempts_left -= 1;
-        match observe(target, namespace).await {
-            Err(error)
-                if error.is_transient() && attempts_left > 0 && began.elapsed() < RETRY_TIMEOUT =>
-            {
-                tokio::time::sleep(RETRY_INTERVAL).await;
-            }
-            answer => return answer,
+    let mut failures = 0;
+    let last_error = loop {
+        let error = match observe(target, namespace).await {
+            Err(error) if error.is_transient() => error,
+            result => return result,
+        };
+        failures += 1;
+        if failures == MAX_ATTEMPTS || began.elapsed() >= RETRY_TIMEOUT {
+            break error;
         }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    };
+    if is_up_without_etcd(target).await {
+        let server = target.server.clone();
+        return Err(KubeError::NoEtcd { server });
     }
+    Err(last_error)
 }

@@ -26,10 +26,9 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
     let segment = format!("{wal_dir}/{name}");
     let database = format!("{}/member/snap/db", storage.data_dir);
     let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
+    let read_segment = |offset, bytes| read_range(machine, &segment, offset, bytes);
     let (tail, removed_in_database) = tokio::join!(
-        WalTail::read(segment_bytes, |offset, bytes| read_range(
-            machine, &segment, offset, bytes
-        )),
+        WalTail::read(segment_bytes, read_segment),
         read_removed_members(|offset, bytes| read_range(machine, &database, offset, bytes)),
     );
     let tail = tail?;
@@ -61,12 +60,11 @@ pub async fn leader_has_entry(
     entry: EntryId,
 ) -> Option<bool> {
     let machine = nodes.machine(&leader.seen_on)?;
-    let is_leaders = |node: &DiscoveredNode| {
-        node.machine
-            .as_ref()
-            .is_ok_and(|it| it.name() == leader.seen_on)
+    let runs_leader = |node: &DiscoveredNode| match &node.machine {
+        Ok(machine) => machine.name() == leader.seen_on,
+        Err(_) => false,
     };
-    let installation = nodes.all().into_iter().find(is_leaders)?.installation;
+    let installation = nodes.all().into_iter().find(runs_leader)?.installation;
     let wal_dir = super::storage::wal_directory(&machine, installation.as_ref(), leader).await?;
     let names = machine.list(&wal_dir).await.ok()?;
     let name = names.iter().rfind(|name| {

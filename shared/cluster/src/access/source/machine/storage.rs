@@ -62,6 +62,11 @@ impl ProcessContext {
     }
 }
 
+/// Returns `--wal-dir`, unless it is missing or empty.
+fn wal_dir_flag(process: &ProcessObservation) -> Option<&str> {
+    process.config.get("wal-dir").filter(|dir| !dir.is_empty())
+}
+
 /// Returns the node's path of the directory with the process's write-ahead log.
 pub(super) async fn wal_directory(
     machine: &Arc<dyn Machine>,
@@ -69,11 +74,7 @@ pub(super) async fn wal_directory(
     process: &ProcessObservation,
 ) -> Option<String> {
     let context = ProcessContext::read(machine, installation, process).await?;
-    match process
-        .config
-        .get("wal-dir")
-        .filter(|path| !path.is_empty())
-    {
+    match wal_dir_flag(process) {
         Some(path) => context.host_path(path),
         None => Some(context.host_path(process.config.get("data-dir")?)? + "/member/wal"),
     }
@@ -104,8 +105,7 @@ pub(super) async fn read(
         .filter_map(|(end, _)| context.host_path(data_dir.get(..end)?))
         .collect();
     let (machine, data_dir) = (machine.as_ref(), context.host_path(data_dir)?);
-    let wal_flag = process.config.get("wal-dir");
-    let wal_dir = match wal_flag.filter(|path| !path.is_empty()) {
+    let wal_dir = match wal_dir_flag(process) {
         Some(path) => Some(context.host_path(path)?),
         None => None,
     };
@@ -172,15 +172,15 @@ async fn is_absent(machine: &dyn Machine, path: &str) -> bool {
 async fn unit_context(machine: &dyn Machine, name: &str, data_dir: &str) -> Option<ProcessContext> {
     let unit = Unit::list(machine, &[name]).await.ok()?.pop()?;
     let is_set = |property| !matches!(unit.get(property), "" | "no");
-    if SANDBOX_SETTINGS.into_iter().any(is_set)
-        || (is_set("PrivateTmp") && data_dir.contains("/tmp/"))
-    {
+    let has_private_data_dir = is_set("PrivateTmp") && data_dir.contains("/tmp/");
+    if has_private_data_dir || SANDBOX_SETTINGS.into_iter().any(is_set) {
         return None;
     }
     // A unit that runs as root may start etcd as another user, as k0s and RKE2 do.
-    let user = Some(unit.get("User")).filter(|user| !matches!(*user, "" | "root" | "0"));
+    let user = unit.get("User");
+    let is_root = matches!(user, "" | "root" | "0");
     Some(ProcessContext {
-        user: user.map(str::to_owned),
+        user: (!is_root).then(|| user.to_owned()),
         mounts: None,
     })
 }

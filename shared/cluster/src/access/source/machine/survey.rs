@@ -13,6 +13,7 @@ use etcd_api::config::{endpoints_from_config, in_target_cluster, may_share_clust
 use machine::Machine;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::{host, kubelet, manifest_folder, open_database, process_state, storage};
 use crate::access::nodes::{Installation, SourceResult};
@@ -39,13 +40,11 @@ pub async fn survey(
     options: DiscoveryOptions,
     call_timeout: Duration,
 ) -> Survey {
+    let find_displaced = Box::pin(open_database::find_displaced(machine.as_ref()));
     let (mut survey, host, displaced) = tokio::join!(
         find_processes(machine, installation, given_tls, options, call_timeout),
         async { host::read(machine.as_ref(), installation?).await },
-        tokio::time::timeout(
-            call_timeout,
-            Box::pin(open_database::find_displaced(machine.as_ref()))
-        ),
+        timeout(call_timeout, find_displaced),
     );
     if let Some((installation, host)) = installation.zip(host) {
         attach_host_facts(machine, installation, &host, &mut survey).await;
@@ -60,15 +59,13 @@ pub async fn survey(
     }
     let reads = survey.processes.iter_mut().map(async |process| {
         let read = storage::read(machine, installation, process);
-        if let Ok(Some(mut storage_facts)) = tokio::time::timeout(call_timeout, read).await {
+        if let Ok(Some(mut storage_facts)) = timeout(call_timeout, read).await {
             let read = Box::pin(super::raft_state::read(machine.as_ref(), &storage_facts));
-            storage_facts.raft = tokio::time::timeout(call_timeout, read)
-                .await
-                .unwrap_or_default();
+            storage_facts.raft = timeout(call_timeout, read).await.unwrap_or_default();
             process.host.get_or_insert_default().storage = Some(storage_facts);
         }
         let read = storage::recovery_run(machine, process);
-        if let Ok(Some(run)) = tokio::time::timeout(call_timeout, read).await {
+        if let Ok(Some(run)) = timeout(call_timeout, read).await {
             process.host.get_or_insert_default().recovery_run = Some(run);
         }
     });
@@ -109,9 +106,7 @@ async fn find_processes(
     mut options: DiscoveryOptions,
     call_timeout: Duration,
 ) -> Survey {
-    let configured = installation
-        .map(Installation::endpoints)
-        .unwrap_or_default();
+    let configured = installation.map_or_else(Vec::new, Installation::endpoints);
     options.ports = configured.iter().map(|endpoint| endpoint.port).collect();
     // Read certificates from the containers only if there is no installation to supply them.
     options.read_certificates &= installation.is_none();
