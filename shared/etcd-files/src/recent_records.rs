@@ -43,13 +43,11 @@ impl RecentRecords {
         if bucket.is_inline() {
             bucket.walk(&mut walker, &mut records);
         } else {
-            let (name, order) = (&bucket.name, bucket.order);
             let depth = bucket.split_depth(&context);
-            let (subtrees, _) =
-                walker.split_into_subtrees(name, order, &bucket.as_subtree(), depth);
+            let (subtrees, _) = walker.split_into_subtrees(bucket, depth);
             // The newest records are in the last subtrees, so most of a large file is not read.
             for subtree in subtrees.iter().rev() {
-                walker.walk(name, order, subtree, &mut records);
+                walker.walk(&bucket.name, bucket.order, subtree, &mut records);
                 if records.0.len() >= MAX_RECORDS {
                     break;
                 }
