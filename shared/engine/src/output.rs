@@ -154,25 +154,25 @@ fn wrap(printer: Printer, text: &str, indent: usize) -> String {
 /// Formats a table as aligned columns or, with `--plain`, as one sentence per row.
 pub fn format_table(printer: Printer, table: &Table) -> String {
     let header = Vec::from_iter(table.columns.iter().map(|name| (*name).to_owned()));
+    if printer.is_plain() {
+        let sentence = |row: &Vec<String>| {
+            let cells = header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
+            let cells = cells.map(|(name, cell)| format!("{} {cell}", name.to_lowercase()));
+            cells.collect::<Vec<_>>().join(", ")
+        };
+        return Vec::from_iter(table.rows.iter().map(sentence)).join("\n");
+    }
     let rows = || std::iter::once(&header).chain(&table.rows);
-    let sentence = |row: &Vec<String>| {
-        let cells = header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
-        let cells = cells.map(|(name, cell)| format!("{} {cell}", name.to_lowercase()));
-        cells.collect::<Vec<_>>().join(", ")
-    };
-    let cell_widths =
-        |column| rows().map(move |row| row.get(column).map_or(0, |c: &String| c.chars().count()));
-    let widths: Vec<_> = (0..header.len())
-        .map(|column| cell_widths(column).max().unwrap_or(0))
-        .collect();
+    let mut widths = vec![0_usize; header.len()];
+    for row in rows() {
+        for (cell, width) in row.iter().zip(&mut widths) {
+            *width = cell.chars().count().max(*width);
+        }
+    }
     let padded = |row: &Vec<String>| {
         let cells = row.iter().zip(&widths);
         let cells = cells.map(|(cell, width)| format!("{cell:width$}  "));
         cells.collect::<String>().trim_end().to_owned()
     };
-    let lines: Vec<_> = match printer.is_plain() {
-        true => table.rows.iter().map(sentence).collect(),
-        false => rows().map(padded).collect(),
-    };
-    lines.join("\n")
+    Vec::from_iter(rows().map(padded)).join("\n")
 }

@@ -88,20 +88,19 @@ impl Context {
     /// Returns an error that names the members to bring back. If none is known to be down, the
     /// network may be at fault, so the hint warns against restarting a member that is running.
     pub fn no_survivor_error(&self) -> ShownError {
-        match self.peers.down_names.as_str() {
-            "" => ShownError::failed(
-                "no member confirms a read; the connection from this machine may have failed",
-            )
-            .with_hint(format!(
-                "Check {} on their nodes. Start only members that are not running, then resume.",
-                match self.peers.other_names.as_str() {
-                    "" => "the members",
-                    names => names,
-                }
-            )),
-            down => ShownError::failed(format!("the cluster has no quorum without {down}"))
-                .with_hint(format!("Bring back {down}, then resume.")),
+        let down = &self.peers.down_names;
+        if !down.is_empty() {
+            return ShownError::failed(format!("the cluster has no quorum without {down}"))
+                .with_hint(format!("Bring back {down}, then resume."));
         }
+        let names = match self.peers.other_names.as_str() {
+            "" => "the members",
+            names => names,
+        };
+        let message = "no member confirms a read; the connection from this machine may have failed";
+        ShownError::failed(message).with_hint(format!(
+            "Check {names} on their nodes. Start only members that are not running, then resume."
+        ))
     }
 
     /// If a step failed because the quorum was lost, reports that instead of the symptom.
@@ -128,13 +127,14 @@ impl Context {
             return quorum_error.into();
         }
         // Keep the message, causes and hints of the step's error below the new message.
-        let quorum_error = quorum_error.caused_by(error.message());
-        let quorum_error = error
-            .causes()
-            .iter()
-            .fold(quorum_error, ShownError::caused_by);
-        let hints = error.hints().iter();
-        hints.fold(quorum_error, ShownError::with_hint).into()
+        let mut combined = quorum_error.caused_by(error.message());
+        for cause in error.causes() {
+            combined = combined.caused_by(cause);
+        }
+        for hint in error.hints() {
+            combined = combined.with_hint(hint);
+        }
+        combined.into()
     }
 
     /// The member list on which all survivors agree. A failure is returned only after any

@@ -78,12 +78,12 @@ impl Defrag {
         };
         if let Some(name) = name {
             let located = target::find(&observation, name, /* is_node */ false)?;
-            let entry = ClusterView::new(&observation)
-                .member_of(&located.target)
-                .and_then(MemberView::listed);
-            let voter = entry.filter(|entry| !entry.is_learner);
-            let voter = voter
-                .ok_or_else(|| ShownError::usage(format!("\"{name}\" is not a voting member")))?;
+            let view = ClusterView::new(&observation);
+            let entry = view.member_of(&located.target).and_then(MemberView::listed);
+            let Some(voter) = entry.filter(|entry| !entry.is_learner) else {
+                let message = format!("\"{name}\" is not a voting member");
+                return Err(ShownError::usage(message));
+            };
             // `old_id` is the journal's field for the member that a run acts on. No id changes here.
             (run.member, run.old_id) = (voter.name.clone(), Some(voter.id));
         }
@@ -114,19 +114,12 @@ impl Defrag {
             // Take a new snapshot before rewriting the databases. This run's earlier one may be days old.
             context.run_mut().snapshot = None;
         }
-        let had_alarm = view.has_nospace_alarm();
-        // A named member is selected once a tenth of its file is free. `needs_defrag` is stricter.
         let named_member = run.old_id;
-        let mut selected: Vec<_> = view
-            .voters()
-            .filter(|member| match named_member {
-                Some(id) => {
-                    member.id() == id && (had_alarm || member.may_shrink() || member.is_at_quota())
-                }
-                None => !resumes_quota_change && (had_alarm || member.needs_defrag()),
-            })
-            .collect();
-        selected.sort_by_key(|member| member.leader() == Some(member.id()));
+        let selected = if resumes_quota_change && named_member.is_none() {
+            Vec::new()
+        } else {
+            select_members(&view, named_member)
+        };
         let selected = join_all(selected.into_iter().map(async |member| SelectedMember {
             id: member.id(),
             name: member.label().to_owned(),
@@ -134,27 +127,28 @@ impl Defrag {
             space: MemberDiskSpace::measure(&context, &observation, member).await,
         }))
         .await;
-        let lock_holder = match context.cluster.etcdctl() {
-            Some(_) => None,
-            None => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
-        };
+        let mut foreign_lock = None;
+        if context.cluster.etcdctl().is_none() {
+            let holder = context.cluster.lock_holder(&observation).await;
+            foreign_lock = holder.unwrap_or_default().filter(|it| it.run != run.run);
+        }
+        let mut initial_voters = Vec::new();
+        if observation.has_current_list() {
+            initial_voters.extend(view.voters().map(|it| (it.id(), it.label().to_owned())));
+        }
         let mut defrag = Self {
-            initial_voters: view
-                .voters()
-                .filter(|_| observation.has_current_list())
-                .map(|voter| (voter.id(), voter.label().to_owned()))
-                .collect(),
+            initial_voters,
             contents: None,
             checked_changes: Vec::new(),
             quota_refusals: Vec::new(),
             interrupted_restart: quota.restarting_member().cloned(),
             resumes_quota_change,
             quota,
-            foreign_lock: lock_holder.filter(|holder| holder.run != run.run),
+            foreign_lock,
             snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
             not_compared_reason: None,
             selected,
-            had_alarm,
+            had_alarm: view.has_nospace_alarm(),
             observation,
             context,
         };
@@ -216,9 +210,28 @@ impl Defrag {
 
     /// The expected size of the snapshot. `None` if it is already saved, or none will be.
     fn pending_snapshot_bytes(&self) -> Option<u64> {
-        let largest = self.view().voters().map(MemberView::database_bytes).max();
-        largest.filter(|_| !self.uses_etcdctl() && self.context.run().snapshot.is_none())
+        if self.uses_etcdctl() || self.context.run().snapshot.is_some() {
+            return None;
+        }
+        self.view().voters().map(MemberView::database_bytes).max()
     }
+}
+
+/// Returns the voters that are worth defragmenting, the leader last.
+fn select_members<'v, 'a>(
+    view: &'v ClusterView<'a>,
+    named: Option<MemberId>,
+) -> Vec<&'v MemberView<'a>> {
+    let has_alarm = view.has_nospace_alarm();
+    let mut voters = Vec::from_iter(view.voters());
+    voters.retain(|voter| match named {
+        Some(id) if id != voter.id() => false,
+        // A named member is selected once a tenth of its file is free. `needs_defrag` is stricter.
+        Some(_) => has_alarm || voter.may_shrink() || voter.is_at_quota(),
+        None => has_alarm || voter.needs_defrag(),
+    });
+    voters.sort_by_key(|voter| voter.leader() == Some(voter.id()));
+    voters
 }
 
 /// Observes the cluster for a quota change, without a helper pod. The members' data is compared
@@ -284,9 +297,8 @@ impl Operation for Defrag {
         if let Some(member) = &self.interrupted_restart {
             steps.push(Box::new(RaiseQuota(member.clone())));
         }
-        steps.push(Box::new(Observe {
-            effect: "Check every member. This changes nothing.".to_owned(),
-        }));
+        let effect = "Check every member. This changes nothing.".to_owned();
+        steps.push(Box::new(Observe { effect }));
         if !self.uses_etcdctl() {
             steps.push(Box::new(Lock { data_dir: None }));
             steps.push(Box::new(Snapshot {
@@ -298,12 +310,12 @@ impl Operation for Defrag {
             steps.push(Box::new(Compact));
         }
         for (position, member) in self.selected.iter().enumerate() {
-            // Only the last member can be the leader, because `new` sorts the leader last. A quota change
-            // plans no separate step: `Defragment` and `RaiseQuota` move the leadership themselves.
-            if position + 1 == self.selected.len() && self.quota.members.is_empty() {
-                steps.push(Box::new(MoveLeaderAway(MoveLeader {
-                    from: Some(member.id),
-                })));
+            // `select_members` sorts the leader last.
+            let may_lead = position + 1 == self.selected.len();
+            // In a quota change, `Defragment` and `RaiseQuota` move the leadership themselves.
+            if may_lead && self.quota.members.is_empty() {
+                let from = Some(member.id);
+                steps.push(Box::new(MoveLeaderAway(MoveLeader { from })));
             }
             steps.push(Box::new(Defragment(member.clone())));
         }
@@ -338,8 +350,8 @@ impl Operation for Defrag {
         });
         let sentence = "etcd accepts writes, and the previous quota would raise the NOSPACE alarm";
         let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the run instead.");
-        (needs_new_quota && view.quorum.healthy_voters > 0 && !view.has_nospace_alarm())
-            .then_some(refusal)
+        let accepts_writes = view.quorum.healthy_voters > 0 && !view.has_nospace_alarm();
+        (accepts_writes && needs_new_quota).then_some(refusal)
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
@@ -353,14 +365,15 @@ impl Operation for Defrag {
     /// Returns the outcome that closes a refused run. There is nothing to undo, as no member is half changed
     /// between steps. Returns `None`, which keeps the run open, if the members' quotas may now differ.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
-        if self.quota.has_changed_a_member() && self.context.run().furthest < Some(StepId::Disarm) {
+        let furthest_step = self.context.run().furthest;
+        if self.quota.has_changed_a_member() && furthest_step < Some(StepId::Disarm) {
             return Ok(None);
         }
         // The steps after `Analyze` change the databases. `ClosedIncomplete` means that those changes stay.
-        match self.context.run().furthest > Some(StepId::Analyze) {
-            true => Ok(Some(Outcome::ClosedIncomplete)),
-            false => Ok(Some(Outcome::Refused)),
+        if furthest_step > Some(StepId::Analyze) {
+            return Ok(Some(Outcome::ClosedIncomplete));
         }
+        Ok(Some(Outcome::Refused))
     }
 
     fn report(&self) -> Result<Report, ShownError> {

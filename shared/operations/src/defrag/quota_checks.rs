@@ -147,18 +147,16 @@ impl Defrag {
             let refusal = Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy);
             return self.refuse_with_health_command(refusal);
         }
-        let obstacles = node_view.obstacles.iter();
-        let obstacles =
-            obstacles.filter(|obstacle| !DATA_MOVE_OBSTACLES.contains(&obstacle.refusal));
-        // Prefer an obstacle that also rules out a manual restart (`false` is the smaller key).
-        if let Some(obstacle) =
-            obstacles.min_by_key(|obstacle| MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal))
-        {
-            let why = describe_obstacle(obstacle);
-            return match MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal) {
-                true => self.refuse_automatic_change(&why),
-                false => self.refuse_unsafe_restart(voter, &why),
-            };
+        let mut obstacles = Vec::from_iter(&node_view.obstacles);
+        obstacles.retain(|obstacle| !DATA_MOVE_OBSTACLES.contains(&obstacle.refusal));
+        // Prefer an obstacle that also rules out a manual restart.
+        for obstacle in &obstacles {
+            if !MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal) {
+                return self.refuse_unsafe_restart(voter, &describe_obstacle(obstacle));
+            }
+        }
+        if let Some(obstacle) = obstacles.first() {
+            return self.refuse_automatic_change(&describe_obstacle(obstacle));
         }
         Ok(node_view)
     }
@@ -172,13 +170,11 @@ impl Defrag {
     ) -> Result<CheckedChange, Failure> {
         let (node_view, view) = (self.check_safe_to_restart(voter, node).await?, self.view());
         let running_quota = view.member(voter.id).and_then(MemberView::reported_quota);
-        let Some(old_bytes) =
-            running_quota.filter(|_| running_quota == configured_bytes(&node_view.settings))
-        else {
-            return self.refuse_automatic_change(&format!(
-                "{} does not run with the quota in its settings",
-                node_view.place
-            ));
+        let configured_quota = configured_bytes(&node_view.settings);
+        let Some(old_bytes) = running_quota.filter(|bytes| Some(*bytes) == configured_quota) else {
+            let place = &node_view.place;
+            let why = format!("{place} does not run with the quota in its settings");
+            return self.refuse_automatic_change(&why);
         };
         let plan = match node.manager.plan_quota(self.quota.bytes).await {
             Err(NodeError::Refused(refusal)) if refusal.id == RefusalId::CannotRaiseQuota => {
@@ -204,12 +200,11 @@ impl Defrag {
     /// overrode with a flag stay in the list, marked so that `Failure::check_refusals` skips them.
     pub(super) fn capacity_refusals(&self, checked: &CheckedChange) -> Vec<Refusal> {
         let view = self.view();
-        let member = view.member(checked.change.member.id);
-        let blockers =
-            member.map(|member| member.capacity_blockers(self.quota.bytes, checked.capacity));
-        self.context
-            .options
-            .mark_overridden(blockers.unwrap_or_default())
+        let Some(member) = view.member(checked.change.member.id) else {
+            return Vec::new();
+        };
+        let blockers = member.capacity_blockers(self.quota.bytes, checked.capacity);
+        self.context.options.mark_overridden(blockers)
     }
 
     /// Checks every node before the first restart, so that no member restarts if another cannot. The results

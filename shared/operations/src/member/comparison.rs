@@ -72,14 +72,14 @@ impl TargetState {
         // the leader reaches it.
         let may_have_run_alone =
             !is_healthy && view.initial_peers(&self.node.settings) == InitialPeers::NoPeers;
-        // A member that cannot or must not start may have different data too. That includes a member in a
-        // crash loop, unless damaged files explain the crashes.
+        // A member that is kept down may have different data too.
         let is_damaged = member.is_some_and(|member| member.has_logged_damaged_files());
-        let is_kept_down = (self.process_state() == ProcessState::CrashLooping && !is_damaged)
-            || member.is_some_and(|member| {
-                would_fail(&view, member).is_some() || view.start_precaution(member).is_some()
-            });
-        let is_kept_down = is_kept_down && view.responder(&self.target) == Responder::Nobody;
+        let has_unexplained_crashes =
+            self.process_state() == ProcessState::CrashLooping && !is_damaged;
+        let cannot_start = member.is_some_and(|member| would_fail(&view, member).is_some());
+        let must_not_start = member.is_some_and(|member| view.start_precaution(member).is_some());
+        let is_silent = view.responder(&self.target) == Responder::Nobody;
+        let is_kept_down = is_silent && (has_unexplained_crashes || cannot_start || must_not_start);
         self.data_matches_entry() && (is_stopped || is_kept_down || may_have_run_alone)
     }
 }

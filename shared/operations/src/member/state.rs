@@ -134,15 +134,6 @@ impl TargetState {
 
     /// Like [`Self::base_candidate`], with the process state, the run's progress and the user's flags.
     pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
-        // Whether the data belongs to a member that is not listed and that this run did not remove.
-        let has_unlisted_data = self.node.data.identity.is_some_and(|identity| {
-            // Data with another cluster id counts too, if the run is new and the target is not listed. A
-            // member that was wiped and started alone usually gets such an id.
-            let is_new_run_without_entry = self.unfinished_run.is_none() && self.entry().is_none();
-            (Some(identity.cluster) == self.observation.cluster_id || is_new_run_without_entry)
-                && self.view().member(identity.member).is_none()
-                && self.unfinished_run.as_ref().and_then(|run| run.old_id) != Some(identity.member)
-        });
         Candidate {
             process: match self.process_state() {
                 _ if self.node.runtime == RuntimeState::Paused => model::ProcessState::Paused,
@@ -153,11 +144,27 @@ impl TargetState {
             removes: self.id_to_remove(),
             is_new_member: self.entry_is_successor(),
             is_resumed: self.unfinished_run.is_some(),
-            has_unlisted_data,
+            has_unlisted_data: self.has_unlisted_data(),
             also_remove: options.choices.also_remove.clone(),
             no_learner: options.choices.no_learner,
             unsafe_learner: options.overrides(RefusalId::VoterBesideOne),
             ..self.base_candidate()
+        }
+    }
+
+    /// Whether the data belongs to a member that is not listed and that this run did not remove.
+    fn has_unlisted_data(&self) -> bool {
+        let Some(identity) = self.node.data.identity else {
+            return false;
+        };
+        if self.view().member(identity.member).is_some() {
+            return false;
+        }
+        let is_same_cluster = Some(identity.cluster) == self.observation.cluster_id;
+        match &self.unfinished_run {
+            Some(run) => is_same_cluster && run.old_id != Some(identity.member),
+            // A member that was wiped and started alone usually gets another cluster id.
+            None => is_same_cluster || self.entry().is_none(),
         }
     }
 
@@ -229,12 +236,10 @@ impl TargetState {
 
     /// Whether the data on the node belongs to the entry that is listed now.
     pub(crate) fn data_matches_entry(&self) -> bool {
-        match (self.entry(), self.node.data.identity) {
-            (Some(entry), Some(identity)) => {
-                identity.member == entry.id && Some(identity.cluster) == self.observation.cluster_id
-            }
-            _ => false,
-        }
+        let (Some(entry), Some(identity)) = (self.entry(), self.node.data.identity) else {
+            return false;
+        };
+        identity.member == entry.id && Some(identity.cluster) == self.observation.cluster_id
     }
 
     /// Whether the data on the node is already the new member's.
@@ -282,13 +287,11 @@ impl TargetState {
 
     /// Whether the entry is the one that this run added, rather than the one it set out to remove.
     pub(crate) fn entry_is_successor(&self) -> bool {
-        match (self.entry(), &self.unfinished_run) {
-            (Some(entry), Some(run)) => {
-                // A run without an `old_id` found no started entry, so any started entry is new.
-                run.old_id.map_or(entry.is_started(), |old| old != entry.id)
-            }
-            _ => false,
-        }
+        let (Some(entry), Some(run)) = (self.entry(), &self.unfinished_run) else {
+            return false;
+        };
+        // A run without an `old_id` found no started entry, so any started entry is new.
+        run.old_id.map_or(entry.is_started(), |old| old != entry.id)
     }
 
     pub fn leader(&self) -> Option<MemberId> {
@@ -329,13 +332,12 @@ impl TargetState {
             peers
         };
         let settings = &self.node.settings;
+        let configured_peers = settings.get("initial-cluster").map(sorted_peers);
+        let current_peers = sorted_peers(&initial_cluster(&self.base_candidate()));
         self.node.has_current_definition
             && self.node.forbidden_flags.is_empty()
             && settings.get("initial-cluster-state") == Some("existing")
-            && (self.node.joins_itself
-                || settings.get("initial-cluster").is_some_and(|list| {
-                    sorted_peers(list) == sorted_peers(&initial_cluster(&self.base_candidate()))
-                }))
+            && (self.node.joins_itself || configured_peers == Some(current_peers))
     }
 
     /// Whether the old data is gone and the new entry exists. RKE2 and k3s (`joins_itself`) need no entry.
@@ -347,11 +349,11 @@ impl TargetState {
 
     /// Whether the node's etcd is the successor, or will be at its next start.
     pub(crate) fn runs_successor(&self) -> bool {
-        let state = self.process_state();
-        self.is_ready_to_join()
-            && state != ProcessState::RunningForeign
-            && (self.has_join_settings()
-                || (self.data_matches_entry() && state == ProcessState::RunningAsMember))
+        match self.process_state() {
+            ProcessState::RunningForeign => false,
+            ProcessState::RunningAsMember if self.data_matches_entry() => self.is_ready_to_join(),
+            _ => self.is_ready_to_join() && self.has_join_settings(),
+        }
     }
 
     /// Whether the new member would start without old data.

@@ -235,14 +235,13 @@ impl Operation for LeadershipTransfer {
             .voters()
             .map(|voter| json!({ "name": voter.label(), "id": voter.id(), "fsync_seconds": fsync_seconds(voter) }));
         let members = Vec::from_iter(members);
-        let uncompared = view.compare_hashes(|_| true).missing;
-        let uncompared = uncompared
-            .iter()
-            .filter(|_| self.has_work)
-            .map(|(member, why)| {
-                format!("The data of {} was not compared: {why}.", member.label())
-            });
-        let notes = Vec::from_iter(self.successor_note().into_iter().chain(uncompared));
+        let mut notes = Vec::from_iter(self.successor_note());
+        if self.has_work {
+            for (member, why) in view.compare_hashes(|_| true).missing {
+                let label = member.label();
+                notes.push(format!("The data of {label} was not compared: {why}."));
+            }
+        }
         Summary {
             schema: "kubectl-etcd/move-leader-plan/v1",
             cluster_id: self.observation.cluster_id,
@@ -329,26 +328,19 @@ impl Operation for LeadershipTransfer {
         let next =
             "A later election can move it again, so also correct the cause if a member is slow.";
         let schema = "kubectl-etcd/move-leader-report/v1";
-        let (outcome, subject, result) = match self.has_requested {
-            true => (
-                Outcome::Moved,
-                format!("the leadership{from} to \"{name}\""),
-                "every healthy voter follows it".to_owned(),
-            ),
-            false => (
-                Outcome::Obsolete,
-                "the run".to_owned(),
-                format!("\"{name}\" already leads, so this command moved nothing"),
-            ),
-        };
-        Ok(Report {
-            warnings: self.unhealthy_voter_warnings(),
-            subject,
-            result,
-            details: json!({ "leader": name, "previous_leader": previous_leader }),
-            next: vec![next.to_owned()],
-            ..Report::new(&self.context, schema, outcome)
-        })
+        let mut report = Report::new(&self.context, schema, Outcome::Moved);
+        if self.has_requested {
+            report.subject = format!("the leadership{from} to \"{name}\"");
+            report.result = "every healthy voter follows it".to_owned();
+        } else {
+            report.outcome = Outcome::Obsolete;
+            report.subject = "the run".to_owned();
+            report.result = format!("\"{name}\" already leads, so this command moved nothing");
+        }
+        report.warnings = self.unhealthy_voter_warnings();
+        report.details = json!({ "leader": name, "previous_leader": previous_leader });
+        report.next.push(next.to_owned());
+        Ok(report)
     }
 }
 
@@ -360,10 +352,14 @@ impl ClusterOperation for LeadershipTransfer {
 
     fn refusals(&self) -> Vec<Refusal> {
         let blocker = self.view().leadership_blocker(self.successor().as_ref());
-        let lock = self.foreign_lock.iter().filter(|_| self.has_work);
-        let status = || [self.context.options.command("status")];
-        let lock = lock.map(|holder| holder.refusal().with_commands(status()));
-        blocker.into_iter().chain(lock).collect()
+        let mut refusals = Vec::from_iter(blocker);
+        if self.has_work
+            && let Some(holder) = &self.foreign_lock
+        {
+            let status = self.context.options.command("status");
+            refusals.push(holder.refusal().with_commands([status]));
+        }
+        refusals
     }
 
     /// Observes the cluster. After one HashKV request has timed out, later observations omit HashKV to spare

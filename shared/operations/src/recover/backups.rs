@@ -13,6 +13,7 @@ use base::shell::quote;
 use cli::system::free_bytes;
 use diagnosis::distributions::rancher::reset::restore_steps;
 use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::recovery::Evidence;
 use etcd_files::DatabaseSummary;
 use jiff::Timestamp;
 use machine::Metadata;
@@ -104,14 +105,13 @@ impl Recovery {
     /// If the members' files are not enough, adds the backups that can be found to the refusal.
     pub(super) async fn with_backup_advice(&self, mut refusals: Vec<Refusal>) -> Vec<Refusal> {
         let choices = &self.record.choices;
+        let has_no_sound_voter =
+            |evidence: Evidence| evidence.most_advanced_sound_voter().is_none();
         let needs_backup = |refusal: &&mut Refusal| match refusal.id {
             RefusalId::NoSource | RefusalId::NewerDataExists => true,
             // The distribution has its own recovery procedure, which needs one intact member.
-            RefusalId::NotOursToChange => {
-                has_own_procedure(&self.observation)
-                    && self
-                        .evidence()
-                        .is_ok_and(|evidence| evidence.most_advanced_sound_voter().is_none())
+            RefusalId::NotOursToChange if has_own_procedure(&self.observation) => {
+                self.evidence().is_ok_and(has_no_sound_voter)
             }
             _ => false,
         };
@@ -299,14 +299,14 @@ impl Recovery {
     /// Whether a backup shares a member id or a peer URL with this cluster. A search can also find the
     /// backups of other clusters.
     fn is_backup_of_this_cluster(&self, summary: &DatabaseSummary) -> bool {
-        summary.identity.as_ref().is_some_and(|identity| {
-            let mut members = self.members.iter();
-            members.any(|member| {
-                // Require a WAL, because `is_of_this_cluster` accepts every database if no WAL was read.
-                (member.files.log_owner().is_some() && self.is_of_this_cluster(identity))
-                    || member.is_listed_in(&identity.members)
-            })
-        })
+        let Some(identity) = &summary.identity else {
+            return false;
+        };
+        let members = || self.members.iter();
+        let shares_peer_url = members().any(|member| member.is_listed_in(&identity.members));
+        // Require a WAL, because `is_of_this_cluster` accepts every database if no WAL was read.
+        let was_log_read = members().any(|member| member.files.log_owner().is_some());
+        shares_peer_url || (was_log_read && self.is_of_this_cluster(identity))
     }
 
     fn nodes_to_search(&self) -> Vec<Rc<Workspace>> {
@@ -349,14 +349,10 @@ impl Recovery {
                 });
             }
         }
-        let is_not_a_backup = |path: &str| {
-            [".part", ".txt", ".rkestate", ".tar.gz"]
-                .iter()
-                .any(|end| path.ends_with(end))
-        };
-        backups.retain(|backup| {
-            !is_not_a_backup(&backup.path) && !backup.path.contains(controls_terminal)
-        });
+        for non_backup_suffix in [".part", ".txt", ".rkestate", ".tar.gz"] {
+            backups.retain(|backup| !backup.path.ends_with(non_backup_suffix));
+        }
+        backups.retain(|backup| !backup.path.contains(controls_terminal));
         backups.sort_by_key(|backup| std::cmp::Reverse(backup.modified));
         backups
     }

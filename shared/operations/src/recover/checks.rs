@@ -73,16 +73,17 @@ impl Recovery {
         for member in self.members.iter().filter(|member| rejoins(member)) {
             let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
             let obstacle = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
-            let observed = view.member_of(&member.record.target);
-            refusals.extend(match (obstacle.map(obstacle_refusal), observed) {
-                (Some(refusal), Some(observed)) => {
-                    Some(view.with_repair_precaution(observed, refusal))
-                }
-                (Some(refusal), None) => Some(refusal),
+            let node_refusal = obstacle.map(obstacle_refusal);
+            let Some(observed) = view.member_of(&member.record.target) else {
+                refusals.extend(node_refusal);
+                continue;
+            };
+            if let Some(refusal) = node_refusal {
+                refusals.push(view.with_repair_precaution(observed, refusal));
+            } else if !self.context.has_begun() {
                 // Once this run has stopped a member, etcd's output no longer shows why the member is down.
-                (None, Some(observed)) if !self.context.has_begun() => would_fail(&view, observed),
-                (None, _) => None,
-            });
+                refusals.extend(would_fail(&view, observed));
+            }
         }
         match refusals.is_empty() || self.context.options.overrides(RefusalId::WouldFail) {
             true => Ok(()),

@@ -66,9 +66,8 @@ impl Recovery {
     /// Returns a refusal with a command for each history, or `None` if there is no choice to make.
     pub(super) fn choice_refusal(&self, evidence: &Evidence) -> Option<Refusal> {
         let refusal = evidence.blocker(self.record.choices.accept_data_loss)?;
-        if !evidence.needs_choice()
-            || !matches!(refusal.id, RefusalId::ClustersDiffer | RefusalId::NoSource)
-        {
+        let is_about_source = matches!(refusal.id, RefusalId::ClustersDiffer | RefusalId::NoSource);
+        if !evidence.needs_choice() || !is_about_source {
             return None;
         }
         // Work out what a recovery from each member would restore and lose.
@@ -86,11 +85,12 @@ impl Recovery {
 
     /// If the refusal says that newer data would be lost, adds the command with `--accept-data-loss`.
     pub(super) fn with_consent_command(&self, refusal: Refusal) -> Refusal {
-        let needs_consent = refusal.id == RefusalId::NewerDataExists
-            && refusal.commands.is_empty()
-            && !self.is_resumed;
-        let command = || self.rerun_command("recover", |flags| flags.accept_data_loss = true);
-        refusal.with_commands(needs_consent.then(command))
+        let needs_consent = refusal.id == RefusalId::NewerDataExists && refusal.commands.is_empty();
+        if !needs_consent || self.is_resumed {
+            return refusal;
+        }
+        let command = self.rerun_command("recover", |flags| flags.accept_data_loss = true);
+        refusal.with_commands([command])
     }
 
     /// Builds the command line for `verb` with the flags of this recovery, after `change` has edited them.

@@ -136,11 +136,9 @@ impl Recovery {
     /// so a recorded `Loss::None` becomes `Loss::Unknown`.
     pub(crate) async fn stop_old_members_again(&mut self) -> Result<(), Failure> {
         let mut changed_members = Vec::new();
-        for (position, node) in self.reached_nodes() {
-            if self.has_locked(node)
-                && node.view.data.identity.is_some()
-                && !self.has_new_data(node)
-            {
+        for (position, node) in self.locked_nodes() {
+            let has_old_data = node.view.data.identity.is_some() && !self.has_new_data(node);
+            if has_old_data {
                 node.manager.stop().await?;
                 if self.has_log_changed(position).await? {
                     changed_members.push(self.members[position].name().to_owned());
@@ -235,16 +233,15 @@ impl Recovery {
     }
 
     pub(crate) fn endpoint_of(&self, member: &Member) -> Result<Endpoint, ShownError> {
-        let observed_url = member
-            .find_in(&self.observation)
+        let mut url = member.record.target.client_urls.first();
+        if let Some(observed) = member.find_in(&self.observation) {
+            let entry = observed.listed.as_ref();
+            let is_entry_current = entry.is_some_and(|it| member.has_any_peer_url(&it.peer_urls));
             // Ignore the observed endpoint if it may be the old address of a member that has moved.
-            .filter(|observed| {
-                let mut entries = observed.listed.iter();
-                observed.answered()
-                    || entries.any(|entry| member.has_any_peer_url(&entry.peer_urls))
-            })
-            .and_then(|observed| observed.endpoint.as_ref());
-        let url = observed_url.or(member.record.target.client_urls.first());
+            if observed.answered() || is_entry_current {
+                url = observed.endpoint.as_ref().or(url);
+            }
+        }
         let url = url.map_or("", String::as_str);
         Ok(Endpoint::parse(url, /* default_tls */ true)?)
     }

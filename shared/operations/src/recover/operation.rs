@@ -62,19 +62,18 @@ impl Operation for Recovery {
         if !self.plan.refusals.is_empty() {
             return Vec::new();
         }
-        let others = self.members.iter().enumerate();
-        let others =
-            others.filter(|(position, member)| rejoins(member) && *position != self.record.first);
-        let joins = others.map(|(position, member)| Stage::Join {
-            position,
-            name: member.name().to_owned(),
-        });
-        let reobserve = self.is_resumed.then_some(Reobserve).into_iter();
-        let stages = reobserve
-            .chain([Lock, Stop, Choose, Replay, Restore, Swap, Start])
-            .chain(joins)
-            .chain([Unlock]);
-        stages.map(|stage| Box::new(stage) as _).collect()
+        let mut stages = vec![Lock, Stop, Choose, Replay, Restore, Swap, Start];
+        if self.is_resumed {
+            stages.insert(0, Reobserve);
+        }
+        for (position, member) in self.members.iter().enumerate() {
+            if rejoins(member) && position != self.record.first {
+                let name = member.name().to_owned();
+                stages.push(Stage::Join { position, name });
+            }
+        }
+        stages.push(Unlock);
+        stages.into_iter().map(|it| Box::new(it) as _).collect()
     }
 
     fn checkpoint(&mut self, next: StepId) -> Result<(), ShownError> {
@@ -90,10 +89,13 @@ impl Operation for Recovery {
     }
 
     fn rollback_refusal(&self) -> Option<Refusal> {
+        let refusal = self.too_late_refusal()?;
         // Do not refuse yet if `Start` was interrupted. `roll_back` then reads the new cluster's WAL, and
         // refuses unless it shows that nothing was written.
-        self.too_late_refusal()
-            .filter(|_| !self.is_start_unfinished())
+        if self.is_start_unfinished() {
+            return None;
+        }
+        Some(refusal)
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
@@ -129,11 +131,11 @@ impl Operation for Recovery {
 
     /// Undoes a new run after a refusal. A resumed run is kept, because the user may only have to add a flag.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
-        let should_undo = !self.is_resumed && !self.has_new_cluster_started();
-        if should_undo {
-            self.undo().await?;
+        if self.is_resumed || self.has_new_cluster_started() {
+            return Ok(None);
         }
-        Ok(should_undo.then_some(Outcome::Refused))
+        self.undo().await?;
+        Ok(Some(Outcome::Refused))
     }
 
     fn report(&self) -> Result<Report, ShownError> {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Detects that somebody else is changing the nodes: another run has locked one, or the cluster was
-//! repaired in another way while this recovery was interrupted.
+//! repaired in another way while this recovery was interrupted. A *run* is one execution of an operation.
+//! The *first member* starts the new cluster from the restored data. A `position` indexes `members`.
 
 use base::error::ShownError;
 use base::shell::quote;
@@ -20,21 +21,9 @@ impl Recovery {
     /// Continuing or undoing it would then change members that somebody else has repaired.
     pub(super) fn check_not_superseded(&self) -> Result<(), ShownError> {
         let mut nodes = self.reached_nodes();
-        // Look for a node that is still as this run left it. Once the new cluster has started, only a voter
-        // with the restored data counts. A lock file is not enough then, because it would survive a manual
-        // restore. Nor is a member that was still joining, because it cannot run the cluster alone.
-        let has_lock_or_data = nodes.any(|(position, node)| {
-            if !self.has_new_cluster_started() {
-                return self.has_new_data(node) || self.has_locked(node);
-            }
-            let is_voter =
-                position == self.record.first || self.members[position].record.has_joined;
-            is_voter && self.has_new_data(node)
-        });
-        // Until `Swap` puts the restored data in place, a recovery that is still needed can begin again.
-        let can_begin_again = self.record.step <= StepId::Lock
-            || (self.record.step < StepId::Swap && !has_quorum(&self.observation));
-        if has_lock_or_data || can_begin_again || self.first_member().node.is_none() {
+        let has_untouched_node = nodes.any(|(position, node)| self.is_as_left(position, node));
+        let is_first_unreached = self.first_member().node.is_none();
+        if has_untouched_node || is_first_unreached || self.can_begin_again() {
             return Ok(());
         }
         let reason = match self.has_new_cluster_started() {
@@ -52,6 +41,24 @@ impl Recovery {
         Err(error)
     }
 
+    /// Whether the node is still as this run left it.
+    fn is_as_left(&self, position: usize, node: &Node) -> bool {
+        if !self.has_new_cluster_started() {
+            return self.has_new_data(node) || self.has_locked(node);
+        }
+        // A lock file is no longer enough, because it would survive a manual restore. Nor is a member
+        // that was still joining, because it cannot run the cluster alone.
+        let is_voter = position == self.record.first || self.members[position].record.has_joined;
+        is_voter && self.has_new_data(node)
+    }
+
+    /// Until `Swap` puts the restored data in place, a recovery that is still needed can begin again.
+    fn can_begin_again(&self) -> bool {
+        let is_at_first_step = self.record.step <= StepId::Lock;
+        let is_still_needed = !has_quorum(&self.observation);
+        is_at_first_step || (is_still_needed && self.record.step < StepId::Swap)
+    }
+
     /// Fails if a member that is about to join has been unlocked, and may have other data by now.
     pub(super) async fn check_may_join(&self, position: usize) -> Result<(), ShownError> {
         let member = &self.members[position];
@@ -62,9 +69,8 @@ impl Recovery {
         if node.view.lock.is_none() && !self.has_log_changed(position).await? {
             return Ok(());
         }
-        let command = self
-            .options_reaching(node)
-            .command(&format!("node {}", quote(member.name())));
+        let options = self.options_reaching(node);
+        let command = options.command(&format!("node {}", quote(member.name())));
         let message = format!("{} is no longer locked by this recovery", node.view.place);
         Err(ShownError::failed(message).with_hint(format!(
             "Its data may have changed. Join it separately, and then resume:\n  {command}"
@@ -82,15 +88,15 @@ impl Recovery {
         Ok(())
     }
 
-    /// Builds the refusal for a node that another run has locked. Unless that run is a recovery, it cannot be
-    /// resumed without a quorum. The refusal then advises a rollback if the local journal shows that the run
-    /// has not begun to remove a member, and otherwise `--abandon`.
+    /// Builds the refusal for a node that another run has locked.
     fn lock_refusal(&self, holder: &LockHolder, node: &Node) -> Refusal {
         let (options, run) = (&self.context.options, &holder.run);
         let refusal = lock_file_refusal(holder, &node.view, options);
         if base::stamp::of_recovery(run).is_some() {
             return refusal;
         }
+        // Only a recovery can be resumed without a quorum. Any other run is rolled back if the local
+        // journal shows that it has not begun to remove a member, and is otherwise abandoned.
         let with_remedy = |remedy| Refusal::new(refusal.id, &refusal.sentence, remedy);
         let can_roll_back = |local: &Run| {
             local.is_unfinished_with_name(run) && local.furthest < Some(StepId::Remove)

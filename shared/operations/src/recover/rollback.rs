@@ -29,17 +29,14 @@ impl Recovery {
     /// unfinished start without writes also passes, because `undo_as_requested` first sets the recorded step
     /// back to `Swap`.
     pub(super) fn too_late_refusal(&self) -> Option<Refusal> {
-        (self.has_new_cluster_started() && !self.is_new_cluster_destroyed()).then(|| {
-            Refusal::new(
-                RefusalId::TooLate,
-                "the new cluster has been started and may have accepted writes",
-                "resume the recovery instead. The old data is still on the nodes",
-            )
-        })
-    }
-
-    fn is_new_cluster_destroyed(&self) -> bool {
-        self.is_first_alone_and_unreachable() && self.is_destroyed(self.first_member())
+        let is_new_cluster_destroyed =
+            || self.is_first_alone_and_unreachable() && self.is_destroyed(self.first_member());
+        if !self.has_new_cluster_started() || is_new_cluster_destroyed() {
+            return None;
+        }
+        let sentence = "the new cluster has been started and may have accepted writes";
+        let remedy = "resume the recovery instead. The old data is still on the nodes";
+        Some(Refusal::new(RefusalId::TooLate, sentence, remedy))
     }
 
     /// Whether the start of the first member has begun but not finished, and its node is reachable.
@@ -88,9 +85,8 @@ impl Recovery {
     /// Whether the first member's node was not reached, and its client and peer ports did not respond.
     fn is_first_unreachable(&self) -> bool {
         let observed = self.first_member().find_in(&self.observation);
-        self.first_member().node.is_none()
-            && !observed
-                .is_some_and(|observed| observed.answered() || observed.peer_tls.value().is_some())
+        let responds = observed.is_some_and(|it| it.answered() || it.peer_tls.value().is_some());
+        self.first_member().node.is_none() && !responds
     }
 
     /// Fails a resumed run if members still have to join through an unreachable first member. The hint
@@ -162,23 +158,21 @@ impl Recovery {
         let mut changed_members = Vec::new();
         for (position, node) in self.locked_nodes() {
             if let Some(saved) = self.saved_definition(position)? {
-                let member = &self.members[position];
+                let name = self.members[position].name();
                 let has_run_since_stop = self.has_run_since_stop(position).await?;
-                // Somebody who started and stopped the member may have used `--force-new-cluster`. If it
-                // were restarted, it would then serve clients alone.
-                let may_serve_alone =
-                    has_run_since_stop && node.view.runtime == RuntimeState::Stopped;
-                let reason = reason_not_to_restart(&self.context, &saved, &node.view)
-                    .or(may_serve_alone.then_some("its log has changed since this run stopped it"));
-                match reason {
-                    Some(reason) => self
-                        .context
-                        .warn(&not_restarted_warning(member.name(), reason)),
+                let mut hazard = reason_not_to_restart(&self.context, &saved, &node.view);
+                if has_run_since_stop && node.view.runtime == RuntimeState::Stopped {
+                    // Somebody who started and stopped the member may have used `--force-new-cluster`. If it
+                    // were restarted, it would then serve clients alone.
+                    hazard = hazard.or(Some("its log has changed since this run stopped it"));
+                }
+                match hazard {
+                    Some(reason) => self.context.warn(&not_restarted_warning(name, reason)),
                     None => node.manager.restore(&saved).await?,
                 }
                 // `had_displaced_data`: before this run, the data was deleted or moved while etcd ran.
-                if has_run_since_stop || reason.is_some() || saved.had_displaced_data {
-                    changed_members.push(member.name().to_owned());
+                if has_run_since_stop || hazard.is_some() || saved.had_displaced_data {
+                    changed_members.push(name.to_owned());
                 }
             }
             node.manager.release().await?;

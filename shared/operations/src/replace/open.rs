@@ -98,7 +98,7 @@ impl LocatedMember {
             // A resumed run's member can be unlisted and have no container, as after a Docker prune.
             if let Some(run) = resumed_run
                 && observation.has_current_list()
-                && matches_cluster(&run.cluster, observation.cluster_id)
+                && check_same_cluster(&run.member, &run.cluster, observation.cluster_id).is_ok()
                 && let Some(hint) = rescue_hint(run, /* is_listed */ false)
             {
                 return Some(hint);
@@ -166,17 +166,15 @@ impl Replacement {
         }
         let record = state.node.record.as_ref();
         let recorded_aside_dir = record.and_then(|record| record.aside_dir.clone());
-        match recorded_aside_dir.or(context.run().aside_dir) {
-            Some(path)
-                if continuation == Continuation::Resume && context.options.aside_dir.is_none() =>
-            {
-                let message = format!("this replacement was started with `--aside-dir {path}`");
-                Err(ShownError::usage(message).with_hint(
-                    "pass the same flag again, because the old data is being moved there",
-                ))
-            }
-            _ => Ok(replacement),
+        if continuation == Continuation::Resume
+            && context.options.aside_dir.is_none()
+            && let Some(path) = recorded_aside_dir.or(context.run().aside_dir)
+        {
+            let message = format!("this replacement was started with `--aside-dir {path}`");
+            let hint = "pass the same flag again, because the old data is being moved there";
+            return Err(ShownError::usage(message).with_hint(hint));
         }
+        Ok(replacement)
     }
 
     /// Opens a replacement that runs as a step of `parent`, with its journal in `options.runs_dir`.
@@ -220,9 +218,8 @@ impl Replacement {
             run.cluster = cluster_id.unwrap_or_default();
             // A member that rejoins a recovered cluster has no old id to remove. That is the only case in
             // which `unfinished_run` is set before the run begins.
-            run.old_id = state
-                .id_to_remove()
-                .filter(|_| state.unfinished_run.is_none());
+            let is_rejoin = state.unfinished_run.is_some();
+            run.old_id = state.id_to_remove().filter(|_| !is_rejoin);
         }
         let others = state.others();
         Self {
@@ -386,18 +383,16 @@ fn update_run(run: &mut Run, state: &TargetState) -> Result<Option<MemberDefinit
         .take_if(|path| is_nothing_removed || !path.is_file());
     // Use the local definition only if the step `Save` has finished, which sets `restart_policy`. An
     // unfinished `Save` must run again, because it may still have to write the record on the node.
-    let stored = match run.restart_policy {
-        Some(_) => load_definition(&run.folder)?,
-        None => None,
-    };
-    Ok(stored.or_else(|| node_definition(state.node.record.as_ref(), &run.run, run.old_id)))
+    if run.restart_policy.is_some()
+        && let Some(stored) = load_definition(&run.folder)?
+    {
+        return Ok(Some(stored));
+    }
+    let record = state.node.record.as_ref();
+    Ok(node_definition(record, &run.run, run.old_id))
 }
 
-/// Whether a run's `cluster` id is that of the cluster that answers. Also true if none answers.
-fn matches_cluster(cluster: &str, answering: Option<ClusterId>) -> bool {
-    answering.is_none_or(|answering| answering.to_string() == cluster)
-}
-
+/// Fails if a cluster other than the run's `cluster` answers.
 fn check_same_cluster(
     member: &str,
     cluster: &str,

@@ -90,23 +90,19 @@ pub(super) fn check_disk_space(state: &TargetState) -> Option<Refusal> {
                  `--aside-dir DIRECTORY`."
             }
         };
-        Some(Refusal::new(RefusalId::NoRoom, sentence, remedy))
+        Refusal::new(RefusalId::NoRoom, sentence, remedy)
     };
     // With `--aside-dir` (`data.aside`), the old data moves to another disk and frees its space.
     let old_wal_is_moved_away = data.wal_present && data.aside.is_some();
-    if let Some(free) = data.wal_free_bytes
-        && free < WAL_BYTES
-        && !has_new_data
-        && !old_wal_is_moved_away
-    {
-        return refusal(data.wal_dir.as_deref().unwrap_or_default(), free, WAL_BYTES);
+    let needs_wal_space = !has_new_data && !old_wal_is_moved_away;
+    if needs_wal_space && let Some(free) = data.wal_free_bytes.filter(|free| *free < WAL_BYTES) {
+        let wal_dir = data.wal_dir.as_deref().unwrap_or_default();
+        return Some(refusal(wal_dir, free, WAL_BYTES));
     }
-    // Skip the check if the free space is unknown (the data is in the container's own layer, or the disk
-    // reported no size), or may still grow because a resumed run is moving the old data away.
-    if data.in_container_layer
-        || data.total_bytes == 0
-        || (!data.member_present && state.unfinished_run.is_some())
-    {
+    let is_free_space_unknown = data.in_container_layer || data.total_bytes == 0;
+    // A resumed run may still be moving the old data away.
+    let may_gain_space = !data.member_present && state.unfinished_run.is_some();
+    if is_free_space_unknown || may_gain_space {
         return None;
     }
     let database = state.most_advanced().map_or(0, |m| m.database_bytes());
@@ -119,5 +115,5 @@ pub(super) fn check_disk_space(state: &TargetState) -> Option<Refusal> {
         None => 0,
     };
     let available = data.free_bytes.saturating_add(reusable_bytes);
-    refusal(&data.data_dir, available, needed).filter(|_| available < needed)
+    (available < needed).then(|| refusal(&data.data_dir, available, needed))
 }
