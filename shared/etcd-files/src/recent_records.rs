@@ -67,6 +67,12 @@ impl RecentRecords {
         })
     }
 
+    /// Whether this database has the newest record of `older`.
+    pub fn continue_from(&self, older: &Self) -> bool {
+        let newest = older.0.last();
+        newest.is_some_and(|it| self.checksum_at(it.revision) == Some(it.checksum))
+    }
+
     fn checksum_at(&self, revision: (i64, i64)) -> Option<u32> {
         let position = self.0.binary_search_by_key(&revision, |it| it.revision);
         Some(self.0.get(position.ok()?)?.checksum)

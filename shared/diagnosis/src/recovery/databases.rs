@@ -10,7 +10,7 @@ use etcd_files::RecentRecords;
 
 use super::candidate::{AppliedState, Candidate, Lineage};
 use super::membership::Membership;
-use super::survey::Survey;
+use super::survey::{MemberFacts, Survey};
 use crate::model::MemberId;
 
 impl Survey<'_> {
@@ -31,7 +31,7 @@ impl Survey<'_> {
         let differ = |a: usize, b: usize| {
             self.members[a].differs_from.contains(&b)
                 || self.have_conflicting_records(a, b)
-                || have_impossible_revisions(&candidates[a], &candidates[b])
+                || have_impossible_revisions(&self.members[a], &self.members[b])
         };
         compared
             .iter()
@@ -94,27 +94,63 @@ impl Survey<'_> {
         let (Some(ours), Some(theirs)) = (member.sound_database(), other.sound_database()) else {
             return false;
         };
-        // Applied indexes can be subtracted only if both databases were built from the shared log.
-        let are_indexes_comparable =
-            candidate.verified_database().is_some() && other.wal_reaches_database();
+        let is_trusted = candidate.history == Lineage::Same && candidate.database.is_some();
         member.differs_from.contains(&reference)
             || have_conflicting_revisions(ours.state, theirs.state)
-            || (are_indexes_comparable && has_more_revisions_than_entries(ours.state, theirs.state))
+            || (is_trusted && have_impossible_revisions(member, other))
+    }
+
+    /// Among members that were restored as one cluster, returns those that may have been restored from
+    /// another snapshot than the most advanced one. Their logs would agree even then.
+    pub(super) fn unverified_restores(&self, lineages: &[Lineage]) -> Vec<usize> {
+        let mut restored = self.member_indexes_where(|at, _| {
+            lineages[at] == Lineage::Same && self.began_with_restore(at) == Some(true)
+        });
+        restored.sort_by_key(|&at| self.members[at].applied_state().map(|it| it.applied_index));
+        if let Some(newest) = restored.pop() {
+            restored.retain(|&at| !have_same_origin(&self.members[at], &self.members[newest]));
+        }
+        restored
     }
 }
 
-impl Candidate {
-    fn verified_database(&self) -> Option<AppliedState> {
-        self.database.filter(|_| self.is_database_verified)
+impl MemberFacts<'_> {
+    /// The state of the database, if it is undamaged and was built from the member's WAL.
+    fn applied_state(&self) -> Option<AppliedState> {
+        let state = self.sound_database()?.state;
+        self.wal_reaches_database().then_some(state)
     }
 }
 
-/// Whether one log cannot have led to the revisions of both members.
-fn have_impossible_revisions(a: &Candidate, b: &Candidate) -> bool {
-    let (Some(a), Some(b)) = (a.verified_database(), b.verified_database()) else {
+/// Whether two restored members that share a log can be shown to have begun at the same revision.
+fn have_same_origin(older: &MemberFacts<'_>, newer: &MemberFacts<'_>) -> bool {
+    let (Some(old), Some(new), Some(wal)) =
+        (older.applied_state(), newer.applied_state(), newer.wal())
+    else {
         return false;
     };
-    have_conflicting_revisions(a, b) || has_more_revisions_than_entries(a, b)
+    if wal.max_writes(old.applied_index, new.applied_index) == 0 {
+        return old.revision == new.revision;
+    }
+    // Otherwise, a write that followed the restore must have the same revision in both databases.
+    let has_applied_write = wal.max_writes(0, old.applied_index) > 0;
+    let records = newer.recent_records.zip(older.recent_records);
+    has_applied_write && records.is_some_and(|(newer, older)| newer.continue_from(older))
+}
+
+/// Whether the log that two members share cannot have led to both of their revisions.
+fn have_impossible_revisions(a: &MemberFacts<'_>, b: &MemberFacts<'_>) -> bool {
+    let mut pair = [a, b];
+    pair.sort_by_key(|member| member.applied_state().map(|it| it.applied_index));
+    let [older, newer] = pair;
+    let (Some(old), Some(new), Some(wal)) =
+        (older.applied_state(), newer.applied_state(), newer.wal())
+    else {
+        return false;
+    };
+    // A write adds at most one revision.
+    let max_increase = wal.max_writes(old.applied_index, new.applied_index);
+    new.revision < old.revision || new.revision.abs_diff(old.revision) > max_increase
 }
 
 /// Whether two databases must be of different histories. In one history, the same entries lead to
@@ -124,8 +160,95 @@ pub(super) fn have_conflicting_revisions(a: AppliedState, b: AppliedState) -> bo
     by_revision.is_ne() && by_revision != a.applied_index.cmp(&b.applied_index)
 }
 
-/// Whether the revisions of two databases differ by more than their applied indexes do. That is normally
-/// impossible in one history, because an entry adds at most one revision.
-fn has_more_revisions_than_entries(a: AppliedState, b: AppliedState) -> bool {
-    a.revision.abs_diff(b.revision) > a.applied_index.abs_diff(b.applied_index)
+#[cfg(test)]
+mod tests {
+    use etcd_files::{BOOTSTRAP_TERM, Ending, EntryKind, EntryPosition, LogEntry, WalHistory};
+
+    use super::*;
+    use crate::model::ClusterId;
+    use crate::recovery::{DatabaseFacts, LogFacts};
+
+    /// Entries 1 to 3 create the cluster, 4 to 8 start it, and 9 to 16 are writes.
+    fn log(is_restored: bool) -> WalHistory {
+        let mut log = WalHistory::from_first_segment();
+        for index in 1..=16 {
+            let (term, kind) = match index {
+                ..=3 => (BOOTSTRAP_TERM, EntryKind::Generic),
+                4..=8 => (2, EntryKind::Internal),
+                _ => (2, EntryKind::Write),
+            };
+            let checksum = 0;
+            log.add_entry(
+                index,
+                LogEntry {
+                    term,
+                    checksum,
+                    kind,
+                },
+            );
+            if is_restored && index == 3 {
+                log.add_snapshot(EntryPosition { index, term });
+            }
+        }
+        log
+    }
+
+    fn member(history: &WalHistory, applied_index: u64, revision: i64) -> MemberFacts<'_> {
+        MemberFacts {
+            log: Some(LogFacts {
+                owner: MemberId(1),
+                cluster_id: ClusterId(1),
+                history,
+                ending: Ending::Clean,
+                replayable_from: Some(0),
+                has_full_history: false,
+            }),
+            database: Some(DatabaseFacts {
+                state: AppliedState {
+                    applied_index,
+                    revision,
+                },
+                is_sound: true,
+                ..DatabaseFacts::default()
+            }),
+            ..MemberFacts::default()
+        }
+    }
+
+    fn survey<'a>(a: MemberFacts<'a>, b: MemberFacts<'a>) -> Survey<'a> {
+        Survey {
+            members: vec![a, b],
+            ..Survey::default()
+        }
+    }
+
+    #[test]
+    fn only_writes_explain_a_higher_revision() {
+        let log = log(true);
+        for (revision, differ) in [(15, false), (16, true), (6, true)] {
+            let survey = survey(member(&log, 16, revision), member(&log, 3, 7));
+            assert_eq!(survey.evidence().databases_disagree, differ, "{revision}");
+        }
+    }
+
+    #[test]
+    fn a_member_that_was_restored_alone_differs_at_any_revision() {
+        let (original, restored) = (log(false), log(true));
+        let evidence = survey(member(&original, 16, 9), member(&restored, 12, 7)).evidence();
+        assert!(evidence.databases_disagree && evidence.candidates[1].was_restored_alone);
+    }
+
+    #[test]
+    fn a_common_snapshot_needs_evidence() {
+        let log = log(true);
+        let unverified =
+            |other| survey(member(&log, 16, 15), other).unverified_restores(&[Lineage::Same; 2]);
+        assert!(unverified(member(&log, 16, 15)).is_empty());
+        assert_eq!(unverified(member(&log, 8, 7)), [1]);
+        let damaged = MemberFacts {
+            database: None,
+            ..member(&log, 16, 15)
+        };
+        assert_eq!(unverified(damaged), [1]);
+    }
 }

@@ -260,6 +260,16 @@ impl WalHistory {
         (self.offset == 0).then_some(self.has_bootstrap_snapshot)
     }
 
+    /// The most writes that the entries after index `after`, up to index `last`, can include. An entry that is
+    /// not held counts as a write.
+    pub fn max_writes(&self, after: u64, last: u64) -> u64 {
+        let in_range = self
+            .entries()
+            .filter(|(index, _)| after < *index && *index <= last);
+        let others = in_range.filter(|(_, entry)| entry.kind != EntryKind::Write);
+        last.saturating_sub(after) - others.count() as u64
+    }
+
     pub fn has_writes(&self) -> bool {
         let mut entries = self.entries.iter();
         entries.any(|entry| entry.kind == EntryKind::Write)
