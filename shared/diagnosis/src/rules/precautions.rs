@@ -54,19 +54,16 @@ impl ClusterView<'_> {
         refusal
     }
 
-    /// Warns that a repair can start a member, if no quorum is confirmed and its data is in doubt.
+    /// Warns that a repair can start a member, if no quorum is confirmed. Even a member with good files is
+    /// then unsafe to start if the others were wiped, because their histories would mix.
     pub(crate) fn doubtful_data_warning(&self, member: &MemberView<'_>) -> Option<String> {
         if self.may_start_members() || member.observed.answered() {
             return None;
         }
         let name = member.label();
-        // A hazard is only a doubt here, because the files may have been compared with a cached member list.
-        let files_look_safe = member
-            .storage()
-            .is_some_and(|it| self.hazard_in_files(member, it).is_none());
-        (!files_look_safe || self.quorum.unknown_voters > 0).then(|| {
-            format!(" If any member was wiped, restored or forced, stop {name} before the repair and leave it stopped.")
-        })
+        Some(format!(
+            " If any member was wiped, restored or forced, stop {name} before the repair and leave it stopped."
+        ))
     }
 }
 

@@ -120,7 +120,7 @@ impl ClusterView<'_> {
         Some(UnsafeStart::new(Hazard::Forced, &log.source, text))
     }
 
-    pub(super) fn hazard_in_files(
+    fn hazard_in_files(
         &self,
         member: &MemberView<'_>,
         storage: &StorageFacts,

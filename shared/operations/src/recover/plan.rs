@@ -77,7 +77,7 @@ impl Recovery {
         plan.cluster_id = self.cluster_id_in(&evidence.candidates);
         self.check_locks()?;
         self.check_quorum_is_lost(Some(&evidence))?;
-        self.check_members_can_start()?;
+        self.check_members_can_start(&evidence)?;
         // If starting the intact members is enough, the obstacles below do not matter.
         self.check_recovery_is_needed(&evidence)?;
         self.check_nodes()?;

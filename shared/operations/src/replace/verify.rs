@@ -73,9 +73,26 @@ async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
             return Ok(Some(ShownError::failed(message)));
         }
         let fault = verification_error(&replacement.state, &replacement.context.options);
-        Ok(fault.inspect(|fault| progress.set_message(fault.message().to_owned())))
+        let Some(fault) = fault else { return Ok(None) };
+        progress.set_message(fault.message().to_owned());
+        Ok(Some(with_mismatch_hint(fault, replacement)))
     })
     .await
+}
+
+/// A new member can build its data from the leader's log. If the others' databases do not match that log,
+/// every replacement ends with different data, and only a recovery makes the members agree.
+fn with_mismatch_hint(fault: ShownError, replacement: &Replacement) -> ShownError {
+    let view = replacement.state.view();
+    if !view.compare_hashes(|it| it.health.is_healthy()).differs() {
+        return fault;
+    }
+    let options = &replacement.context.options;
+    fault.with_hint(format!(
+        "Another attempt is likely to give the same result. Abandon this run, and choose the data to keep:\n  {}\n  {}",
+        options.abandon_command(&replacement.context.run().run),
+        options.command("recover --dry-run")
+    ))
 }
 
 /// Returns the reason that the replacement is not complete, if any. Other members may still be down, because

@@ -171,9 +171,11 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
                 " --source {}",
                 base::shell::quote(&member.target().name)
             ));
+            let dry_run = view.recover_dry_run_command();
             let remedy = format!(
                 "Save a snapshot of this member, then replace it. That loses any writes that only it \
-                 has. If the other members were wiped or restored, run `{recover}` instead."
+                 has. If the other members were wiped or restored, run `{recover}` instead. If it \
+                 differs even after a replacement, run `{dry_run}`."
             );
             let backup = commands.backup_commands(member.observed);
             view.advise_replacement(finding.with_remedy(remedy).with_commands(backup), member)
