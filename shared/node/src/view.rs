@@ -77,6 +77,7 @@ pub struct NodeView {
 pub struct NodeWording {
     /// The noun for the process, such as "container" or "static pod".
     pub process: String,
+    /// How to switch to another etcd version.
     pub change_image: String,
     pub unpause_command: String,
     /// How to join a member whose definition is lost.
@@ -103,7 +104,6 @@ pub enum RuntimeState {
     Absent,
 }
 
-/// The member's data on its node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataView {
     /// `--data-dir`, as the process sees it.
@@ -215,7 +215,6 @@ pub struct Leftover {
 pub enum LeftoverKind {
     /// A stopped container or a manifest.
     Definition,
-    /// A directory with a member's data.
     Data,
 }
 
@@ -279,7 +278,7 @@ pub struct MemberDefinition {
     pub rescue_before: String,
     /// A script that re-creates the process with the new settings.
     pub rescue_after: String,
-    /// The name of the restart policy, if the runtime has one.
+    /// The restart policy, if the runtime has one. If an earlier run disabled it, this is the original one.
     pub restart_policy: String,
     /// The restart policy's maximum retry count.
     pub restart_maximum: i64,

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Runs the probes of all members, and assembles their results into an `Observation`.
+//! Runs the probes of all members, and assembles their results into an `Observation`. `Collector::run`
+//! follows member lists and processes to new endpoints, and hashes each cluster at one revision. `observe`
+//! then chooses one member list, matches the results to its members, and adds the follow-up measurements.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -47,7 +49,6 @@ pub struct ObserveOptions {
     pub only_known: bool,
 }
 
-/// The output of one of the collector's background tasks.
 enum TaskResult {
     EndpointProbes(Box<EndpointProbes>),
     Peer(PeerTls),
@@ -78,8 +79,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     }
     let list = collector.choose_member_list(&expected).await;
 
-    // Match the results to the members.
-    let unresponsive: Vec<Endpoint> = collector
+    let named_but_unresponsive: Vec<Endpoint> = collector
         .probes
         .iter()
         .filter(|probes| probes.header().is_none())
@@ -94,7 +94,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         collector.kubernetes.as_ref(),
         &expected.named.endpoints,
     );
-    let notes = named::unresponsive_url_notes(&unresponsive, &members);
+    let notes = named::unresponsive_url_notes(&named_but_unresponsive, &members);
     collector.notes.extend(notes);
     // Add the nodes that the user named and that match no member. If no member answered, the nodes cannot be
     // matched, and their failures appear only in the notes.
@@ -148,7 +148,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     };
     // Check that the leader has what each stopped member had committed.
     super::stopped_logs::compare(&mut observation, &settings.nodes).await;
-    // Measure the members if `options` calls for it. If their data differs, request more hashes.
+    // `window` measures slowness. If the data differs, `history_hashes` shows who has whose writes.
     super::window::add(&mut observation, &listeners, &collector.responses, options).await;
     if !options.without_hash {
         super::history_hashes::add(&mut observation, &collector.prober, &collector.responses).await;
@@ -177,7 +177,7 @@ struct Collector {
     /// The revision for HashKV of each cluster that answers, once they are fixed.
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
     /// Whether to probe the endpoints in each etcd process's flags, even if the process is found late.
-    probes_process_endpoints: bool,
+    should_probe_processes: bool,
     peer_handshakes: Vec<PeerTls>,
     processes: Vec<ProcessObservation>,
     kubernetes: Option<KubernetesObservation>,
@@ -202,7 +202,7 @@ impl Collector {
             hashes: Vec::new(),
             hash_deadline: None,
             hash_revisions: None,
-            probes_process_endpoints: matches!(access.report.via, Via::Docker | Via::Ssh)
+            should_probe_processes: matches!(access.report.via, Via::Docker | Via::Ssh)
                 && !options.only_known,
             peer_handshakes: Vec::new(),
             processes: Vec::new(),
@@ -219,7 +219,7 @@ impl Collector {
             self.probe(seed);
         }
         self.probe_members(&access.expected.members);
-        let mut kubernetes = access.kubernetes.take();
+        let mut kube_query = access.kubernetes.take();
         let mut awaits_processes = true;
         loop {
             // A queued response can start more probes, so record it before testing for the end.
@@ -229,7 +229,7 @@ impl Collector {
             let needs_revisions = self.wants_hashes && self.hash_revisions.is_none();
             let hash_deadline = self.hash_deadline.filter(|_| needs_revisions);
             let is_idle = self.tasks.is_empty() && hash_deadline.is_none();
-            if is_idle && !awaits_processes && kubernetes.is_none() {
+            if is_idle && !awaits_processes && kube_query.is_none() {
                 break;
             }
             // The probes are done, so stop waiting for the Docker engines of unreachable hosts.
@@ -242,7 +242,7 @@ impl Collector {
             }
             // Each is `None` if there is nothing to wait for, which disables its branch below.
             let hash_wait = OptionFuture::from(hash_deadline.map(tokio::time::sleep_until));
-            let kube = OptionFuture::from(kubernetes.as_mut().map(|receiver| receiver.recv()));
+            let kube = OptionFuture::from(kube_query.as_mut().map(|receiver| receiver.recv()));
             tokio::select! {
                 Some(finished) = self.tasks.join_next() => {
                     // Tasks are never aborted, and a panic ends the program (`error::report_panics`).
@@ -257,7 +257,7 @@ impl Collector {
                 },
                 Some(result) = kube => {
                     self.record_kubernetes(result);
-                    kubernetes = None;
+                    kube_query = None;
                 }
                 Some(()) = hash_wait => self.choose_revisions_and_hash(),
             }
@@ -278,7 +278,6 @@ impl Collector {
         }
     }
 
-    /// Probes the listed members, except those that are already being probed.
     fn probe_members(&mut self, list: &[ListedMember]) {
         for (member, endpoints) in list.iter().zip(endpoints_by_member(list)) {
             self.probe_member(member, endpoints);
@@ -287,10 +286,10 @@ impl Collector {
 
     /// Probes one client endpoint of a member, and the TLS handshake of each of its peer URLs.
     fn probe_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
-        let is_started = endpoints
+        let is_probed = endpoints
             .iter()
             .any(|e| self.probed_addresses.contains(&e.authority()));
-        if !is_started && let Some(first) = endpoints.into_iter().next() {
+        if !is_probed && let Some(first) = endpoints.into_iter().next() {
             self.probe(first);
         }
         for peer in peer_endpoints(member) {
@@ -349,7 +348,8 @@ impl Collector {
             .collect()
     }
 
-    /// Chooses the member list that the report is about, and probes again if the answers call for it.
+    /// Chooses the member list that the report is about, after probing again if an election or another
+    /// transient state may have affected the answers.
     async fn choose_member_list(&mut self, expected: &ExpectedCluster) -> ReferenceList {
         let mut list = reference_list::choose(&self.probes, &self.processes, &expected.members);
         if let Some(reason) = recheck::reason_for(&list, &self.probes) {
@@ -396,7 +396,7 @@ impl Collector {
             SourceResult::Found(process) => {
                 // Probe every process's endpoints. The member that was found first may have formed
                 // its own cluster, and then lists no others.
-                if self.probes_process_endpoints {
+                if self.should_probe_processes {
                     for endpoint in endpoints_from_config(&process.config) {
                         self.probe(endpoint);
                     }

@@ -104,7 +104,7 @@ pub enum CertificateRole {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KubeletFacts {
     pub last_termination: Option<Termination>,
-    /// Whether the pod's sandbox outlived the container of `last_termination`.
+    /// Whether the pod's sandbox outlived the container of `last_termination`, as after a failed probe.
     pub has_kept_sandbox: bool,
     /// The kubelet's cgroup driver. `None` if it is unknown, or if the kubelet takes it from the runtime.
     pub kubelet_driver: Option<CgroupDriver>,

@@ -49,9 +49,9 @@ impl<'a> ClusterView<'a> {
             text += " The following steps keep the new address, and all data.";
         }
         let mut commands = self.address_change_commands(moves);
-        let needs_recovery = self.have_all_moved() && !self.quorum_holds();
+        let have_lost_each_other = self.have_all_moved() && self.quorum.voters > 1;
         let mut final_check = None;
-        if needs_recovery && self.quorum.voters > 1 {
+        if have_lost_each_other && !self.quorum_holds() {
             text += " No member can reach another, so the last command recovers the cluster at the \
                      new addresses. It needs access to every node.";
             commands.push(self.recover_command_with(""));
@@ -147,6 +147,7 @@ impl<'a> ClusterView<'a> {
             CertificateRole::ApiServer => {
                 distribution == Some(Distribution::Kubeadm) && !is_loopback(&change.old)
             }
+            // etcd's own certificates need the address only if they are served at an https URL.
             role => !member.hosts_to_certify(role).is_empty(),
         };
         match &change.new {

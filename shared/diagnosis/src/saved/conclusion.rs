@@ -55,7 +55,8 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         false => verdict_without_leader(&roster, &view),
     };
     let has_logged_damage = worst_log_verdict == Some(etcd_logs::Verdict::Damaged);
-    // Add at most one problem to the summary. Minor ones count only if the cluster is otherwise healthy.
+    // Add at most one problem to the summary: a serious finding or an alarm, or else, in a healthy cluster, a
+    // warning, a logged cause or an inconclusive log, in that order. A warning must not hide logged damage.
     if verdict != Verdict::QuorumLost
         && let Some(problem) = serious_problem(&findings, &alarms)
     {
@@ -91,6 +92,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
     }
 }
 
+/// `findings` must be sorted with the most severe first.
 fn serious_problem(findings: &[Finding], alarms: &[Alarm]) -> Option<String> {
     match findings.first() {
         Some(worst) if worst.severity > Severity::Warning => Some(worst.title.clone()),
@@ -168,7 +170,8 @@ fn log_cluster_id(log: &MemberLog) -> Option<ClusterId> {
     log.diagnosis.identity.cluster_id.as_ref()?.parse().ok()
 }
 
-/// Joins the names of the voters in a matching state. Returns `None` if there are none.
+/// Joins the names of the voters in a matching state or, if none matches, of such members without an ID,
+/// which are probably voters under other names. Returns `None` if there are neither.
 fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> Option<String> {
     let names_with_role = |is_voter: bool| {
         let members = roster
@@ -177,7 +180,6 @@ fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> 
         Some(Vec::from_iter(members.map(|member| member.name.as_str())).join(", "))
             .filter(|names| !names.is_empty())
     };
-    // Name members without an ID only if no voter matches. They are probably voters under other names.
     names_with_role(/* is_voter */ true).or_else(|| names_with_role(/* is_voter */ false))
 }
 

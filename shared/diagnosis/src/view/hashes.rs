@@ -55,7 +55,7 @@ impl ClusterView<'_> {
             .voters()
             .filter(|m| m.answers_as_listed && select(m))
             .collect();
-        // Split members with equal hashes if their current revisions show that their data differs.
+        // `data_differs` keeps unequal hashes apart, and splits equal ones if a member lacks later writes.
         let mut groups: Vec<Group<'_>> = Vec::new();
         for (hash, with_this_hash) in self.group_by_hash(&members) {
             for member in with_this_hash {

@@ -19,8 +19,10 @@ pub(crate) struct WalkContext<'a> {
     pub(crate) file_pages: u64,
     /// The page of the stored free list, if there is one.
     pub(crate) freelist: Option<u64>,
+    /// The pages that the first walk has reached.
     pub(crate) visited: Bitmap,
-    /// The visited pages of a repeated walk. It is cleared before each such walk.
+    /// Replaces `visited` in `Mode::Reread`, which reads records that the first walk has already checked.
+    /// It is cleared before each such walk.
     pub(crate) revisited: Bitmap,
     pub(crate) progress: &'a (dyn Fn(Progress) + Sync),
 }
@@ -94,7 +96,6 @@ pub(crate) fn fault_location(
     }
 }
 
-/// Formats a key as a revision, as text or, failing that, in hex.
 pub(crate) fn format_key(bucket: &str, key: &[u8]) -> String {
     // etcd's bucket named "key" is indexed by revision.
     if bucket == "key"

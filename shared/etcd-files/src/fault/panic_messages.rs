@@ -36,7 +36,7 @@ impl BboltVersions {
 pub struct EtcdMessage {
     /// The bbolt versions that print this message.
     pub age: BboltVersions,
-    /// The text in etcd's log or standard error.
+    /// Text to look for in etcd's log or standard error. It may be only a part of the message.
     pub text: String,
     /// Whether etcd may instead print something else, or start, depending on the surrounding data.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

@@ -171,8 +171,9 @@ fn is_excerpt(scan: &Scan) -> bool {
 /// its certificate. A real peer would retry constantly, so the rejections must either be few, or come from
 /// the member's own node with pauses between them.
 fn is_rejected_health_check(hit: &Hit, scan: &Scan) -> bool {
-    let is_rejection = hit.peers.is_empty() && hit.last.text.contains("rejected connection");
-    if !is_rejection || !is_san_mismatch(hit) {
+    let names_a_member = !hit.peers.is_empty();
+    let is_rejection = hit.last.text.contains("rejected connection");
+    if names_a_member || !is_rejection || !is_san_mismatch(hit) {
         return false;
     }
     let own_urls = scan.identity.client_urls.as_deref().unwrap_or_default();
@@ -275,11 +276,12 @@ fn is_leader_flapping(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     last.duration_since(*first) <= FLAPPING_WINDOW && end.duration_since(*last) <= FLAPPING_WINDOW
 }
 
-/// Whether a current hit is too small, too rare or too old to be a finding.
+/// Whether a current hit is too small, too rare or too old to be a finding. Expensive reads count as rare if
+/// far more slow requests only waited for raft, because the reads then cannot explain the slowness.
 fn is_minor(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     signature.severity == Severity::Info
         || hit.count < u64::from(signature.at_least)
-        || signature.id == "expensive-read" && has_mostly_waited(scan)
+        || (signature.id == "expensive-read" && has_mostly_waited(scan))
         || is_stale(signature, hit, scan)
 }
 

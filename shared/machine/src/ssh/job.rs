@@ -46,11 +46,11 @@ impl LoginGuard {
         unsafe {
             command.pre_exec(|| Ok(rustix::process::setsid().map(drop)?));
         }
-        let job = Self {
+        let guard = Self {
             _askpass: askpass,
             terminal: None,
         };
-        Ok((command.spawn()?, job))
+        Ok((command.spawn()?, guard))
     }
 
     /// Starts ssh as the terminal's foreground process group, as a shell would.
@@ -75,11 +75,11 @@ impl LoginGuard {
             // If ssh used the terminal before it was handed over, the kernel has stopped it. Resume it.
             let _ = kill_process_group(group, Signal::CONT);
         }
-        let job = Self {
+        let guard = Self {
             _askpass: None,
             terminal,
         };
-        Ok((child, job))
+        Ok((child, guard))
     }
 
     /// Ends a failed login. Ctrl-C at a prompt reaches only ssh, so this repeats the signal for our own

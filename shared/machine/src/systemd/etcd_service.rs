@@ -93,6 +93,7 @@ impl EtcdService {
             let setting = format!("--config-file={path}");
             let read = machine.read_text(&path).await;
             let text = read.map_err(|error| UnitError::unreadable(&setting, &error))?;
+            // With a config file, etcd ignores its other flags and its environment.
             config = parse_config_file(&path, &text)
                 .ok_or_else(|| UnitError::new(setting, "is not a YAML mapping"))?;
             config_text = Some(text);

@@ -246,8 +246,8 @@ impl MemberManager for DockerNode {
             }
             self.start(saved).await
         } else {
-            // Restore the policy that the container had when the run began. An earlier rollback may have
-            // disabled restarts.
+            // Restore the policy that the container had when this run began. `saved.restart_policy` can be
+            // older: if an earlier run left the container stopped, it is the policy from before that run.
             let current = self.engine.inspect_container(id).await?;
             let policy = restart_policy(&saved.definition);
             Ok(ensure_restart_policy(&self.engine, &current, policy).await?)
@@ -405,9 +405,9 @@ impl DockerNode {
             if !is_of_this_run && !is_abandoned {
                 continue;
             }
-            let is_in_use = strings(&helper["Names"])
+            let is_used_by_this_process = strings(&helper["Names"])
                 .any(|name| cleanup::is_tracked(name.trim_start_matches('/')));
-            if !is_in_use && let Some(id) = helper["Id"].as_str() {
+            if !is_used_by_this_process && let Some(id) = helper["Id"].as_str() {
                 cleanup::remove_and_wait(&self.engine, id).await?;
             }
         }

@@ -66,6 +66,7 @@ impl Recovery {
         Ok(self.save_record()?)
     }
 
+    /// Whether the node was reachable at step `Lock`, is unreachable now, and is named in `--destroyed`.
     fn was_destroyed_during_run(&self, member: &Member) -> bool {
         member.record.was_reached_at_lock() && member.node.is_none() && self.is_destroyed(member)
     }

@@ -2,6 +2,7 @@
 
 //! The two access methods that work on the nodes themselves: `--via local` and `--ssh`. Both find a node's
 //! *installation* (etcd's setup in its files) and take a *survey* (its processes and endpoints).
+//! *Seeds* are the endpoints to probe first.
 
 use std::sync::Arc;
 
@@ -47,7 +48,6 @@ impl LocalEtcd {
 }
 
 impl Opener {
-    /// Takes the endpoints, certificates and processes from `local`. Fails if it is `None`.
     pub(super) async fn open_local(
         mut self,
         local: Option<LocalEtcd>,
@@ -121,7 +121,7 @@ impl Opener {
         self.combine_visits(visits, known)
     }
 
-    /// Builds the `Access` from `visits`, one for each ssh login. `seeds` are the endpoints to probe first.
+    /// Builds the `Access` from `visits`, one for each ssh login.
     fn combine_visits(
         mut self,
         visits: Vec<NodeVisit>,
@@ -131,7 +131,7 @@ impl Opener {
         let tls = client_tls(&visits, &self.given_tls)?;
         let (mut seeds, mut manifest_folders, mut process_results) =
             (Vec::new(), Vec::new(), Vec::new());
-        let (mut hosts, mut distribution) = (Vec::new(), None);
+        let (mut reached_hosts, mut distribution) = (Vec::new(), None);
         for visit in visits {
             let source_url = visit.destination.to_string();
             if visit.is_named {
@@ -146,7 +146,7 @@ impl Opener {
                         .with_hint("name a node that runs etcd, usually a control-plane node");
                     process_results.push(SourceResult::Missing { source_url, error });
                 }
-                hosts.push(visit.destination.host);
+                reached_hosts.push(visit.destination.host);
                 distribution = distribution.or_else(|| visit.node.installation?.distribution);
                 seeds.extend(node_survey.endpoints);
                 manifest_folders.extend(node_survey.manifest_folder);
@@ -155,7 +155,7 @@ impl Opener {
             }
         }
         // `--endpoints` replaces the discovered endpoints. A settings file only prepends its own.
-        if uses_endpoints(&settings, Via::Ssh) && !hosts.is_empty() {
+        if uses_endpoints(&settings, Via::Ssh) && !reached_hosts.is_empty() {
             self.named.endpoints = endpoints::seeds(&settings)?;
             if settings.endpoints_origin == Origin::Flag {
                 seeds.clear();
@@ -166,7 +166,7 @@ impl Opener {
             return Err(no_node_error(process_results));
         }
         let etcd_kind = distribution.map_or("etcd", Distribution::name);
-        let source = format!("{etcd_kind} on {}", hosts.join(", "));
+        let source = format!("{etcd_kind} on {}", reached_hosts.join(", "));
         let mut access = self.build_access(source, seeds, tls, known.cached);
         access.processes = receiver_with(process_results);
         access.kubernetes = known.kubernetes;

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Predicts a full database, and notices when old revisions are no longer compacted. Both rules read up to
-//! three samples of a member's metrics: `earlier`, `before` and `now`, oldest first.
+//! three samples of a member's metrics: `before` and `now` give the current rate. If this check took both,
+//! `earlier` is the previous check's sample, which gives the long-term trend.
 
 use base::human::{human_bytes, pluralize};
 
@@ -131,7 +132,7 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast>
         rate
     } else {
         // Only what survives a compaction counts: the long-term trend or the new keys, whichever is larger.
-        let trend = trend(metrics.earlier.as_ref().unwrap_or(before), now).unwrap_or(0.0);
+        let trend = long_term_rate(metrics.earlier.as_ref().unwrap_or(before), now).unwrap_or(0.0);
         let key_rate = new_key_rate(rate, increase(before, now, KEYS)?, puts, free_bytes);
         trend.min(rate).max(key_rate)
     };
@@ -183,7 +184,7 @@ fn new_key_rate(total_rate: f64, new_keys: f64, puts: f64, free_bytes: f64) -> f
 
 /// Returns the long-term growth in bytes per second. It excludes `RETENTION_SECONDS` worth of writes, which a
 /// compaction may still remove. `None` if the samples are no further apart than that, or no growth remains.
-fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
+fn long_term_rate(before: &MetricSample, now: &MetricSample) -> Option<f64> {
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let rate = |name| Some(increase(before, now, name)? / seconds);
     let removable_rate = rate(PUT_BYTES)? * RETENTION_SECONDS / seconds;

@@ -61,6 +61,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             faults.extend(invalid_manifests(folder, &subject));
         }
         for mut finding in faults {
+            // A healthy member has no failure for the file to explain, so do not rank it as a cause.
             if member.is_some_and(|member| member.health.is_healthy()) {
                 finding.rank = rank::INDEPENDENT;
             }
@@ -105,7 +106,6 @@ fn manifests_conflict(one: &ManifestFile, other: &ManifestFile) -> bool {
         || share_port("listen-peer-urls", "http://localhost:2380")
 }
 
-/// Reports conflicting manifests. If one is etcd.yaml, adds commands that move the others out.
 fn extra_manifests(
     view: &ClusterView<'_>,
     folder: &ManifestFolder,

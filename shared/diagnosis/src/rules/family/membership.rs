@@ -164,7 +164,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     check_unstarted(view, findings);
     check_duplicates(view, findings);
     findings.extend(lists_differ(view));
-    findings.extend(number_of_voters(view));
+    findings.extend(unusual_voter_count(view));
     check_nodes(view, findings);
     check_unlisted(view, findings);
 }
@@ -264,8 +264,8 @@ fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     process.state != ProcessState::Running && process.pod.is_none() && !is_leftover
 }
 
-/// Names the listed members to which this unlisted address may belong: those that were not reached. Returns
-/// an empty string if an etcd answered or was seen at the address.
+/// Names the listed members to which this unlisted address may belong: for an endpoint, those that did not
+/// answer, and for a node, those whose process was not found. Empty if an etcd answered or was seen there.
 fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
     if member.observed.answered() || member.observed.process.is_some() {
         return String::new();
@@ -277,7 +277,6 @@ fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
     }))
 }
 
-/// Reports members that were added but never started, with advice to finish or cancel the join.
 fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member) in view.listed() {
         if listed.is_started() || member.health.is_healthy() {
@@ -360,8 +359,7 @@ fn lists_differ(view: &ClusterView<'_>) -> Option<Finding> {
     (lists.len() > 1).then(|| finding.with_grouped_evidence("member list", lists))
 }
 
-/// Reports one voter, an even number or too many. An unfinished recovery may explain the number.
-fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
+fn unusual_voter_count(view: &ClusterView<'_>) -> Option<Finding> {
     // A list taken from flags may be too short: kubeadm names only the members that joined earlier.
     if view.observation.list_source == ListSource::Configuration {
         return None;

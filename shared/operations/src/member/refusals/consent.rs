@@ -16,7 +16,7 @@ use crate::member_files::divergence::DivergedFileSummary;
 /// Refuses if the member's files hold writes that the cluster may lack.
 pub(super) fn check_unreplicated_writes(state: &TargetState) -> Option<Refusal> {
     let sentence = match state.unreplicated_writes {
-        0 => describe_diverged_data(state)?,
+        0 => describe_data_cluster_may_lack(state)?,
         count => format!(
             "the log of {} has at least {} that the running cluster's log lacks, so a member was wiped, restored or started with `--force-new-cluster`",
             state.target.name,
@@ -28,12 +28,13 @@ pub(super) fn check_unreplicated_writes(state: &TargetState) -> Option<Refusal> 
     Some(Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
 }
 
-/// Describes the data in the member's files that the cluster may lack, if there is any.
-fn describe_diverged_data(state: &TargetState) -> Option<String> {
+fn describe_data_cluster_may_lack(state: &TargetState) -> Option<String> {
     let (files, name) = (state.file_summary.as_ref()?, &state.target.name);
     let WalIdentity { member, cluster } = state.node.data.identity?;
     let cluster_revision = state.view().revision()?;
     let is_same_cluster = Some(cluster) == state.observation.cluster_id;
+    // A member restored from a later backup can have the cluster's ids, so only its database shows that it is
+    // ahead. With equal ids, that database must therefore be sound.
     if let Some(member_revision) = files.revision
         && member_revision > cluster_revision
         && (files.is_database_sound || !is_same_cluster)
@@ -59,7 +60,7 @@ fn describe_diverged_data(state: &TargetState) -> Option<String> {
 }
 
 /// Whether a recovery has already discarded the data in `files`. A recovery raises the revision by a large
-/// step, which `supersedes` detects. A member that ran alone or was restored never counts as discarded.
+/// step, which `supersedes` detects. A member that ran alone or was restored may have gained data since.
 fn was_discarded_by_recovery(files: &DivergedFileSummary, cluster_revision: i64) -> bool {
     let had_peers = files.members.len() > 1 && !files.is_alone_in_log;
     had_peers && !files.is_restored && supersedes(cluster_revision, files.revision.unwrap_or(0))
