@@ -31,7 +31,6 @@ pub(crate) enum Format {
 }
 
 impl Format {
-    /// Detects the format from the file's magic number.
     pub(crate) fn detect(path: &Path) -> Option<Self> {
         // Opening a named pipe would block.
         if !path.is_file() {

@@ -129,7 +129,6 @@ impl dyn Machine {
 pub enum Socket<'a> {
     /// A host name or IP address, and a port.
     Tcp(&'a str, u16),
-    /// The path of a Unix socket.
     Unix(&'a str),
 }
 
@@ -160,7 +159,6 @@ impl Metadata {
     }
 }
 
-/// The result of a finished process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommandOutput {
     /// `None` if the process was killed, in which case the output may be incomplete.

@@ -72,7 +72,6 @@ impl RehearsalDirectory {
         &self.path
     }
 
-    /// Records that the user chose to keep the cluster.
     pub fn mark_kept(&self) -> Result<(), RehearsalError> {
         fs::write(self.path.join(KEPT_FILE), "").map_err(file_error(&self.path))
     }

@@ -92,9 +92,11 @@ impl MemberContainerSpec<'_> {
                     client.as_str(): [{ "HostIp": "127.0.0.1", "HostPort": self.port.to_string() }]
                 },
                 "Mounts": [mount(&name, DATA_MOUNT_POINT)],
+                // `fault` waits for the damaged member to crash-loop, which needs restarts.
                 "RestartPolicy": { "Name": "always", "MaximumRetryCount": 0 },
                 // This turns off SELinux labelling for the container.
                 "SecurityOpt": ["label=disable"],
+                // The engine's default driver may not support reading logs.
                 "LogConfig": { "Type": "json-file", "Config": {} },
             },
             "NetworkingConfig": {

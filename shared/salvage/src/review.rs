@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Writes the keys that the user should review, and the records that were kept out of the database.
+//! Writes the keys that the user should review (`doubts`), and the unconfirmed records (`withheld`), which
+//! were kept out of the rebuilt database for lack of evidence.
 
 use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
@@ -28,7 +29,7 @@ const REVIEWED_FIRST: [&str; 7] = [
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReviewReason {
-    /// The only reason that does not make the salvage count as incomplete.
+    /// Every reason except this one makes the salvage count as incomplete.
     OtherCopy,
     Unlinked,
     Disputed,

@@ -125,7 +125,6 @@ impl UnmatchedProcess {
     }
 }
 
-/// Returns the ids that the process has written to its log.
 pub(super) fn logged_identity(process: &ProcessObservation) -> Option<etcd_logs::Identity> {
     let lines = process.log.value()?.lines.iter().map(String::as_str);
     Some(etcd_logs::catalogue().ok()?.scan(lines).ok()?.identity)

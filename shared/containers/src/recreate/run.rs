@@ -23,7 +23,6 @@ use super::state::if_exists;
 use super::{Cancellation, Plan, RecreateError};
 use crate::inspect::{InspectSource, differing_fields};
 
-/// The result of a successful re-creation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recreated {
     /// The ID of the new container.
@@ -86,6 +85,7 @@ pub async fn recreate(
         }
     };
     let (old_policy, old_retries) = &plan.old_policy;
+    // For a container with `--rm`, the name stores a marker in place of the restart policy.
     let policy = if plan.auto_removed.is_some() {
         AUTO_REMOVE
     } else {
@@ -115,7 +115,6 @@ pub async fn recreate(
     })
 }
 
-/// Refuses a new name that another container already has.
 async fn check_name_is_free(engine: &Engine, plan: &Plan) -> Result<(), RecreateError> {
     let wanted = &plan.request.name;
     if *wanted == plan.name {
@@ -220,7 +219,7 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
             result => return result,
         };
         let inspected = engine.inspect_container(id).await?;
-        // A container that has never restarted cannot have hit that bug, so its error is final.
+        // That bug explains neither a connection error nor the failure of a container that never restarted.
         let never_restarted = inspected.get("RestartCount") == Some(&json!(0));
         if inspected["State"]["Restarting"] == true {
             engine.stop_container(id, /* grace */ None).await?;

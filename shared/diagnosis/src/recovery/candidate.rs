@@ -61,8 +61,8 @@ pub struct Candidate {
     /// Whether the member was restored from a snapshot, and shares its log with a member that was not.
     #[serde(skip)]
     pub(super) was_restored_alone: bool,
-    /// Whether the member may hold writes that the reference lacks. The two WALs are compared for this field
-    /// only if `history` is `Different`. Otherwise, even a write that both hold can make it true.
+    /// Whether the member may hold writes that the reference lacks. This errs towards true: the WALs are
+    /// compared only if `history` is `Different`, so otherwise a write that both hold can count too.
     #[serde(skip)]
     pub(super) has_own_writes: bool,
     /// Whether every write in the WAL is also in the WAL of the `--source` member.

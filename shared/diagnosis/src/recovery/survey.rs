@@ -50,6 +50,7 @@ pub struct MemberFacts<'a> {
     pub has_files: bool,
     pub log: Option<LogFacts<'a>>,
     pub database: Option<DatabaseFacts>,
+    /// The checksums of its database's newest records.
     pub recent_records: Option<&'a RecentRecords>,
     /// Whether the check of its files found nothing that keeps etcd from starting.
     pub can_start: bool,
@@ -131,7 +132,7 @@ impl MemberFacts<'_> {
         self.database.as_ref().filter(|database| database.is_sound)
     }
 
-    /// The last entry that its WAL or its database shows to be committed.
+    /// The last entry that its WAL, its database or its running process shows to be committed.
     pub(super) fn committed_index(&self) -> u64 {
         let databases = self.sound_database().map(|database| database.state);
         let applied = databases.iter().chain(&self.live);

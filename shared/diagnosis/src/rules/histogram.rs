@@ -67,7 +67,7 @@ struct Bucket {
 pub(super) struct Timing {
     pub count: f64,
     pub seconds: f64,
-    /// A lower bound for the time spent in operations that took over 128 ms.
+    /// A lower bound for the time in operations of over 128 ms, etcd's first bucket bound above 100 ms.
     pub stalled_seconds: f64,
 }
 

@@ -71,8 +71,8 @@ impl<'v, 'a> Latency<'v, 'a> {
         Some(self.counter_increase("etcd_network_client_grpc_sent_bytes_total")? / self.seconds)
     }
 
-    /// Returns the WAL syncs if their mean was slow, or they stalled for a third of the time. A
-    /// measurement has too few syncs for a percentile, and one short stall is normal.
+    /// Returns the WAL syncs if their mean was slow, or they stalled for a third of the time. A measurement
+    /// has too few syncs for a percentile. One short stall is normal, so both tests need a minimum total.
     pub fn slow_fsync(&self) -> Option<Timing> {
         self.fsync.filter(|syncs| {
             (syncs.mean() >= SLOW_FSYNC_SECONDS && syncs.seconds >= 0.5)
@@ -113,7 +113,6 @@ impl<'v, 'a> Latency<'v, 'a> {
 
     /// Whether the member was slow for so much of the time that this is a finding even without a cause.
     pub fn is_slow(&self) -> bool {
-        // "Many" is three a second, and at least ten in a short measurement.
         let many_late_heartbeats = (self.seconds * 3.0).max(10.0);
         self.slow_fsync().is_some()
             || self.slow_commit().is_some()

@@ -33,9 +33,9 @@ const MAX_LOST_RANGES: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// Checks each page, marks it as visited and collects faults.
+    /// Checks each page, marks it as visited, collects faults, and adds the keys and values to `tally.crc`.
     Verify,
-    /// Reads records that an earlier walk has checked.
+    /// Reads records that an earlier walk has checked. `tally.crc` is then incomplete and must not be used.
     Reread,
 }
 
@@ -49,6 +49,7 @@ pub(crate) struct Walker<'g, 'a> {
     pub(crate) nested_buckets: Vec<(Vec<u8>, Vec<u8>, Vec<TreePathStep>)>,
     bucket_name: String,
     bucket_order: u32,
+    /// How many leading steps of a path lie in bbolt's root bucket, before the walked bucket's own pages.
     root_bucket_steps: usize,
     tally: SubtreeTally,
     split: Option<Split>,
@@ -356,6 +357,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             bytes: page.len() as u64,
         };
         let count = self.elements_that_fit(site, open_page, LeafElement::BYTES);
+        // Verifying is harmless in `Mode::Reread`, where `report_element_fault` records nothing.
         let (range, verify) = (site.range, true);
         let findings = visit_leaf_records(id, page, count, range, verify, &mut self.tally, sink);
         for (index, kind, messages) in findings.faults {

@@ -214,6 +214,7 @@ fn entry_with_unlinked_record(
         let Some(change) = Change::from_record(revision, &kv) else {
             return;
         };
+        // A record proves no loss if an entry after the consistent index may have written it.
         if found.is_some() || tail.may_replay(&change) {
             return;
         }

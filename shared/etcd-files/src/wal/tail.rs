@@ -45,9 +45,11 @@ impl EntryId {
         let is_past_this_entry = |offset| async move {
             let bytes = read(offset, PROBE_BYTES).await?;
             let mut entries = WalTail::parse(&bytes).entries;
+            // Data without a whole entry may be the middle of a large one, so read more.
             if entries.is_empty() && !is_all_zeros(&bytes) {
                 entries = WalTail::parse(&read(offset, LARGE_PROBE_BYTES).await?).entries;
             }
+            // If there is still no entry, the offset counts as beyond the last one.
             Some(entries.first().is_none_or(|first| first.index > self.index))
         };
         let start = bisect_blocks(file_bytes, is_past_this_entry).await?;

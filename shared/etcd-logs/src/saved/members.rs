@@ -54,7 +54,7 @@ pub struct LogFile<'a> {
     pub name: &'a str,
     /// Whether other files are read too. If so, each line that is quoted as evidence names its file.
     pub is_one_of_several: bool,
-    /// The pod or node, if the file's place in a bundle shows it.
+    /// The pod or node, if the file's place in a bundle shows it. Ignored if the file has several members.
     pub member: Option<&'a str>,
     pub platform: Option<Platform>,
 }

@@ -224,7 +224,6 @@ pub struct Scan {
 
 /// A line without its wrappers.
 pub(crate) struct Line<'l> {
-    /// The line number in the file.
     pub(crate) number: u64,
     pub(crate) text: &'l str,
     pub(crate) meta: &'l LineMetadata,
@@ -232,7 +231,6 @@ pub(crate) struct Line<'l> {
     pub(crate) candidates: &'l [Candidate],
 }
 
-/// A signature found in a line.
 pub(super) struct SignatureMatch {
     /// The index of the signature in the catalogue.
     pub(super) signature: usize,

@@ -49,7 +49,8 @@ impl ServiceManager {
             let why = format!("systemd's own environment sets {name}");
             return Err(self.unchecked_settings_error(&why));
         }
-        // Look for drop-ins that are not loaded. systemd's `NeedDaemonReload` misses a new drop-in directory.
+        // A reload would activate any drop-in that is not loaded yet, which is wanted only for the quota's.
+        // List the files, because systemd's `NeedDaemonReload` misses a new drop-in directory.
         for root in ["/etc", "/run", "/usr/lib"] {
             let directory = format!("{root}/systemd/system/{}.d", self.control.name);
             let names = self.control.machine().list(&directory).await;

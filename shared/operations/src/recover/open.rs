@@ -135,8 +135,8 @@ pub(crate) fn reach_nodes_of(run: &Run, environment: &mut Environment) {
     }
 }
 
-/// Replaces the ssh or Docker hosts in `settings` with the recorded ones. In the middle of a recovery,
-/// neither etcd's member list nor the Kubernetes API shows all nodes.
+/// Replaces the ssh hosts, or Docker hosts with a pattern such as `{node}`, with the recorded addresses. Both
+/// rely on discovery, and during a recovery neither etcd's member list nor Kubernetes shows all nodes.
 fn pin_addresses(settings: &mut Settings, members: &[MemberRecord]) {
     let addresses = members.iter().filter_map(|m| m.address.as_deref());
     if !settings.ssh.is_empty() {

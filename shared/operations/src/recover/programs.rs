@@ -231,7 +231,7 @@ async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Progra
             "{place} has no etcdutl or etcdctl of its own version that can restore a snapshot"
         ),
     };
-    // The etcdutl of 3.5 also restores the snapshots of 3.4.
+    // 3.4 has no etcdutl, but that of 3.5 restores its snapshots. 3.5.30 is a tested release.
     let version = match node.view.etcd_version {
         Some(installed) if installed >= Version::new(3, 5, 0) => installed,
         _ => Version::new(3, 5, 30),

@@ -88,7 +88,7 @@ impl DiscoveredNodes {
         self.early_samples().clear();
     }
 
-    /// Returns the metrics that discovery read before it waited for an unresponsive node.
+    /// Returns the metrics read while a login was slow, a baseline for whether peers still hear a member.
     pub(crate) fn early_samples(&self) -> MutexGuard<'_, Vec<MetricSample>> {
         lock(&self.early_samples)
     }
@@ -126,6 +126,7 @@ impl StreamFactory for DiscoveredNodes {
         stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
     }
 
+    /// The time to set up a tunnel through a node, which is added to the dial timeout.
     fn overhead(&self) -> Duration {
         Duration::from_millis(500)
     }

@@ -69,6 +69,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     }
     for (key, value) in pairs(view.host_config("Sysctls")) {
         let field = "HostConfig.Sysctls";
+        // From API 1.48, Docker accepts a network interface's sysctl only as an option of `--network`.
         if view.facts.supports_api(1, 48)
             && !view.facts.podman
             && let Some(endpoint_sysctl) = client::interface_sysctl(key)

@@ -42,7 +42,7 @@ pub(crate) const COMMIT_SLOW: Rule = Rule {
     remedy: "Give etcd a dedicated SSD, and check what else writes to the disk.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
-
+/// The `storage` family checks this rule.
 pub(crate) const SPACE_LOW: Rule = Rule {
     id: "disk-space-low",
     title: "the file system of a running member is full",

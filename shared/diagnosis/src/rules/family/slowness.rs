@@ -100,6 +100,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             cause.rank = rank::INDEPENDENT + 9;
         }
         let symptoms = findings.extract_if(.., |it| is_symptom(it, &cause.subject, has_link_fault));
+        // `SLOW_EARLIER` says that the slowness has ended, so it is dropped but not listed as a symptom.
         let ids = symptoms.map(|finding| finding.id);
         cause
             .symptoms
@@ -123,6 +124,7 @@ fn is_symptom(finding: &Finding, slow_member: &Subject, has_link_fault: bool) ->
 
 /// Prepends advice to move the leadership to a fast member, or a warning that the leader is too slow for it.
 fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjects: &[Subject]) {
+    // `is_slow` means that no voter completed a linearizable read. `leader` is `None` if it gave no status.
     let is_stalled = view.is_slow()
         || view
             .leader()
@@ -228,7 +230,7 @@ fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<
 
 /// Reports a slow member for which no cause was found, and lists the causes that are ruled out.
 fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
-    // Reads wait during any election, so skip a member that has no leader or saw exactly one leader change.
+    // Reads wait during any election, so one in progress (no leader) or a single finished one is no finding.
     if !latency.is_slow()
         || latency.member.leader().is_none()
         || latency.counter_increase(ELECTIONS_METRIC) == Some(1.0)

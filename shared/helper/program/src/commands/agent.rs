@@ -71,6 +71,7 @@ pub fn run(args: Command) -> i32 {
     while result.is_ok() {
         result = agent.step();
     }
+    // With `--requests`, this kills only the waiting parent of each command. See `outlive_connection`.
     for process in agent.processes.iter_mut().filter_map(Option::take) {
         let _ = rustix::process::kill_process(process.pid, Signal::KILL);
     }
