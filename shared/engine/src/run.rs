@@ -110,6 +110,7 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
         member: member.clone(),
     })?;
     operation.context().progress.begin(id, member.clone());
+    // If the step is refused, `may_have_changed` decides whether it is listed among the changes made.
     // Most steps set `may_have_changed` through `check_before_change`, which needs a running cluster. An
     // operation that stops the cluster therefore starts each step with the flag set.
     let context = operation.context();

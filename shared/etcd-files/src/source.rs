@@ -69,7 +69,6 @@ impl FileSource {
         })
     }
 
-    /// Returns whether the size or modification time has changed since opening.
     pub fn has_changed(&self) -> io::Result<bool> {
         let stat = self.file.metadata()?;
         Ok(stat.len() != self.bytes || stat.modified().ok() != self.modified)

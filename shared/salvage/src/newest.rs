@@ -5,7 +5,8 @@
 //!
 //! A record is *confirmed* if a verified bbolt tree or the write-ahead log vouches for it. It counts as
 //! *compacted* if a tree or a leaf holds its neighbors but skips it.
-//! `RecordEvidence` is ordered from weak to strong. A `Fragment` is a record outside any leaf.
+//! `RecordEvidence` rises from `Fragment` (outside any leaf) through `Unlinked` (in a leaf outside any tree)
+//! and `Backup` (in an older database) to the confirmed levels `Logged`, `Linked` and `Complete`.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -28,7 +29,7 @@ pub(crate) struct NewestRecords<'a> {
 }
 
 impl<'a> NewestRecords<'a> {
-    /// Finds the newest records up to `revision`. `is_complete` means that no record should be lost.
+    /// Finds the newest records up to `revision`. `is_complete` means that `history` lacks no record.
     pub fn at_revision(
         revision: i64,
         history: &History<'a>,
@@ -55,7 +56,8 @@ impl<'a> NewestRecords<'a> {
                 record.revision.main > history.compact_revision && record.bytes > 0;
             let is_checkable =
                 is_complete && is_later_write && found.is_confirmed() && !found.is_damaged;
-            if is_checkable && record.has_predecessor != newest.exists(record.key) {
+            let is_update_or_deletion = record.has_predecessor;
+            if is_checkable && is_update_or_deletion != newest.exists(record.key) {
                 lasting_doubts.push((record.key, ReviewReason::BrokenHistory));
             }
             if found.dispute == Dispute::Key && found.is_confirmed() && !found.is_compacted() {
@@ -118,6 +120,7 @@ impl<'a> NewestRecords<'a> {
         }
         self.doubts.remove(&key);
         self.withheld.remove(&key);
+        // If another copy has a different value, offer that copy for the user's review.
         if let Some(alternative) = found.alternative.filter(|_| may_be_live(found)) {
             self.withheld.insert(key, alternative);
         }

@@ -47,7 +47,7 @@ pub(crate) struct Write {
 }
 
 pub(crate) enum Action {
-    /// `None` if the key keeps its value or its lease.
+    /// `None` if the put sets etcd's `ignore_value` or `ignore_lease`, so the WAL lacks its content.
     Put(Option<ContentDigest>),
     Delete,
     /// Deletes the keys up to this one, or all further keys if it is `[0]`.
@@ -180,8 +180,7 @@ impl Request {
         }
     }
 
-    /// Returns the puts, except those that keep the key's value or lease, whose content the WAL does not
-    /// show.
+    /// Returns the puts, except those whose content the WAL lacks.
     pub fn puts(&self) -> impl DoubleEndedIterator<Item = (KeyId, ContentDigest)> {
         self.writes().iter().filter_map(|write| match write.action {
             Action::Put(content) => Some((write.key, content?)),
@@ -244,7 +243,8 @@ fn changes(request: RaftRequest) -> Vec<(Change, Condition)> {
     };
     let mut changes = Vec::new();
     collect_changes(operation, Condition::None, &mut changes);
-    // One put that etcd rejects, for example for its lease, fails the whole transaction.
+    // One put that etcd rejects, for example for its lease, fails the whole transaction. A lone put keeps its
+    // condition, because guess.rs checks each put's own lease.
     let may_fail = |(change, _): &(Change, Condition)| match change {
         Change::Put(put) => put.lease != 0 || put.keeps_value || put.keeps_lease,
         Change::Delete(_) => false,

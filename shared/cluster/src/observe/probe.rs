@@ -85,7 +85,6 @@ impl EndpointProbes {
         }
     }
 
-    /// Sets the result of every gRPC call to the same error.
     pub(super) fn fail_all_grpc_calls(&mut self, error: &ProbeError) {
         fn failed<T>(error: &ProbeError) -> Probe<T> {
             Probe::Failed {
@@ -380,7 +379,6 @@ impl Prober {
         Ok((page, began.elapsed()))
     }
 
-    /// Reads and parses `/metrics` on an open connection.
     pub(super) async fn scrape(
         &self,
         connection: &mut HttpConnection,
@@ -444,7 +442,6 @@ impl Prober {
     }
 }
 
-/// Returns an error if the `/version` response is not from an etcd v3 server.
 fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
     let json: serde_json::Value = serde_json::from_str(&page.body).unwrap_or_default();
     let why = match json["etcdserver"].as_str() {
@@ -515,7 +512,6 @@ pub(super) fn failed<T>(error: &EtcdError) -> Probe<T> {
     }
 }
 
-/// Awaits a call, and records its result and duration as a probe.
 pub(super) async fn timed<T>(call: impl Future<Output = Result<T, EtcdError>>) -> Probe<T> {
     let began = Instant::now();
     to_probe(call.await, began)

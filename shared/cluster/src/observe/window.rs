@@ -43,8 +43,8 @@ pub(super) async fn add(
         None if may_investigate && measurement_triggers::needs_measurement(&view) => DEFAULT_WINDOW,
         None => return,
     };
-    if let Some(progress) = &options.investigate {
-        progress.notify_one();
+    if let Some(measurement_began) = &options.investigate {
+        measurement_began.notify_one();
     }
     let tests_links = may_investigate && measurement_triggers::needs_link_test(&view);
     let all_members = &observation.members;

@@ -121,7 +121,8 @@ pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let hashes = candidate.view.compare_hashes(|_| true);
     let only_target_differs =
         matches!(hashes.minority[..], [one] if one.listed() == candidate.entry());
-    if !hashes.differs() || (only_target_differs && !candidate.survivor_hashes().differs()) {
+    let is_fixed_by_removal = || only_target_differs && !candidate.survivor_hashes().differs();
+    if !hashes.differs() || is_fixed_by_removal() {
         // `hashes` omits members whose hashes are not comparable, so still check each pair of survivors.
         return candidate.data_mismatch_refusal();
     }

@@ -59,6 +59,7 @@ impl ClusterView<'_> {
         let mut flags = self.observation.access.flags.iter();
         let reaches_nodes = match self.observation.access.via {
             Via::Ssh | Via::Docker => true,
+            // Local access reaches one node. Diverged members may each list one voter, yet span several.
             Via::Local if self.quorum.voters == 1 && !self.has_diverged() => true,
             _ => flags.any(|flag| flag.starts_with("--docker-host")),
         };
@@ -68,12 +69,12 @@ impl ClusterView<'_> {
         }
     }
 
-    /// Refuses any operation if members respond but the list cannot be read, so no voter is known.
+    /// Refuses any operation if no voter is known, because the login fails or only a learner responds.
     pub fn unreadable_list_refusal(&self) -> Option<Refusal> {
-        let responds = self.access_refusal().is_some()
+        let is_list_denied = self.access_refusal().is_some()
             || self.members.iter().any(|m| m.observed.cannot_serve_login());
         no_quorum_refusal(&Candidate::new(self.clone(), Default::default()))
-            .filter(|_| responds && self.quorum.voters == 0)
+            .filter(|_| is_list_denied && self.quorum.voters == 0)
     }
 
     /// The second voter, if it was added to a cluster of one and never started.
@@ -84,7 +85,8 @@ impl ClusterView<'_> {
 
     /// The least invasive way back to a quorum.
     pub(crate) fn quorum_remedy(&self) -> Remedy {
-        if self.quorum.voters == 0 {
+        let is_list_unknown = self.quorum.voters == 0;
+        if is_list_unknown {
             let text = "The member list cannot be read without a login. Check the files of the stopped \
                         members before you start anything. The dry run does that, and prints the \
                         start commands or a recovery plan.";
@@ -346,6 +348,7 @@ fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     also_remove_rejected(candidate).or_else(|| add_rejected(candidate))
 }
 
+/// Refuses if `--also-remove` names a member that fails `is_removable`, and therefore remains.
 fn also_remove_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     let mut remaining = candidate.remaining_members();
     let member = remaining.find(|m| candidate.is_named_in_also_remove(m))?;

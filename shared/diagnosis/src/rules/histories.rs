@@ -48,6 +48,7 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
             only.names()
         );
     } else if finding.id != addresses::RESTORED.id {
+        // `RESTORED` already describes the whole cluster. Any other finding is reworded to do so.
         finding.title = consistency::HASH_MISMATCH.title.to_owned();
         let groups: Vec<_> = histories.iter().map(History::names).collect();
         finding.cause = format!(
@@ -58,6 +59,7 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
     }
     (finding.subject, finding.severity) = (Subject::Cluster, Severity::Critical);
     finding.rank = addresses::RESTORED.rank;
+    // The merged finding's evidence compares the data: any hashes, then each history's revision.
     finding
         .evidence
         .retain(|it| it.source.starts_with("HashKV"));

@@ -130,7 +130,9 @@ fn health_after_error(
         ProbeErrorKind::Refused if all_refuse(observation) => unknown("refuses connections"),
         ProbeErrorKind::Refused => unhealthy("nothing listens on its client port"),
         ProbeErrorKind::Auth => unknown("requires a user and password"),
+        // Without a list entry, a learner shows itself by how it rejects a linearizable read.
         _ if member.listed.is_none() && member.learner_error().is_some() => unknown("is a learner"),
+        // A login needs a quorum, but a timeout alone does not prove that there is none.
         _ if member.cannot_serve_login() => {
             match member.answered() || member.has_leader() == Some(false) {
                 true => unhealthy("is running but cannot reach a quorum"),

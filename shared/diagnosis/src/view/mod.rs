@@ -125,7 +125,6 @@ impl<'a> ClusterView<'a> {
         self.members.iter().filter(|m| m.is_voter())
     }
 
-    /// The listed member with this id.
     pub fn member(&self, id: MemberId) -> Option<&MemberView<'a>> {
         self.listed().map(|(_, m)| m).find(|m| m.id() == id)
     }
@@ -137,7 +136,6 @@ impl<'a> ClusterView<'a> {
             .max_by_key(|m| m.health.is_healthy())
     }
 
-    /// Returns the active alarms without duplicates.
     pub fn alarms(&self) -> Vec<Alarm> {
         let members = self.members.iter().filter(|m| m.answers_as_listed);
         let reported = members.filter_map(|m| m.observed.alarms.value());
@@ -245,6 +243,7 @@ impl<'a> MemberView<'a> {
     pub(crate) fn cli_name(&self) -> String {
         let observed = self.observed;
         if let Some(listed) = self.listed().filter(|l| l.is_started()) {
+            // The label is `NAME@ID` if several members share the name.
             return if observed.label == listed.name {
                 listed.name.clone()
             } else {
@@ -270,7 +269,6 @@ impl<'a> MemberView<'a> {
         self.listed().is_some_and(|l| !l.is_learner)
     }
 
-    /// Returns the endpoint that was queried, or a placeholder.
     pub fn endpoint(&self) -> &'a str {
         self.observed.endpoint.as_deref().unwrap_or("its endpoint")
     }
@@ -350,7 +348,6 @@ pub fn labels<'v, 'a: 'v>(members: impl IntoIterator<Item = &'v MemberView<'a>>)
     labels.join(", ")
 }
 
-/// Groups the members' names by the value that `key` returns for each.
 pub(crate) fn group_labels_by<'v, 'a: 'v, K: Ord>(
     members: impl Iterator<Item = &'v MemberView<'a>>,
     key: impl Fn(&'a MemberObservation) -> Option<K>,

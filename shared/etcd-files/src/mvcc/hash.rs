@@ -49,8 +49,8 @@ pub enum HashOutcome {
     NotComputed,
 }
 
-/// Marks the records whose key has a later record. Threads read the bucket's subtrees in
-/// parallel, so each subtree has its own locked bitmap.
+/// Marks the records whose key has a later record, up to the hashed revision. Threads read the bucket's
+/// subtrees in parallel, so each subtree has its own locked bitmap.
 pub(crate) struct SupersededRecords {
     subtrees: Vec<Mutex<Vec<u64>>>,
 }
@@ -149,13 +149,13 @@ impl Sink for HashSink<'_> {
         self.hashes.push((index, 0, 0));
     }
 
-    fn record(&mut self, key: &[u8], head: &[u8], _value_bytes: u64) -> Option<FaultKind> {
+    fn record(&mut self, key: &[u8], value_start: &[u8], _value_bytes: u64) -> Option<FaultKind> {
         self.hashes_current_record =
             Revision::parse(key).is_some_and(|revision| self.is_hashed(revision));
         self.record_index = self.record_index.saturating_add(1);
         if self.hashes_current_record {
             self.write(key);
-            self.write(head);
+            self.write(value_start);
         }
         None
     }

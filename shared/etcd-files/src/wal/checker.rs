@@ -42,6 +42,7 @@ pub(crate) struct WalChecker {
     pub(crate) faults: Vec<FileFault>,
     gaps: Vec<Gap>,
     /// The last segment, if it has grown to the size at which etcd starts the next one.
+    /// Only `finish` reports it, because a segment that is checked on its own may have a successor.
     full_last_segment: Option<String>,
     /// Whether the check has stopped reading records, because a fault has left the running checksum unknown.
     /// `check_segments` in directory.rs also sets this flag, for a missing or unreadable segment.

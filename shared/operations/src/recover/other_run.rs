@@ -22,6 +22,7 @@ impl Recovery {
     pub(super) fn check_not_superseded(&self) -> Result<(), ShownError> {
         let mut nodes = self.reached_nodes();
         let has_untouched_node = nodes.any(|(position, node)| self.is_as_left(position, node));
+        // An unreached first member may still have the restored data, so nothing is proven.
         let is_first_unreached = self.first_member().node.is_none();
         if has_untouched_node || is_first_unreached || self.can_begin_again() {
             return Ok(());
@@ -54,12 +55,14 @@ impl Recovery {
 
     /// Until `Swap` puts the restored data in place, a recovery that is still needed can begin again.
     fn can_begin_again(&self) -> bool {
+        // Up to `Lock`, missing locks prove nothing, because this run may not have taken them yet.
         let is_at_first_step = self.record.step <= StepId::Lock;
         let is_still_needed = !has_quorum(&self.observation);
         is_at_first_step || (is_still_needed && self.record.step < StepId::Swap)
     }
 
-    /// Fails if a member that is about to join has been unlocked, and may have other data by now.
+    /// Fails if a member that is about to join has lost this run's lock, and may have other data by now.
+    /// It passes if it has the new cluster's data, or if nobody has locked it and its WAL is unchanged.
     pub(super) async fn check_may_join(&self, position: usize) -> Result<(), ShownError> {
         let member = &self.members[position];
         let (node, _) = member.node_and_workspace()?;
@@ -88,11 +91,11 @@ impl Recovery {
         Ok(())
     }
 
-    /// Builds the refusal for a node that another run has locked.
     fn lock_refusal(&self, holder: &LockHolder, node: &Node) -> Refusal {
         let (options, run) = (&self.context.options, &holder.run);
         let refusal = lock_file_refusal(holder, &node.view, options);
-        if base::stamp::of_recovery(run).is_some() {
+        let is_held_by_recovery = base::stamp::of_recovery(run).is_some();
+        if is_held_by_recovery {
             return refusal;
         }
         // Only a recovery can be resumed without a quorum. Any other run is rolled back if the local

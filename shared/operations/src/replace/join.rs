@@ -2,6 +2,7 @@
 
 //! The steps that bring the new member (the *successor*) into the cluster. `state.entry()` is its
 //! node's entry in etcd's member list, and the *survivors* are the other healthy voters.
+//! `state.id_to_remove()` is `None` if there is no such entry, or if the new member can use it.
 
 use std::time::{Duration, Instant};
 
@@ -106,8 +107,8 @@ impl Step<Replacement> for Recreate {
         let new = &replacement.join_settings();
         let stamp = &replacement.context.run().stamp;
         let commands = node.manual_commands(NodeStep::Recreate { new, stamp });
-        if let Some(effect) = &view.terms.recreate {
-            return StepText::new(effect, commands);
+        if let Some(manager_wording) = &view.terms.recreate {
+            return StepText::new(manager_wording, commands);
         }
         if replacement.state.has_join_settings() {
             let place = &view.place;

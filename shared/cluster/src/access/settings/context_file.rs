@@ -99,7 +99,6 @@ impl ContextFile {
         Self::path(context).map_or(Ok(None), |path| Self::load_from(&path))
     }
 
-    /// Returns `None` if the file does not exist.
     pub(crate) fn load_from(path: &Path) -> Result<Option<Self>, ShownError> {
         let text = match std::fs::read_to_string(path) {
             Ok(text) => text,

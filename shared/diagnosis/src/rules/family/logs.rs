@@ -2,7 +2,7 @@
 
 //! Turns the signatures (known messages) at the end of a member's log into findings. `etcd_logs` has already
 //! matched the log against its catalogue (docs/reference/log-signatures.md). Each match is a `LogFinding`,
-//! and becomes a `Finding` of the report. That keeps the signature's id, unless it is in `EQUIVALENT_RULES`.
+//! and becomes a `Finding` of the report. Both have the signature's id, except for `EQUIVALENT_RULES`.
 
 use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 
@@ -207,8 +207,8 @@ fn healthy_finding(
     Some(finding.with_severity(severity).with_rank(rank))
 }
 
-/// Explains why an unlisted process is down: it was removed, or its settings do not match the entry
-/// that was added for it.
+/// Explains why an unlisted process crashed: it was removed, or it keeps failing, as when its settings do not
+/// match the entry that was added for it. One that stays stopped is reported only if it logged its removal.
 fn unlisted_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
