@@ -142,7 +142,8 @@ fn check_versions(report: &mut UpgradeReport, assessment: &Assessment, target: U
     for (version, members) in versions {
         let Some(version) = version else { continue };
         let subject = format!("etcd {version} on {}", members.join(", "));
-        if report.check_minor(target, version, &subject) && version < target.minimum {
+        let is_minor_supported = report.check_minor(target, version, &subject);
+        if is_minor_supported && version < target.minimum {
             report.add_blocker(item(
                 "patch-too-old",
                 format!("{subject} is too old to upgrade to {target}"),
@@ -176,6 +177,7 @@ fn check_flags(report: &mut UpgradeReport, assessment: &Assessment, target: Upgr
     }
     for ((flag, on_command_line), members) in removed_flags {
         let members = members.join(", ");
+        // `experimental-enable-v2v3` was removed with the v2 API, so it has no stable successor.
         let remedy = if flag.starts_with("experimental-") && flag != "experimental-enable-v2v3" {
             "Replace it with the stable flag or --feature-gates entry that `etcd --help` lists in 3.6."
         } else {

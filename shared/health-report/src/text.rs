@@ -144,7 +144,6 @@ pub(super) fn access_summary(assessment: &Assessment) -> String {
     facts.join(". ") + "."
 }
 
-/// Returns notes about the source of the member list and the access method.
 pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '_ {
     let observation = &assessment.observation;
     let list = match &observation.list_source {

@@ -104,7 +104,7 @@ pub enum Outcome {
     Lock {
         path: String,
     },
-    /// The number of helper processes that held a lock.
+    /// The number of helper processes that held etcd's database lock, before `--end` killed any.
     Holders {
         found: u64,
     },

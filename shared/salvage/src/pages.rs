@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The records and nodes on the pages of one database, whether a tree leads to them or not.
+//! The records and B+tree nodes on the pages of one database, whether a tree leads to them or not.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -21,7 +21,7 @@ pub(crate) struct Record {
     pub revision: Revision,
     pub key: KeyId,
     pub content: ContentDigest,
-    /// A checksum of the create revision and the version, which the log does not hold.
+    /// A checksum of the create revision and the version, which the WAL does not hold.
     pub counters_checksum: u16,
     /// The position of the record's database among the inputs.
     pub database: u16,
@@ -67,8 +67,9 @@ pub(crate) struct Pages {
     pub records: Vec<Record>,
     /// The records that no leaf leads to.
     pub fragments: Vec<Record>,
+    /// By page number.
     pub nodes: BTreeMap<u64, Node>,
-    /// The pages that may be the root of a version of the list of buckets.
+    /// The pages that may be the root of a version of bbolt's root bucket, which lists the buckets.
     pub bucket_lists: Vec<u64>,
 }
 

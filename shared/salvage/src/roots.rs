@@ -78,6 +78,8 @@ pub(crate) struct RootVerifier<'a> {
     pub key_count: usize,
     /// Whether the file passed the check of `kubectl etcd-health db`.
     pub is_sound: bool,
+    /// Whether a meta page is readable. If none is, that alone makes the file unsound even if its tree is
+    /// intact, and lists are judged less strictly.
     pub has_meta: bool,
 }
 
@@ -116,7 +118,7 @@ impl RootVerifier<'_> {
             (tree, evidence)
         });
 
-        // Choose the most complete tree, then the newest. The other trees can still add records.
+        // Choose the most complete tree, then one whose top page is a root, then the newest.
         let best = trees.clone().max_by_key(|(tree, evidence)| {
             let lists = self.lists_with_root(tree.top_page);
             let list_rank = lists.map(|list| (list.trust, list.consistent_index)).max();
@@ -139,6 +141,7 @@ impl RootVerifier<'_> {
             highest_revision: total.highest_put.max(stored_compaction).max(1),
             ambiguous_keys: BTreeSet::new(),
         };
+        // The other trees can still add records.
         for (tree, _) in trees {
             self.mark_linked_records(&mut verified, &tree, compaction);
             if tree.top_page != verified.tree.top_page {
@@ -261,7 +264,8 @@ impl RootVerifier<'_> {
             let has_logged_put = evidence.logged_puts > 0;
             let has_many_puts = has_logged_put && 2 * evidence.logged_puts >= most_logged;
             let has_newest_put = has_logged_put && evidence.last_put_index == last_put_index;
-            let is_current = current_root == Some(*page) && (has_logged_put || most_logged == 0);
+            let agrees_with_wal = has_logged_put || most_logged == 0;
+            let is_current = current_root == Some(*page) && agrees_with_wal;
             let is_large = 2 * evidence.leaves >= most_leaves;
             evidence.leaves > 0 && (has_many_puts || has_newest_put || is_current || is_large)
         });

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Summarizes the result of a salvage, and words its guarantees for the user.
-//! A salvage collects records from the *pages* of damaged databases, and replays the log on them. A
+//! A salvage collects records from the *pages* of damaged databases, and replays the *log* (WAL) on them. A
 //! *verified tree* is a version of the bucket `key` with enough evidence that etcd wrote it.
 
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub struct Summary {
     pub case: SalvageCompleteness,
     /// False while the replay is still to come.
     pub is_final: bool,
-    /// The revision of the keys, before any bump.
+    /// The revision of the salvaged keys, before a restore bumps it.
     pub revision: i64,
     /// The highest revision that the pages show.
     pub highest_revision: i64,
@@ -69,7 +69,6 @@ pub fn unconfirmed_file(review_file: &Path) -> PathBuf {
         .with_extension("unconfirmed.txt")
 }
 
-/// The number of keys of one Kubernetes resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResourceKeys {
     pub resource: String,
@@ -144,7 +143,6 @@ impl Summary {
         )
     }
 
-    /// The keys by resource, as the lines of a table.
     pub fn table(&self) -> Vec<String> {
         let rows = self.resources.iter();
         let rows = rows.map(|row| format!("{:>8}  {}", row.keys, row.resource));

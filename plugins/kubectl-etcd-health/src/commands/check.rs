@@ -65,7 +65,7 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     })
 }
 
-/// Runs one thorough check, prints its report and returns the exit code.
+/// Prints one check and returns the exit code. Being thorough, it reads hashes and crashed members' files.
 async fn check_and_print(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut settings = settings(&args.access)?;
     settings.progress = Some(printer);

@@ -32,7 +32,6 @@ pub struct StatusArgs {
     pub access: AccessArgs,
 }
 
-/// Name and version of the JSON shape.
 const STATUS_SCHEMA: &str = "kubectl-etcd/replace-status/v1";
 
 #[derive(Serialize)]

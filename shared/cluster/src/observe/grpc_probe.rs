@@ -68,6 +68,7 @@ impl Prober {
         };
         let (((mut status, alarms), serializable_read, member_list), linearizable_read) =
             tokio::join!(local_calls.clone(), read);
+        // Ends the borrow of `client`, which is moved below.
         drop(local_calls);
         // A successful read proves that there is a leader, so this status predates its election.
         if linearizable_read.value().is_some() && status.value().is_some_and(|s| s.leader.0 == 0) {
@@ -128,6 +129,7 @@ async fn without_login(
     client: EtcdClient,
     login_error: &EtcdError,
 ) -> EndpointProbes {
+    // The login may already have used a whole timeout. A running member answers well within `HEDGE_DELAY`.
     let short_timeout_client = client.with_timeout(HEDGE_DELAY);
     let (status, serializable_read, member_list) = tokio::join!(
         timed(short_timeout_client.status()),

@@ -25,7 +25,6 @@ pub(super) enum MemberReader {
 }
 
 impl MemberReader {
-    /// Returns how much one range request may read.
     pub fn page_limits(&self) -> PageLimits {
         match self {
             Self::Grpc(_) => PageLimits {
@@ -103,14 +102,15 @@ impl MemberReader {
         pipe.write_all(request.as_bytes())
             .await
             .map_err(unreadable_output_error)?;
+        // etcdctl does not separate responses. Each item has the fields completed by one read, possibly none.
         let responses = try_unfold((pipe, Vec::new()), |(mut pipe, mut buffer)| async move {
-            let count = pipe
+            let bytes_read = pipe
                 .read_buf(&mut buffer)
                 .await
                 .map_err(unreadable_output_error)?;
             let response =
                 WatchResponse::take_from(&mut buffer).map_err(unreadable_output_error)?;
-            Ok((count > 0).then_some((response, (pipe, buffer))))
+            Ok((bytes_read > 0).then_some((response, (pipe, buffer))))
         });
         Ok(responses.boxed_local())
     }

@@ -21,17 +21,19 @@ pub fn differing_fields(sent: &CreateRequest, created: &InspectSource) -> Vec<St
         let stored = &created.container[section];
         let keys: BTreeSet<&String> = sent.keys().chain(actual.keys()).collect();
         for key in keys {
-            let (requested, derived) = (map_get(sent, key), map_get(actual, key));
+            let (requested, without_defaults) = (map_get(sent, key), map_get(actual, key));
             // Podman does not report volumes and exposed ports as requested: volumes appear in `Binds`.
             let is_incomplete =
                 !created.engine.podman && lacks_set_entry(key, requested, &stored[key]);
-            if is_incomplete || !is_equivalent(key, requested, derived, &stored[key]) {
+            if is_incomplete || !is_equivalent(key, requested, without_defaults, &stored[key]) {
                 let name = format!("{section}.{key}");
                 // Mask the values, because they appear in an error message.
-                let (requested, derived) =
-                    (mask_field(&name, requested), mask_field(&name, derived));
+                let (requested, without_defaults) = (
+                    mask_field(&name, requested),
+                    mask_field(&name, without_defaults),
+                );
                 fields.push(format!(
-                    "{name}: requested {requested}, but the engine set {derived}"
+                    "{name}: requested {requested}, but the engine set {without_defaults}"
                 ));
             }
         }
@@ -65,10 +67,10 @@ fn differing_settings(sent: &Map<String, Value>, actual: &Map<String, Value>) ->
 }
 
 /// Compares a requested value with the new container's. `stored` is the value in its inspect data,
-/// and `derived` is that value without defaults.
-fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) -> bool {
+/// and `without_defaults` omits what the image and the engine supplied.
+fn is_equivalent(key: &str, requested: &Value, without_defaults: &Value, stored: &Value) -> bool {
     let is_cleared = |value: &Value| texts(value) == [""];
-    if is_same(requested, derived) || requested == stored {
+    if is_same(requested, without_defaults) || requested == stored {
         return true;
     }
     match key {
@@ -78,24 +80,24 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
         "Env" if requested.is_array() && stored.is_array() => {
             list(stored).starts_with(list(requested))
         }
-        "Binds" => text_set(requested) == text_set(derived),
+        "Binds" => text_set(requested) == text_set(without_defaults),
         // Engines before 25 store "" for an omitted policy, which means "no".
-        "RestartPolicy" => restart_policy(requested) == restart_policy(derived),
+        "RestartPolicy" => restart_policy(requested) == restart_policy(without_defaults),
         // A stored link includes the container's own name, which may have changed.
-        "Links" => links(requested) == links(derived),
+        "Links" => links(requested) == links(without_defaults),
         "Labels" | "Volumes" | "ExposedPorts" | "Healthcheck" => {
             let (Value::Object(requested), Value::Object(stored)) = (requested, stored) else {
                 return false;
             };
             let is_stored = |key: &String| stored.get(key) == requested.get(key);
-            // The image may add entries, so look for extra keys in `derived`, which omits those.
-            let mut derived_keys = derived.as_object().into_iter().flat_map(Map::keys);
-            let has_unrequested_key = derived_keys.any(|key| !requested.contains_key(key));
+            // The image may add entries to `stored`, so look for extra keys in `without_defaults`.
+            let mut non_default_keys = without_defaults.as_object().into_iter().flat_map(Map::keys);
+            let has_unrequested_key = non_default_keys.any(|key| !requested.contains_key(key));
             !has_unrequested_key && requested.keys().all(is_stored)
         }
         "LogConfig" => {
-            text(&requested["Type"]) == text(&derived["Type"])
-                && is_same(&requested["Config"], &derived["Config"])
+            text(&requested["Type"]) == text(&without_defaults["Type"])
+                && is_same(&requested["Config"], &without_defaults["Config"])
         }
         _ => false,
     }

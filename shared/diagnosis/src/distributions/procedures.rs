@@ -38,6 +38,7 @@ pub trait Procedures {
         let text = "Take it out of your load balancers and of the configuration from which the nodes \
                     are installed, and shut it down.";
         let mut steps = vec![text.to_owned()];
+        // Without a known distribution, the machine may not be a Kubernetes Node.
         if removal.view.observation.distribution().is_some() {
             steps.extend(removal.after_deleting_node([]));
         }
@@ -103,7 +104,7 @@ pub trait Procedures {
             .collect()
     }
 
-    /// Returns a warning line if the shared procedures were never run on this distribution.
+    /// Warns if the generic steps were never run on this distribution: by default, if it manages the members.
     fn caveat(&self) -> Option<String> {
         self.member_procedures()
             .map(|_| "\nWe have not run these steps on this distribution.".to_owned())

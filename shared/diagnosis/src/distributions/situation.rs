@@ -96,7 +96,7 @@ impl<'a> RemovalContext<'a> {
         let has_old_machine = !node.is_empty() && !is_name_reused;
         let old_address = removed.peer_urls.first().and_then(|url| host(url));
         // If no Node was found, the guess can be the member's own name, such as kubespray's `etcd1`. An
-        // unrelated Node could have that name, so the address must confirm it.
+        // unrelated Node could have that name, so in that case the address must confirm it.
         let is_node_certain = view.observation.procedures().names_members_after_nodes()
             || node != removed.name
             || old_address.is_some_and(|address| node_has_address(view, node, address));

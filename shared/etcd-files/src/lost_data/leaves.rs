@@ -10,8 +10,8 @@ use crate::read_ahead::ReadAheadBuffer;
 
 /// The most pages that are searched. No etcd has that many, but a sparse file can claim any size.
 const MAX_SEARCHED_PAGES: u64 = 1 << 26;
-/// The most overflow pages that are read for one leaf, because a damaged header can claim any number.
-const MAX_OVERFLOW_PAGES: u64 = 1024;
+/// The most pages that are read for one leaf, because a damaged header can claim any overflow.
+const MAX_LEAF_PAGES: u64 = 1024;
 /// The bytes of a record that are enough for its key and the start of its value.
 const HEAD_BYTES: u64 = 4096;
 /// The pages between two progress reports.
@@ -93,7 +93,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         let page_bytes = self.context.page_bytes;
         let pages = (u64::from(header.overflow) + 1)
             .min(self.context.file_pages - page)
-            .min(MAX_OVERFLOW_PAGES);
+            .min(MAX_LEAF_PAGES);
         let mut overflow_bytes = needed_bytes
             .min(pages * page_bytes)
             .saturating_sub(page_bytes);

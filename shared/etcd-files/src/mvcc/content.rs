@@ -519,6 +519,9 @@ impl<'a> KeySink<'a> {
                 sequence: None,
             }),
         }
+        // `snapshot restore --bump-revision` (etcd 3.4.27, 3.5.10, 3.6) writes an empty record at
+        // the new revision (`modifyLatestRevision` in etcdutl/snapshot/v3_snapshot.go). etcd treats
+        // it as a key with an empty name, so it survives compaction and is hashed.
         let is_revision_bump = value_bytes == 0 && revision.sub == 0 && !revision.is_tombstone;
         if revision.main > self.limits.file_compact_revision
             && let Some(summary) = self.summaries.last_mut()
@@ -533,9 +536,6 @@ impl<'a> KeySink<'a> {
             return Some(FaultKind::NotAKeyValue);
         };
         self.latest.track_latest(revision, kv.key);
-        // `snapshot restore --bump-revision` (etcd 3.4.27, 3.5.10, 3.6) writes an empty record at
-        // the new revision (`modifyLatestRevision` in etcdutl/snapshot/v3_snapshot.go). etcd treats
-        // it as a key with an empty name, so it survives compaction and is hashed.
         if is_revision_bump {
             self.has_revision_bump |= revision.main <= self.latest.up_to;
             return None;

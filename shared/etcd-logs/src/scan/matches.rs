@@ -13,7 +13,6 @@ use crate::line::{Format, LogLine, truncate};
 use crate::matching::Capture;
 use crate::wrapper::unwrap_line;
 
-/// Bytes kept of a captured value.
 const MAX_VALUE_BYTES: usize = 2048;
 
 /// The zap fields that name the member a line is about.
@@ -126,7 +125,7 @@ pub(super) fn matches_record<'p>(
 }
 
 impl Catalogue {
-    /// Returns the signature and index of every text that matches `line`, even one that only wraps an error.
+    /// Returns the signature and index of every text that matches `line`, without choosing among them.
     pub fn matching_texts(&self, line: &LogLine) -> Vec<(&Signature, usize)> {
         let unwrapped = unwrap_line(&line.raw);
         let record = Record::parse(&unwrapped.text, unwrapped.meta.header);
@@ -142,7 +141,7 @@ impl Catalogue {
     }
 }
 
-/// Returns the values of the gaps and of the equivalent zap fields, by name.
+/// Returns the values of the gaps and of the equivalent zap fields, by name. A gap overrides a field.
 pub(super) fn captured_values<'p>(
     texts: &'p [MessagePattern],
     record: &Record<'_>,

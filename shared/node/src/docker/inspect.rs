@@ -47,7 +47,6 @@ impl DockerNode {
             return Ok(view);
         };
 
-        // The state of the process.
         let process = process_from_inspect(&inspect, self.engine.host());
         let has_current = view.has_current_definition;
         if has_current {
@@ -57,11 +56,12 @@ impl DockerNode {
         let policy = process.restart_policy.clone().unwrap_or_default();
         view.restarts_by_itself = has_current && !matches!(policy.as_str(), "" | "no");
         if view.restarts_by_itself {
+            // The plan's manual commands restore this policy, because stopping the member disables it.
             self.cache.borrow_mut().restart_policy = Some(view::restart_policy_argument(&inspect));
         }
         view.restart_policy = policy;
 
-        // Its settings and data, and what would prevent changing them.
+        // The member's settings and data, and what would prevent changing them.
         view.obstacles = view::obstacles(&containers, &view.place);
         let template = self.build_template(containers, inspect).await;
         view.forbidden_flags = flags_to_remove(&template.config);

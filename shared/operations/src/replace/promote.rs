@@ -25,7 +25,7 @@ const RETRY_SECONDS: u32 = 30;
 pub struct Promotion {
     context: Context,
     observation: Observation,
-    /// The learner. A later member with the same name is not promoted.
+    /// The learner, journaled as `Run::old_id`. A later member with the same name is not promoted.
     id: MemberId,
     /// The other run that holds the lock in etcd, if any.
     foreign_lock: Option<LockHolder>,
@@ -54,7 +54,8 @@ impl Promotion {
             ..Run::new(Kind::Promote, given_name)
         };
         let run = environment.resume_or_begin(new_run)?;
-        Ok((run.begun_at.is_some() || candidate.awaits_promotion()).then_some(run))
+        let is_resumed = run.begun_at.is_some();
+        Ok((is_resumed || candidate.awaits_promotion()).then_some(run))
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
@@ -70,6 +71,7 @@ impl Promotion {
         observation: Observation,
         run: Run,
     ) -> Self {
+        // An unreadable lock counts as free here, because the `Lock` step still has to acquire it.
         let lock = cluster.lock_holder(&observation).await.unwrap_or_default();
         let mut promotion = Self {
             id: run.old_id.unwrap_or_default(),

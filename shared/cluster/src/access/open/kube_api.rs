@@ -20,7 +20,6 @@ use crate::access::nodes::SourceResult;
 /// Multiplies the timeout when only the API server can lead to a client certificate.
 const SLOW_API_FACTOR: u32 = 4;
 
-/// Where the list of nodes came from.
 enum NodeSource {
     Api(Box<ApiResponse>),
     /// The topology of an earlier run, and the Kubernetes query, which may still complete.
@@ -148,6 +147,7 @@ impl Opener {
             let result = task.result().await.map_err(explain_api_failure)?;
             return Ok(NodeSource::Api(Box::new(result)));
         };
+        // `max_wait` is unlimited unless too few members were found running for a quorum.
         let timeout = timeout.min(task.max_wait);
         // If the user gave `--request-timeout`, the client applies that limit instead.
         let result = match self.settings.kube.request_timeout {
@@ -185,7 +185,6 @@ impl Opener {
     }
 }
 
-/// Returns the name and first address of each etcd node.
 fn node_addresses(discovery: &ApiDiscovery) -> Vec<(String, String)> {
     let nodes = discovery.observation.nodes.iter();
     nodes

@@ -168,7 +168,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(no_endpoint_connects(view));
 }
 
-/// Reports a failed login. The finding is only a warning if the quorum could still be confirmed.
+/// Reports a rejected user. If reads still confirm the quorum, only the status was denied: that is a warning.
 fn rejected_user(view: &ClusterView<'_>) -> Option<Finding> {
     view.login_error()?;
     let mut finding = if view.quorum_holds() {

@@ -307,7 +307,7 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
         let ping = host(member.endpoint()).map(|host| format!("ping -c 3 {}", quote(host)));
         return view.advise_removal_if_gone(finding.with_commands(ping), member);
     }
-    // Repeating the check that was just run is useful only after another command.
+    // `next_check` may switch to ssh. If it only repeats this check, it is useful only after another command.
     let next_check = view.commands().next_health_command();
     if !finding.remedy.commands.is_empty() || next_check != view.commands().health_command() {
         finding = finding.with_command(next_check);

@@ -55,7 +55,7 @@ pub(super) fn check_version(state: &TargetState, candidate: &Candidate<'_>) -> O
     Some(Refusal::new(id, sentence, remedy))
 }
 
-/// Refuses flags that the installed etcd no longer has, unless the replacement removes them anyway.
+/// Refuses flags that the installed etcd no longer has, except `forbidden_flags`, which are removed anyway.
 pub(super) fn check_flags(state: &TargetState) -> Option<Refusal> {
     let (node, version) = (&state.node, state.node.etcd_version?);
     let flags: Vec<_> = node
@@ -100,7 +100,7 @@ pub(super) fn check_disk_space(state: &TargetState) -> Option<Refusal> {
         return Some(refusal(wal_dir, free, WAL_BYTES));
     }
     let is_free_space_unknown = data.in_container_layer || data.total_bytes == 0;
-    // A resumed run may still be moving the old data away.
+    // If the `member` directory is gone, a resumed run may still be moving the old data to another disk.
     let may_gain_space = !data.member_present && state.unfinished_run.is_some();
     if is_free_space_unknown || may_gain_space {
         return None;
