@@ -342,6 +342,7 @@ impl Commands<'_> {
                 let flags = format!("{endpoint_flag}{user_flag}{}", certificate_flags(process));
                 self.on_node_of(process, &format!("{enter}etcdctl {flags}{arguments}"))
             }
+            // A pod that was found through the Kubernetes API.
             Some(process) => {
                 let (namespace, pod) = split_pod_name(&process.name);
                 // OpenShift's containers set the certificates and all endpoints in their environment,

@@ -95,7 +95,7 @@ impl ClusterView<'_> {
         self.alarms().iter().any(|alarm| alarm.kind == kind)
     }
 
-    /// Whether a member is so far behind that it could be sent a snapshot.
+    /// Whether a member is so far behind that it could be sent a snapshot. True if its status is unknown.
     pub fn is_behind(&self, member: &MemberView<'_>) -> bool {
         let applied =
             |member: &MemberView<'_>| Some(member.observed.status.value()?.raft_applied_index);
@@ -164,6 +164,7 @@ impl ClusterView<'_> {
         if let Some((_, busy)) = self.listed().find(|(_, m)| m.is_being_defragmented()) {
             let sentence = format!("{} is already being defragmented", busy.label());
             let remedy = "Wait for that to finish, and schedule only one job for each cluster.";
+            // `AnotherReplace` stands for any other run in progress.
             return vec![Refusal::new(RefusalId::AnotherReplace, sentence, remedy)];
         }
         // Reuse a replacement's checks of quorum and data. The empty target excludes no member.

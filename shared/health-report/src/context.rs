@@ -12,7 +12,6 @@ use jiff::Timestamp;
 use crate::json::redacted;
 use crate::text::verdict_style;
 
-/// The result of checking one context.
 #[derive(Debug)]
 pub struct ContextReport {
     pub(crate) context: String,
@@ -21,14 +20,12 @@ pub struct ContextReport {
     outcome: Outcome,
 }
 
-/// How the check of a context ended.
 #[derive(Debug)]
 pub enum Outcome {
     /// The members were found and assessed.
     Assessed(Box<Assessment>),
     /// A cloud provider runs the control plane. The sentence names the provider.
     Managed(String),
-    /// The cluster could not be checked.
     Failed(ShownError),
 }
 

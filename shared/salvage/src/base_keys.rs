@@ -300,6 +300,7 @@ fn keys_with_flipped_bit(
         let [stored, requested] = [found.record.key, write.key].map(|key| inputs.keys.name(key));
         let byte_pairs = stored.iter().zip(requested);
         let differing_bits: u32 = byte_pairs.map(|(a, b)| (a ^ b).count_ones()).sum();
+        // The requested key has no record, or only an older one that a compaction removed.
         let is_unknown = newest[write.key.position()]
             .is_none_or(|latest| latest.record.revision.main < main && latest.is_compacted());
         let is_expected = found.record.revision.main == main && main <= inputs.revision;

@@ -20,7 +20,7 @@ use crate::inspect::{CreateRequest, InspectSource};
 /// Restores the old container. Every step checks the current state and can be repeated, so this
 /// works wherever the re-creation stopped.
 ///
-/// Only a run that rolls back its own work passes `plan`, so nobody else has used the new container. `plan`
+/// `plan` is `Some` only if a run undoes its own work. Nobody else has then used the new container. `plan`
 /// also has the settings of a container with `--rm`, which an engine restart can remove before it is copied.
 pub(super) async fn rollback(
     engine: &Engine,
@@ -206,7 +206,7 @@ async fn restore_auto_removed(
         engine.start_container(&id).await?;
         tokio::time::sleep(MIN_UPTIME).await;
         match engine.inspect_container(&id).await {
-            // The copy is no longer needed.
+            // The copy is removed below only if the restored container stays up.
             Ok(current) if run_state(&current) == RunState::Running => {}
             Ok(_) => return Ok(()),
             // The container that was created from `request` exited and removed itself, so the copy is kept.

@@ -91,6 +91,7 @@ impl Evidence {
         if self.have_all_moved() {
             return None;
         }
+        // Without known voters the quorum is 0, which even an empty list of members would meet.
         let quorum = self.quorum().max(1);
         let running = self.names_where(|member| {
             member.role == Role::Voter
@@ -105,6 +106,7 @@ impl Evidence {
             return Some(Refusal::new(RefusalId::MembersIntact, sentence, remedy));
         }
         let intact = self.voters().filter(|member| member.is_intact);
+        // By naming a source, the user overrides the advice to start the members.
         if intact.clone().count() < quorum || self.is_source_given() {
             return None;
         }

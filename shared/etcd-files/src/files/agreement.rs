@@ -7,7 +7,6 @@ use crate::raft_snapshot::RaftSnapshot;
 use crate::report::DbReport;
 use crate::wal::WalReport;
 
-/// The results of checking each of a member's files.
 pub(crate) struct CheckedFiles<'a> {
     pub(crate) database: Option<&'a DbReport>,
     pub(crate) wal: Option<&'a WalReport>,
@@ -19,7 +18,8 @@ pub(crate) struct CheckedFiles<'a> {
     pub(crate) snapshot_databases: &'a [u64],
 }
 
-/// Compares database, log and raft snapshots as etcd does when it starts.
+/// Compares database, log and raft snapshots as etcd does when it starts. A fault's `messages` are the errors
+/// that etcd would then log.
 pub(crate) fn find_disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
     let mut faults = Vec::new();
     let newest = newest_usable_snapshot(files.snapshots);

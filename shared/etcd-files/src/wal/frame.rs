@@ -28,7 +28,7 @@ pub enum Frame {
         bytes: u64,
         left: u64,
     },
-    /// The file ends within the record.
+    /// The file ends within the length field.
     Short,
     /// An invalid record. It is torn if one of its sectors is all zeros.
     Garbage {

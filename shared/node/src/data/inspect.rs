@@ -72,7 +72,6 @@ pub async fn inspect(
     }
     obstacles.extend(tls_files::check_missing(runner, &paths.tls_files).await?);
 
-    // Parse the files that the helper has read.
     view.certificates = certificates::from_output(&lines, paths);
     if view.member_present || view.wal_present {
         let wal = paths.wal();
@@ -189,6 +188,7 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, member_label: &str) ->
                 }
                 record_entry(view, stat, paths);
             }
+            // The only other directory that is measured is the parent of `--wal-dir`.
             Outcome::Space {
                 path, free_bytes, ..
             } if *path != paths.data_dir => view.wal_free_bytes = Some(*free_bytes),
@@ -278,7 +278,6 @@ pub fn nested_mount_obstacle(member_label: &str, path: &str) -> Obstacle {
     }
 }
 
-/// Reports that a path cannot be renamed because it is a mount point.
 pub fn mount_point_obstacle(member_label: &str, path: &str) -> Obstacle {
     Obstacle::new(
         RefusalId::DataMountPoint,

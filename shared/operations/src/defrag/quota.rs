@@ -66,6 +66,7 @@ impl Step<Defrag> for RaiseQuota {
     /// Finishes an interrupted restart, or else plans the member's change and makes it. The cluster
     /// is checked a second time just before the restart, because the leader may have been moved.
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
+        // The interrupted restart is this voter's, because a resumed run puts its step first.
         if defrag.quota.is_restarting {
             return defrag.apply_or_undo_last_change(Direction::Apply).await;
         }
@@ -150,6 +151,7 @@ impl Defrag {
         self.context.lock_locally()?;
         self.observe(/* with_hashes */ false).await?;
         // Take the lock in etcd only if there is a quorum, which may be lost until this member starts.
+        // One healthy voter proves a quorum, because it has answered a linearizable read.
         if self.view().quorum.healthy_voters > 0 {
             self.context.lock().await?;
         }

@@ -29,14 +29,13 @@ const MANUAL_CHANGE_OBSTACLES: [RefusalId; 5] = [
     RefusalId::ReferringContainers,
 ];
 
-/// A planned quota change, with the disk space and memory that its node has available.
 pub(super) struct CheckedChange {
     pub change: Change,
     pub capacity: NodeCapacity,
 }
 
 impl Defrag {
-    /// Opens the voter's node without a helper pod, or refuses with the reason why it cannot.
+    /// Opens the voter's node, or refuses. It starts no helper pod, which etcd cannot store during NOSPACE.
     pub(super) async fn open_voter_node(&self, voter: &Voter) -> Result<ReachedNode, Failure> {
         let name = &voter.target.name;
         // Without a quorum, there may be no member list, so the process is also looked up by name.
@@ -99,6 +98,7 @@ impl Defrag {
         } else if has_own_data {
             return Ok(node_view);
         } else if let Some(obstacle) = node_view.obstacles.first() {
+            // The member's own data was not found, and an obstacle may explain why.
             describe_obstacle(obstacle)
         } else {
             let data_dir = &node_view.data.data_dir;

@@ -99,7 +99,8 @@ impl Member {
         let mut member = Self::default();
         member.connect(recovery, &request).await?;
         if let Some(node) = &member.node {
-            // The member restarts with its own settings, which the member list may lag behind.
+            // Take the name and client URLs from the member's settings, which it restarts with. The member
+            // list may lag behind them.
             let mut configured = Target {
                 peer_urls: record.target.peer_urls,
                 ..Target::default()

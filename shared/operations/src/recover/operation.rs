@@ -190,9 +190,11 @@ impl Step<Recovery> for Stage {
             Self::Reobserve => false,
             Self::Join { position, .. } => {
                 let record = &recovery.members[*position].record;
+                // A node that `Lock` did not reach was never locked or stopped, so it is not joined.
                 record.has_joined
                     || (recovery.has_new_cluster_started() && !record.was_reached_at_lock())
             }
+            // `record.step` is the last step that began. `Reobserve` resets it to start over.
             _ => recovery.record.step > self.id(),
         }
     }

@@ -98,7 +98,6 @@ impl Removal {
         is_running.then_some(refusal)
     }
 
-    /// Says what stops working together with the member.
     pub(super) fn dependents_warning(&self) -> Option<String> {
         let (node_name, node_view) = (&self.record.node, &self.state.node);
         // `joins_itself` marks RKE2 and k3s, which run etcd and the kubelet in one service.

@@ -38,6 +38,7 @@ impl Removal {
                 .collect();
             notes.push(format!("The voting members are {}.", names.join(", ")));
         } else if !candidate.is_joining() {
+            // A learner or an unstarted member ("joining") can be removed without this statement.
             notes.push(format!(
                 "The node of {name} was not reached, so nothing is stopped or renamed there. By \
                  confirming, you state that its machine is permanently gone."
@@ -58,6 +59,7 @@ impl Removal {
         notes.extend(self.rejoin_warning());
         let tolerated = format!("{} now, {} afterwards", now.max(0), after.max(0));
         facts.push(("failures tolerated", tolerated));
+        // Do not repeat the id in the title if it already serves as the name.
         let id = run.old_id.filter(|id| id.to_string() != *name);
         let id = id.map_or_else(String::new, |id| format!(" ({id})"));
         Summary {
@@ -140,7 +142,7 @@ impl Removal {
         report
     }
 
-    /// Lists the steps that retire the node, or that add a member in its place.
+    /// Lists the steps that retire the node of a healthy voter (`is_shrink`), or else add a member instead.
     fn follow_up_steps(&self) -> String {
         let candidate = self.candidate();
         let goal = match candidate.view.quorum.voters {

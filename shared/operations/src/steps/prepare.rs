@@ -143,8 +143,7 @@ impl<O: ClusterOperation> Step<O> for MoveLeader {
             let client = context.cluster.client(leader).await?;
             client.move_leader(new_leader.id()).await
         };
-        // A failed transfer does not stop the operation, because the transfer only serves to avoid an
-        // election.
+        // The transfer only serves to avoid an election, so its failure does not stop the operation.
         if let Err(error) = transfer.await {
             context.warn(&format!(
                 "the leader could not be moved, so the other members will elect a leader: {error}"
@@ -184,6 +183,7 @@ impl<O: MemberOperation> Step<O> for Save {
         context.check_before_change().await?;
         let mut definition = self.node.definition(&operation.join_settings()).await?;
         let member = operation.candidate().member().cloned();
+        // "Displaced" data was deleted or moved while etcd had it open.
         definition.had_displaced_data = member.is_some_and(|m| m.displaced_database().is_some());
         definition.data_fingerprint = operation.node_view().data.fingerprint;
         // An earlier run may have stopped the member and disabled its restarts. Save the original policy.

@@ -159,8 +159,8 @@ async fn is_listed(operation: &mut impl ClusterOperation, id: MemberId) -> Resul
     Ok(list.iter().any(|member| member.id == id))
 }
 
-/// Returns the alarms of removed members. An alarm with member id 0 may concern any member, so it is
-/// omitted. The result is empty unless a quorum has confirmed the member list.
+/// Returns the alarms of removed members, if a quorum has confirmed the member list. Omits an alarm with
+/// member id 0, which may concern any member, and one of an unknown kind, which `disarm` cannot name.
 pub fn stale_alarms(view: &ClusterView<'_>) -> Vec<Alarm> {
     let mut alarms = view.alarms();
     alarms.retain(|alarm| {
@@ -203,6 +203,7 @@ impl<O: MemberOperation> Step<O> for SetAside {
 
     fn is_done(&self, operation: &O) -> bool {
         let data = &operation.node_view().data;
+        // Data that is not on a volume stays behind in the old container.
         data.in_container_layer
             || (!data.member_present && !data.wal_present && !data.has_data_to_move(&self.stamp))
             || operation.has_successor_data()

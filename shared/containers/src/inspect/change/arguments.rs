@@ -171,7 +171,6 @@ fn strip_dashes(name: &str) -> &str {
     name.trim_start_matches('-')
 }
 
-/// Returns the name of the inspect field that holds the word at `index`.
 fn field_at(command: &CommandLine, index: usize) -> &'static str {
     if index < command.entrypoint_len {
         "Config.Entrypoint"

@@ -46,7 +46,6 @@ pub(crate) fn is_proxy(command: &str) -> bool {
         .any(|pair| matches!(pair, ["grpc-proxy" | "gateway", "start"]))
 }
 
-/// Extracts etcd's configuration from a container's inspect data.
 pub fn config_from_inspect(inspect: &Value) -> EtcdConfig {
     let mut command: Vec<&str> = strings(&inspect["Config"]["Entrypoint"]).collect();
     command.extend(strings(&inspect["Config"]["Cmd"]));
@@ -70,7 +69,6 @@ fn strings(array: &Value) -> impl Iterator<Item = &str> {
     items.filter_map(Value::as_str)
 }
 
-/// Returns a variable from a container's environment.
 pub(crate) fn environment_value(inspect: &Value, name: &str) -> Option<String> {
     let mut pairs = strings(&inspect["Config"]["Env"]);
     pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))

@@ -20,9 +20,8 @@ use crate::access::nodes::{Installation, SourceResult};
 use crate::access::source::docker;
 use crate::access::source::docker::{DiscoveryOptions, EngineTarget};
 
-/// Everything that was found about etcd on one machine.
 pub struct Survey {
-    /// The given certificates, completed from the machine.
+    /// The user's certificates. Missing ones are read from the machine.
     pub tls: Result<TlsMaterial, ShownError>,
     pub endpoints: Vec<Endpoint>,
     pub processes: Vec<ProcessObservation>,
