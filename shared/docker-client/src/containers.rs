@@ -21,7 +21,6 @@ pub struct ListFilter {
 }
 
 impl Engine {
-    /// Lists every container, including stopped ones.
     pub async fn all_containers(&self) -> Result<Vec<Value>, EngineError> {
         let filter = ListFilter {
             all: true,

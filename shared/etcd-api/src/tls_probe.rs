@@ -22,7 +22,6 @@ pub enum Trust {
     Verified,
 }
 
-/// The result of a TLS handshake, with the server's certificates.
 pub struct TlsProbe {
     /// The chain that the server presented, and whether it is valid.
     pub facts: Result<TlsObservation, EtcdError>,
@@ -66,7 +65,6 @@ impl TlsProbe {
     }
 }
 
-/// Records the certificate chain and the result of the wrapped verifier.
 #[derive(Debug)]
 struct RecordingVerifier {
     verifier: Arc<dyn ServerCertVerifier>,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Merges the records of all pages into one history, in which each record has its evidence.
+//! Merges the records of all pages into one history, in which each record has its [`RecordEvidence`].
 //!
 //! A record is *linked* if a verified tree, which etcd evidently wrote (see `roots`), leads to it. It is
 //! *confirmed* if it matches a WAL entry, or is linked in a file that does not predate the last compaction or
@@ -184,6 +184,7 @@ impl<'a> History<'a> {
                 found.ends_revision |= sub + 1 == writes.len() as i64
                     && !writes.iter().any(|write| is_range(&write.action));
             }
+            // Up to the compact revision, a record may only seem last because later ones were compacted.
             if found.ends_revision && main > self.compact_revision {
                 ended_revision = main;
             }
@@ -265,6 +266,7 @@ impl<'a> History<'a> {
     /// Returns the highest revision whose state is known in full, if any. That needs a tree that is
     /// intact up to the compact revision, or up to a point from which no revision is missing.
     pub fn complete_until(&self) -> Option<i64> {
+        // An empty etcd is at revision 1, so the first record has revision 2.
         let first_uncompacted = Revision::first_of(self.compact_revision.max(1) + 1);
         let intact_until = self.primary.verified.tree.intact_until();
         let mut expected = intact_until.min(first_uncompacted);

@@ -63,6 +63,7 @@ impl KeyRoots {
                 root = root.or(Some(offset));
                 break;
             }
+            // Keep looking, because a dot can also be part of the root, as in `/a/example.com/registry/`.
             root = root.or(next.contains(&b'.').then_some(offset));
             offset += next.len();
         }

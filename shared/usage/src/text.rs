@@ -93,7 +93,7 @@ impl Screen<'_> {
         lines
     }
 
-    /// Renders the largest resources and namespaces, and sums up the others in one row.
+    /// Renders the largest resources and namespaces, and sums up the others if that saves a row.
     fn resource_table(&self) -> Vec<String> {
         let mut groups = Vec::from_iter(self.report.resources.iter().flat_map(resource_rows));
         groups.sort_by_key(|(_, group)| Reverse(group.total_bytes()));
@@ -198,7 +198,6 @@ impl Screen<'_> {
         table(&columns, &rows, self.width, self.plain)
     }
 
-    /// Renders a conclusion's title, text and commands.
     fn conclusion(&self, conclusion: &Conclusion) -> Vec<String> {
         let (title, style) = match conclusion.kind {
             Cause::Accumulation => ("ACCUMULATION", Style::Bad),
@@ -268,6 +267,7 @@ fn resource_rows(resource: &Resource) -> Vec<(String, KeyGroupUsage)> {
         };
         rows.push(match resource.is_kubernetes {
             true => (total.name.clone(), group.clone()),
+            // Other keys have no namespace, so both segments form the resource, as in `/app/jobs/`.
             false => (
                 format!("{}{}/", total.name, group.name),
                 KeyGroupUsage {

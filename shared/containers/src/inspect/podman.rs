@@ -64,7 +64,6 @@ pub(super) fn subtract_defaults(
     }
 }
 
-/// Removes the default working directory, stop signal and swappiness.
 fn remove_process_defaults(
     config: &mut Map<String, Value>,
     host_config: &mut Map<String, Value>,

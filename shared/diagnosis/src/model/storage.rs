@@ -14,7 +14,7 @@ pub struct WalIdentity {
 }
 
 impl WalIdentity {
-    /// Reads the ids from the first bytes of a segment.
+    /// Reads the ids from the first bytes of a WAL file.
     pub fn parse(segment: &[u8]) -> Option<Self> {
         let identity = etcd_files::parse_wal_identity(segment).ok()?;
         Some(Self {
@@ -24,7 +24,7 @@ impl WalIdentity {
     }
 }
 
-/// The raft state in a member's files. The numbers are lower bounds.
+/// The raft state in a member's files. The numbers are lower bounds, as only the WAL's end is read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredRaftState {
     pub log: LogContent,
@@ -65,7 +65,7 @@ pub struct StorageFacts {
     pub raft: Option<StoredRaftState>,
     /// Only read if etcd runs as a known user other than root.
     pub ownership: Option<Ownership>,
-    /// Only read if the log reports a full disk.
+    /// Only read if etcd's log messages report a full disk.
     pub file_system: Option<FileSystem>,
 }
 

@@ -2,7 +2,8 @@
 
 //! Adds precautions to advice that *repairs* a member's node, for example by freeing a full disk. A repair
 //! can let etcd start, so a member that must not start is stopped first. Another precaution gives etcd access
-//! to its data directory. Both are added after the findings are merged.
+//! to its data directory. Both are added after the findings are merged. An *outage cause* is a fault whose
+//! own remedy also brings the quorum back, such as an expired certificate.
 
 use super::family::quorum_loss::LOST;
 use super::family::storage::advise_ownership;

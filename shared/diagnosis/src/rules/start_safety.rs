@@ -3,7 +3,7 @@
 //! Decides whether a member that is down may be started while the others have a quorum. Its data may have
 //! been wiped, restored or forced. Without a quorum, the dry run of `recover` decides instead.
 
-use super::family::process::COPIED;
+use super::family::process::COPIED as DATA_OF_OTHER_MEMBER;
 use super::rank;
 use crate::blockers::would_fail;
 use crate::model::{Evidence, Finding, LogContent, ProcessState, Remedy, StorageFacts};
@@ -113,6 +113,7 @@ impl ClusterView<'_> {
         if in_files.is_some() || member.has_checked_files() {
             return in_files;
         }
+        // The files were not fully checked, so look for a forced start in etcd's log messages.
         let log = member
             .log()
             .filter(|log| log.voter_count == 1 && self.quorum.voters > 1)?;
@@ -178,7 +179,7 @@ impl ClusterView<'_> {
         }
     }
 
-    /// Advises a replacement in place of a start. If the member's data may be wanted, offers to keep it.
+    /// Advises a replacement in place of a start. `advise_replacement` offers to keep newer or restored data.
     fn advise_instead_of_start(
         &self,
         mut finding: Finding,
@@ -241,7 +242,8 @@ pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut 
             // Still warn if the member is listed as never started. If the other members were restored, they
             // can list it that way although it has data.
             let is_unstarted = member.listed().is_some_and(|entry| !entry.is_started());
-            if let Some(found) = unsafe_start.filter(|_| is_unstarted && finding.id != COPIED.id) {
+            let needs_warning = is_unstarted && finding.id != DATA_OF_OTHER_MEMBER.id;
+            if let Some(found) = unsafe_start.filter(|_| needs_warning) {
                 finding.evidence.insert(0, found.evidence);
                 finding
                     .remedy
@@ -268,7 +270,7 @@ fn already_rejects_data(member: &MemberView<'_>, finding: &Finding) -> bool {
     let logged = member
         .log()
         .and_then(|log| log.diagnosis.cause.as_ref()?.command.as_ref());
-    finding.id == COPIED.id
+    finding.id == DATA_OF_OTHER_MEMBER.id
         || logged.is_some_and(is_replacement)
         || finding.remedy.all_commands().any(is_replace_plugin)
 }

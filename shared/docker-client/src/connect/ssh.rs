@@ -160,7 +160,6 @@ mod on_unix {
         }
     }
 
-    /// Joins the error output of ssh and docker into one line.
     fn one_line(text: &str) -> String {
         let lines: Vec<&str> = text
             .lines()

@@ -93,7 +93,7 @@ impl Tally {
         if let Some(time) = time {
             self.note_time(time);
         }
-        // Move this pattern's sample to the end, and overwrite it in place to reuse its memory.
+        // Keep this pattern's sample last, and overwrite it to reuse memory. `first` supplies only the file.
         let last_sample = self.latest.last();
         if last_sample.is_none_or(|(last, _)| *last != pattern_index) {
             self.set_latest_sample(pattern_index, self.first.clone());
@@ -126,7 +126,8 @@ impl Tally {
         }
     }
 
-    /// Notes that `peer` is reachable again. Returns whether the whole problem is now resolved.
+    /// Notes that `peer` is reachable again. Returns whether that resolves the problem: no other peer is
+    /// left, and some line named either this peer or none.
     pub(super) fn resolve_peer(&mut self, peer: &str) -> bool {
         if self.peers.iter().any(|other| other != peer) {
             self.peers.remove(peer);

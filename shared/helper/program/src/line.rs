@@ -59,7 +59,6 @@ impl Line {
         self
     }
 
-    /// Adds the failed operation and its error number.
     pub fn failure(self, tried: &str, error: Errno) -> Self {
         self.flag("ok", false)
             .text("tried", tried.as_bytes())

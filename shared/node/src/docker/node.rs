@@ -114,6 +114,7 @@ impl DockerNode {
         let working_dir = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
         let mut paths = DataPaths::from_config(&config, working_dir);
         let all_mounts = mounts::from_inspect(&inspect);
+        // The helper checks that the TLS files exist, so keep only those that it can see.
         paths
             .tls_files
             .retain(|path| mounts::for_helper(&all_mounts, path, &paths.data_dir).is_some());

@@ -24,7 +24,6 @@ use crate::{MemberManager as _, NodeError, data, fatal_line};
 const LOG_LINES: u32 = 1000;
 
 impl ServiceManager {
-    /// Reads the current state of the unit, of etcd's process and of the data.
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let (service, runner) = (self.load().await?, &self.control.runner);
         let (inspection, is_database_locked, etcd, etcd_version) = tokio::try_join!(
@@ -56,7 +55,7 @@ impl ServiceManager {
             data: inspection.view,
             lock: inspection.lock,
             obstacles: inspection.obstacles,
-            has_current_definition: true,
+            has_current_definition: true, // A unit is never set aside.
             record: inspection.record,
             // RKE2 and k3s add their own member to the cluster when they start.
             joins_itself: self.rancher.is_some(),
@@ -167,8 +166,8 @@ impl ServiceManager {
         if self.version.get().is_none() {
             let lines = match &service.program {
                 Program::Etcd(etcd) => {
-                    let command = ["env", "-i", &etcd.binary, "--version"];
-                    vec![self.control.run(&command).await.ok()?]
+                    let in_empty_env = ["env", "-i", &etcd.binary, "--version"];
+                    vec![self.control.run(&in_empty_env).await.ok()?]
                 }
                 // etcd logs its version when it starts, which can be far back in the log.
                 Program::Rancher(_) => self.log(10 * LOG_LINES).await.ok()?,

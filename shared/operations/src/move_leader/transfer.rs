@@ -170,7 +170,7 @@ pub(super) fn describe_removed_voters(
     let gone = recorded.filter(|id| view.voters().all(|voter| voter.id() != **id));
     let gone = Vec::from_iter(gone.map(MemberId::to_string));
     let which = match (gone.is_empty(), view.quorum.voters) {
-        (_, 0) => return None,
+        (_, 0) => return None, // The member list is unknown.
         (false, _) => gone.join(", "),
         // A run never begins with a single voter, so the other voters have left since then.
         (true, 1) => "all but one".to_owned(),

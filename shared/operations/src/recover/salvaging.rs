@@ -95,7 +95,8 @@ impl Recovery {
         salvage: &Salvage,
         summary: Summary,
     ) -> Result<Salvaged, ShownError> {
-        let path = self.snapshot_path("").with_extension("review.txt");
+        let snapshot = self.snapshot_path(/* suffix */ "");
+        let path = snapshot.with_extension("review.txt");
         let review_file = (summary.keys_to_review > 0).then_some(path);
         if let Some(path) = &review_file {
             salvage.write_review(path)?;
@@ -120,7 +121,7 @@ impl Recovery {
 
     /// Chooses the refusal to show. A `blocker` that is not about missing data comes first, and then the
     /// refusal of a failed salvage. Otherwise returns `blocker`, with the advice to add `--salvage` if that
-    /// could recover the missing data.
+    /// could recover the missing data and the user has not chosen a `--snapshot` to restore.
     pub(super) fn with_salvage_advice(
         &self,
         blocker: Option<Refusal>,
@@ -161,6 +162,7 @@ impl Recovery {
         let draft = self.copy_directory.path.join("salvaged.db");
         let (mut salvage, mut summary) = self.write_draft(salvage, &draft).await?;
         // If the replay contradicts records in the damaged files, `retry` looks for a later starting point.
+        // Its result never counts as complete, so it needs `--accept-data-loss`.
         if summary.differing_records > 0 && accepts_data_loss && salvage.retry() {
             (salvage, summary) = self.write_draft(salvage, &draft).await?;
         }
@@ -173,7 +175,7 @@ impl Recovery {
                 ..refusal
             });
         }
-        let path = self.snapshot_path("");
+        let path = self.snapshot_path(/* suffix */ "");
         std::fs::rename(&draft, &path).map_err(local_error(&path))?;
         Ok((path, self.write_review_file(&salvage, summary)?))
     }

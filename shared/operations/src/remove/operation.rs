@@ -76,6 +76,7 @@ impl Operation for Removal {
                 stamp: self.snapshot_stamp.clone(),
             }),
         ];
+        // `RemoveMembers` repeats the stop in `after` if the member was started again meanwhile.
         if let Some(node) = node {
             let stop = Stop { node: node.clone() };
             steps.push(Box::new(Save { node: node.clone() }));
@@ -97,6 +98,7 @@ impl Operation for Removal {
         steps
     }
 
+    /// Saves the record once, before the journal marks the run as begun, so that `resume` always finds it.
     fn checkpoint(&mut self, _: StepId) -> Result<(), ShownError> {
         if !self.context.has_begun() {
             let journal = self.context.journal()?;
@@ -132,7 +134,7 @@ impl Operation for Removal {
         if let Some((node, definition)) = self.context.node.as_ref().zip(self.definition.as_ref()) {
             self.context.check_lock_not_lost().await?;
             node.restore(definition).await?;
-        } else if self.record.stops_member && self.access == MachineAccess::Unreachable {
+        } else if self.has_lost_node_access() {
             return engine::refuse(self.unreachable_node_refusal());
         }
         let name = self.context.run().member;
@@ -174,7 +176,7 @@ impl ClusterOperation for Removal {
             true => Vec::new(),
             false => candidate.removal_blockers(self.access),
         };
-        if self.record.stops_member && self.access == MachineAccess::Unreachable {
+        if self.has_lost_node_access() {
             blockers = vec![self.unreachable_node_refusal()];
         }
         let has_ownership_refusal = blockers.iter().any(|b| b.id == RefusalId::NotOursToChange);
@@ -238,6 +240,10 @@ impl MemberOperation for Removal {
 }
 
 impl Removal {
+    fn has_lost_node_access(&self) -> bool {
+        self.record.stops_member && self.access == MachineAccess::Unreachable
+    }
+
     fn unreachable_node_refusal(&self) -> Refusal {
         let name = base::shell::quote(&self.context.run().member);
         Refusal::new(

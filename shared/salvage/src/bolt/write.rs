@@ -94,7 +94,7 @@ impl<'a> BoltWriter<'a> {
                 root: BucketHeader { root, sequence: 0 },
                 freelist: NO_FREELIST,
                 high_water: self.next_page,
-                txid: page + 2,
+                txid: page + 2, // bbolt keeps a transaction in meta page `txid % 2`.
             };
             let mut bytes = PageHeader::encode(page, PageKind::Meta, 0, 0);
             bytes.extend(meta.encode());

@@ -41,7 +41,7 @@ pub struct Server {
     pub reset_command: Vec<String>,
     /// The settings that `reset_command` omits, because they can hold credentials.
     pub omitted: Vec<String>,
-    /// Whether `token` or `token-file` is set.
+    /// Whether `token` or `token-file` is set. If not, the join uses the node's own `server/token`.
     pub has_token: bool,
     pub has_data: bool,
     pub has_manifest: bool,
@@ -186,13 +186,12 @@ pub fn general_steps(distribution: Distribution, flags: &str) -> Vec<String> {
     ]
 }
 
-/// Returns the steps that restore the snapshot at `path` on a server.
-pub fn restore_steps(distribution: Distribution, path: &str) -> Vec<String> {
+pub fn restore_steps(distribution: Distribution, path_on_server: &str) -> Vec<String> {
     // Some releases double the absolute path of a compressed snapshot (k3s-io/k3s#14526).
-    let unpacked = path
+    let unpacked = path_on_server
         .strip_suffix(".zip")
         .map(|stem| quote(&format!("{stem}.unpacked")));
-    let path = quote(path);
+    let path = quote(path_on_server);
     // If S3 is configured, the server would look for the file there.
     let flags = format!(
         " --etcd-s3=false --cluster-reset-restore-path={}",
