@@ -12,13 +12,11 @@ use docker_client::{Engine, Environment, resolve};
 
 use crate::args::{Cli, EngineArgs, Input};
 
-/// Returns the engine that the flags and the environment select.
 pub fn engine(args: &EngineArgs) -> Result<Engine, ShownError> {
     let resolved = resolve(&args.options(), &Environment::from_process())?;
     Ok(Engine::new(&resolved.endpoint)?)
 }
 
-/// Reads the inspect data of the requested containers.
 pub async fn sources(cli: &Cli) -> Result<Vec<InspectSource>, ShownError> {
     if reads_saved_output(&cli.input) {
         return read_saved(&cli.input);
@@ -44,7 +42,8 @@ pub fn reads_saved_output(input: &Input) -> bool {
     input.file.is_some() || input.containers == ["-"]
 }
 
-/// Finds the container that `--diff OTHER` names: first in the file, then on the engine.
+/// Finds the container that `--diff OTHER` names: first in the file, then on the engine. Skips stdin, which
+/// was already read, and `source` itself, so that a saved container can be compared with its live state.
 pub async fn diff_target(
     cli: &Cli,
     source: &InspectSource,
@@ -105,7 +104,6 @@ fn is_stdin(file: &Path) -> bool {
     file == Path::new("-")
 }
 
-/// Names the input in messages: `stdin` or the quoted path.
 fn input_name(file: &Path) -> String {
     if is_stdin(file) {
         "stdin".to_owned()

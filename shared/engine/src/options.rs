@@ -129,12 +129,12 @@ impl Options {
         self.append_flags(format!("kubectl etcd-replace {arguments}"), [])
     }
 
-    /// Builds the `resume` command with every flag, so that it also works without the journal.
+    /// Builds the `resume` command with the user's choices, so that it also works without the journal.
     pub fn resume_command(&self, name: &str) -> String {
         self.command_with_flags(&format!("resume {}", quote(name)))
     }
 
-    /// Like [`Self::command`], but also repeats the user's other choices, such as `--wait`.
+    /// Like [`Self::command`], but also repeats the user's choices, except the `--*-timeout` flags.
     pub fn command_with_flags(&self, arguments: &str) -> String {
         let choices = &self.choices;
         let mut flags = vec![

@@ -26,6 +26,7 @@ impl ResolvedTarget {
     /// member of the same name.
     pub fn is_subject_of(&self, run: &Run, name: &str, cluster: Option<ClusterId>) -> bool {
         let has_same_name = match self.target.name.as_str() {
+            // A removed member may have left no name, so use the one that the user typed.
             "" => run.is_unfinished_with_name(name),
             member => run.member == member,
         };
@@ -64,12 +65,12 @@ pub async fn locate(
         (None, Ok((_, member))) => ClusterView::new(&observation).other_cluster_of(&member.target),
         (None, Err(_)) => None,
     };
-    let seeds = match target_cluster {
+    let target_endpoints = match target_cluster {
         Some(id) if Some(id) != observation.cluster_id => endpoints::of_cluster(&observation, id),
         _ => Vec::new(),
     };
-    if !seeds.is_empty() {
-        observation = cluster.observe_at(seeds).await?;
+    if !target_endpoints.is_empty() {
+        observation = cluster.observe_at(target_endpoints).await?;
     }
     let (matched_name, resolved) = find_by_names(&observation)?;
     Ok((observation, matched_name, resolved))

@@ -214,7 +214,6 @@ impl EtcdError {
     }
 }
 
-/// Returns the first I/O error among the sources of `error`.
 pub(crate) fn io_cause(error: &dyn Error) -> Option<&std::io::Error> {
     let source = error.source()?;
     source
@@ -223,6 +222,7 @@ pub(crate) fn io_cause(error: &dyn Error) -> Option<&std::io::Error> {
 }
 
 /// etcd's error messages start with a package name (api/v3rpc/rpctypes/error.go, auth/store.go).
+/// The exception is Go's own timeout error.
 fn is_etcd_message(message: &str) -> bool {
     ["etcdserver: ", "auth: ", "raft: ", "rafthttp: ", "mvcc: "]
         .iter()
@@ -252,7 +252,6 @@ fn classify_server_error(message: &str, code: Code) -> ProbeErrorKind {
     }
 }
 
-/// Returns the kind and the reason of a failure to verify the server's certificate.
 fn classify_certificate_error(error: &CertificateError) -> (ProbeErrorKind, String) {
     match error {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => (

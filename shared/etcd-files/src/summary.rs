@@ -51,6 +51,7 @@ pub struct LogSummary {
     pub last_snapshot: Option<EntryPosition>,
     pub ending: Ending,
     pub history: WalHistory,
+    /// How to replay a copy of the WAL to its last entry. `None` if the WAL is empty or damaged.
     pub replay: Option<WalReplay>,
 }
 
@@ -75,6 +76,7 @@ impl MemberSummary {
         let report = inspect_member(snap_dir, wal_dir)?;
         let log = |wal| LogSummary::read(wal_dir, wal, &report);
         let log_faults = report.wal.iter().flat_map(|wal| &wal.faults);
+        // `is_before_start` marks a fault in a WAL segment that the member no longer needs.
         let problems = (log_faults.chain(&report.faults))
             .filter(|fault| !fault.is_before_start && fault.severity > Severity::Note);
         Ok(Self {

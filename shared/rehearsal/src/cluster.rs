@@ -75,7 +75,6 @@ pub(crate) async fn create_network_and_volumes(
     Ok(())
 }
 
-/// Creates and starts the members' containers.
 pub async fn start(
     engine: &Engine,
     id: &str,
@@ -135,7 +134,6 @@ pub async fn wait_healthy(
     }
 }
 
-/// Says how many members answer, and quotes the last log line of each.
 async fn describe_failure(
     engine: &Engine,
     id: &str,

@@ -220,6 +220,7 @@ pub(crate) fn best_copies<'a>(
     let mut variants = Vec::new();
     // Each key's lease is remembered, because its revocation can confirm a later deletion of the key.
     let mut leases = HashMap::new();
+    // Unlike `==`, `is_before` treats a put and a deletion at one revision as equal.
     for same_revision in copies.chunk_by(|(a, _), (b, _)| !is_before(a.revision, b.revision)) {
         variants.clear();
         for equal in same_revision.chunk_by(|(a, _), (b, _)| identity(a) == identity(b)) {
@@ -258,19 +259,22 @@ pub(crate) fn best_copies<'a>(
     Ok(found)
 }
 
-/// Chooses by the WAL, and then by a majority of members. Unlinked copies never outvote linked ones.
+/// Prefers a logged variant, then an intact one, then the best location, the least flaw and the most votes.
 fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
     let best_on_pages = variants.iter().max_by_key(|v| v.page_evidence)?;
     let eligible = variants.iter().filter(|v| {
         // The WAL overrules `Linked` or better evidence only if a changed byte can explain the difference.
         let log_can_decide =
             || best_on_pages.page_evidence < RecordEvidence::Linked || v.resembles(best_on_pages);
+        let is_same_key_in_leaf =
+            v.page_evidence > RecordEvidence::Fragment && v.has_same_key_as(best_on_pages);
         v.is_in_any_tree()
             || v.page_evidence == best_on_pages.page_evidence
             || (v.is_logged && log_can_decide())
-            || (v.page_evidence > RecordEvidence::Fragment && v.has_same_key_as(best_on_pages))
+            || is_same_key_in_leaf
     });
     let best = eligible.max_by_key(|v| {
+        // `Complete` only adds which keys existed, so for a value it is no better than `Linked`.
         let on_page = v.page_evidence.min(RecordEvidence::Linked);
         let evidence = (v.is_logged, v.is_intact, on_page, Reverse(v.record.flaw));
         let earliest_copy = Reverse((v.record.database, v.record.offset));

@@ -91,7 +91,7 @@ impl Salvage {
             let shares_history = self.shares_history(log);
             let applied = if shares_history { last_index } else { 0 };
             let best_log = &inputs.logs[0];
-            // A restore starts the indexes again, so low indexes do not prove that this WAL is old.
+            // An unused WAL with low indexes may still be newer, because a restore restarts the indexes.
             if applied == 0 && log.is_restored && log.last_index() < best_log.index_before_first {
                 let reason = "begins with a restore, which may be newer than the result";
                 reasons.insert(&log.directory, reason.to_owned());
@@ -104,7 +104,7 @@ impl Salvage {
             reasons.insert(path, format!("holds {writes} that the result may lack"));
         }
 
-        // Name the databases that hold a later revision.
+        // Name the databases with a later revision, in a verified tree or in a probably real record.
         let databases = &inputs.databases;
         let verified_revisions = databases
             .iter()

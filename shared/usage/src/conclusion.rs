@@ -147,7 +147,7 @@ impl Report {
         let command = list_command(resource, namespace);
         let mut result = conclusion(Cause::Accumulation, &text, command);
         let name = &resource.total.name;
-        // The metrics do not show whether a resource has namespaces.
+        // A delete command needs the namespace, which the API server's metrics do not show.
         if resource.is_kubernetes && self.source != Source::ApiServer {
             // Without a dominant namespace, take those with the same creator and at least 1% of the weight.
             let namespaces = resource.namespaces.iter().filter(|group| match namespace {

@@ -28,7 +28,7 @@ pub(super) struct AppliedLogTail {
     replays_unknown_put: bool,
     /// Whether a replayed entry deletes a range or revokes a lease. The WAL does not show their keys.
     replays_unknown_deletion: bool,
-    /// The index of a replayed entry that may have made `last_write`.
+    /// The index of a replayed entry that may have made `last_write`, a sign of an outdated consistent index.
     pub(super) replayed_last_write_index: Option<u64>,
 }
 
@@ -70,6 +70,7 @@ impl AppliedLogTail {
             }
         } else if !self.applied.is_empty() {
             // An entry that etcd will replay matters only if an applied write may be lost.
+            // Any deletion matches `Compacted`, so only a `Record` can identify the entry.
             if may_be_last_write && matches!(self.last_write, LastWrite::Record(_)) {
                 self.replayed_last_write_index = Some(index);
             }

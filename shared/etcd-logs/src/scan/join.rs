@@ -154,6 +154,7 @@ impl Scanner<'_> {
             self.lines_before_start.take().unwrap_or_default()
         };
         other.run = mem::replace(&mut self.run, resumed_run);
+        // The start had inherited this member's alarms, so take them back.
         self.run.inherit_alarms(self.catalogue, &mut other.run);
         self.stats.starts -= 1;
         // The other member's times must not make this member's findings look old.

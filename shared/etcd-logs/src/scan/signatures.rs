@@ -121,7 +121,8 @@ impl Scanner<'_> {
 
     /// Whether the line's log level, `panic` or `fatal`, shows that etcd's process exits.
     fn announces_exit(&self, line: &Line<'_>, record: &Record<'_>) -> bool {
-        // An old API server panics like this when etcd does not answer.
+        // An old API server panics like this when etcd does not answer. If the log has a start of etcd,
+        // the panic is taken to be etcd's own.
         let is_from_kubernetes = line.meta.producer == Producer::Kubernetes
             || self.stats.starts == 0 && record.message == "panic: context deadline exceeded";
         // A Kubernetes component's exit ends etcd only on k3s (`Rancher`), which runs both in one process.
@@ -138,6 +139,7 @@ impl Scanner<'_> {
         }
         let since_defrag = self.time_since(self.run.resolution_time(defrag));
         let is_recent = since_defrag.is_some_and(|elapsed| elapsed < DISARM_DELAY);
+        // "raising alarm" is a new alarm, so the database is full again.
         is_recent && !record.message.contains("raising alarm")
     }
 
@@ -320,7 +322,6 @@ fn peer_field<'l>(record: &Record<'l>) -> Option<Cow<'l, str>> {
     PEER_FIELDS.iter().find_map(|name| record.field(name))
 }
 
-/// Returns the remote host of a rejected connection.
 fn rejected_host(record: &Record<'_>) -> Option<String> {
     let in_message = || {
         let (_, rest) = record.message.split_once(" from ")?;

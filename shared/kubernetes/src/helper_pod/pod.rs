@@ -28,7 +28,6 @@ const PICKUP_TIMEOUT: Duration = Duration::from_secs(30);
 const MOUNT_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const CONTAINER: &str = "helper";
 
-/// A running helper pod.
 #[derive(Clone)]
 pub struct HelperPod {
     target: Arc<KubeTarget>,
@@ -190,7 +189,7 @@ impl HelperPod {
         if spec.config_map == spec.name {
             let map =
                 manifest::config_map(&spec.namespace, &spec.config_map, &spec.run_id, program);
-            self.create_config_map(&spec.config_map, map).await?;
+            self.upsert_config_map(&spec.config_map, map).await?;
         }
         let created = self.post_pod(pod_manifest, &PostParams::default()).await;
         cleanup_list::mark_creation_finished(&self.namespace, &self.name);
@@ -243,8 +242,7 @@ impl HelperPod {
         HelperPodError::from_request(error, "create", resource, &self.namespace, &self.node)
     }
 
-    /// Creates the ConfigMap, or replaces an existing one with that name.
-    async fn create_config_map(&self, name: &str, map: Value) -> Result<(), HelperPodError> {
+    async fn upsert_config_map(&self, name: &str, map: Value) -> Result<(), HelperPodError> {
         let maps: Api<ConfigMap> = Api::namespaced(self.target.client.clone(), &self.namespace);
         // Going through text reuses the deserialiser that the binary already has for API responses.
         let parsed = serde_json::from_str::<ConfigMap>(&map.to_string());

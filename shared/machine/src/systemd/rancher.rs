@@ -237,6 +237,7 @@ impl RancherServer {
         while let Some(name) = names.pop() {
             let path = format!("{directory}/{name}/config");
             let text = machine.read_text(&path).await.unwrap_or_default();
+            // Even for a moved copy, record the usual path as the `config_file`.
             let Some(mut config) = parse_config_file(&format!("{directory}/etcd/config"), &text)
             else {
                 continue;
@@ -265,6 +266,7 @@ impl RancherServer {
         let addresses = match self.get("node-ip") {
             Some(configured) => configured.to_owned(),
             None => {
+                // Without a default route, `dev -` makes `ip` fail instead of listing every interface.
                 let script = "ip -o -4 address show $(ip route show default | grep -o -m1 'dev [^ ]*' || echo dev -)";
                 let output = machine.run(&["sh", "-c", script]).await.unwrap_or_default();
                 String::from_utf8_lossy(&output.stdout).into_owned()

@@ -54,7 +54,6 @@ pub fn edit_command_line(
     Ok(format!("{expected_pod:#}\n"))
 }
 
-/// The parsed manifest with this command line.
 fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine) -> Value {
     let containers = value
         .pointer_mut("/spec/containers")
@@ -73,6 +72,7 @@ fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine)
     }
     let variables = words.environment.iter();
     let mut pairs = Vec::from_iter(variables.filter_map(|pair| pair.split_once('=')));
+    // `CommandLine` adds a variable only if etcd already uses some, so `env` need not be created.
     if let Some(list) = container.get_mut("env").and_then(Value::as_array_mut) {
         // Update or drop each variable, except those that use `valueFrom`. Only new ones remain in `pairs`.
         list.retain_mut(|variable| {
@@ -135,7 +135,6 @@ fn same_flag(a: &str, b: &str) -> bool {
     }
 }
 
-/// Quotes an argument for YAML if necessary.
 fn yaml_scalar(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_=:/.,[]".contains(c);
     if word.starts_with("--") && word.chars().all(is_plain) {

@@ -144,7 +144,7 @@ impl Recovery {
         refuse(refusal.with_commands(processes.filter_map(|p| start_command(&self.observation, p))))
     }
 
-    /// Chooses and stores the data to restore, or returns the first reason to refuse.
+    /// Chooses and stores the data to restore, or refuses. It runs again once the members are stopped.
     pub(crate) fn choose_source(&mut self, evidence: &Evidence) -> Result<Source, Failure> {
         self.check_recovery_is_needed(evidence)?;
         if let Some(refusal) = self.choice_refusal(evidence) {
@@ -169,6 +169,7 @@ impl Recovery {
         if let Some(refusal) = foreign_data.or(blocker) {
             return refuse(refusal);
         }
+        // A running member can be ahead of its files, so keep the revision seen before the stop.
         let highest_now = evidence.highest_revision();
         self.record.highest_revision = self.record.highest_revision.max(highest_now);
         self.source = evidence.source();

@@ -23,6 +23,7 @@ impl Recovery {
             _ if self.is_resumed => Some(self.context.run().cluster),
             id => id.map(|id| id.to_string()),
         };
+        // An empty title hides the plan, which has nothing to show until the files have been read.
         let title = match &cluster {
             _ if plan.candidates.is_empty() => String::new(),
             Some(id) => format!("stop every member and recover cluster {id}"),
@@ -150,20 +151,21 @@ fn row(member: &Candidate) -> Vec<String> {
         _ if !member.presence.is_reached() => "not read",
         _ if member.history == Lineage::Different => "other history",
         (Some(_), Some(_)) if member.is_intact => "intact",
+        // etcd could start from these files, but the cluster may have split.
         (Some(_), Some(_)) if member.has_sound_files => "log and database",
         (Some(_), Some(_)) => "inconsistent",
         (Some(_), None) => "log only",
         (None, Some(_)) => "database only",
         (None, None) => "unusable",
     };
-    let database = member.database.or(member.live);
+    let applied = member.database.or(member.live);
     vec![
         member.name.clone(),
         format!("{:?}", member.role).to_lowercase(),
         format!("{:?}", member.presence).to_lowercase(),
         cell(member.log.map(|log| log.end.term.to_string())),
         cell(member.log.map(|log| log.end.index.to_string())),
-        cell(database.map(|database| database.revision.to_string())),
+        cell(applied.map(|state| state.revision.to_string())),
         files.to_owned(),
     ]
 }

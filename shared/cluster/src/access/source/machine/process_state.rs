@@ -80,6 +80,7 @@ pub async fn processes(
         }
         return vec![service];
     }
+    // A static pod without a log leaves nothing to observe, because it does not write to the journal.
     if is_static_pod {
         return Vec::new();
     }
@@ -163,7 +164,6 @@ async fn observe_from_journal(
     })
 }
 
-/// Observes the installation's systemd unit, with its journal.
 async fn observe_service(
     machine: &dyn Machine,
     installation: &Installation,
@@ -263,7 +263,6 @@ fn etcd_inspect_data(text: &str) -> Option<Value> {
     Some(stored)
 }
 
-/// Creates the observation of a process whose state is not known yet.
 fn new_process(
     machine: &dyn Machine,
     name: &str,

@@ -102,7 +102,7 @@ impl PortProbe {
     }
 
     /// Completes with a message if both etcd ports of `host` drop packets. It never completes
-    /// otherwise, or during a repair.
+    /// otherwise, or during a repair, which waits even for slow logins.
     pub async fn wait_until_unreachable(&self, settings: &Settings, host: &str) -> String {
         self.hosts.send_modify(|hosts| hosts.push(host.to_owned()));
         if !settings.is_repair
