@@ -195,8 +195,11 @@ impl ClusterOperation for Removal {
         refusals::check_removal(&self.state, options, blockers, is_reached)
     }
 
-    async fn observe(&mut self, _with_hashes: bool) -> Result<(), Failure> {
-        self.state.observation = self.context.observe(/* with_hashes */ false).await?;
+    async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
+        // A learner or an unstarted member blocks the replacement of a voter with different data, so
+        // different hashes must not block its removal in turn.
+        let with_hashes = with_hashes && !self.candidate().is_joining();
+        self.state.observation = self.context.observe(with_hashes).await?;
         if let Some(node) = &self.context.node {
             self.state.node = node.observe().await?;
         }
