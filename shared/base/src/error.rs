@@ -21,7 +21,6 @@ pub enum Kind {
 
 /// An error that provides its class and a hint for the user.
 pub trait Explain: Error {
-    /// The class, which determines the exit code.
     fn kind(&self) -> Kind;
 
     /// Returns the user's next step, as one sentence, with a command where there is one.
@@ -103,7 +102,6 @@ impl ShownError {
         self.kind
     }
 
-    /// Sets the stable name; see [`Explain::id`].
     #[must_use]
     pub fn with_id(mut self, id: &'static str) -> Self {
         self.id = Some(id);

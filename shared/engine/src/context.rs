@@ -58,7 +58,7 @@ impl Environment {
         Ok(runs)
     }
 
-    /// Returns the unfinished run with the operation, cluster and member of `new`, or else `new`.
+    /// Returns the unfinished run with the operation, cluster and member (`old_id`) of `new`, or else `new`.
     pub fn resume_or_begin(&self, new: Run) -> Result<Run, ShownError> {
         let mut runs = self.unfinished_runs(new.operation)?.into_iter();
         let earlier = runs.find(|run| run.cluster == new.cluster && run.old_id == new.old_id);
@@ -227,7 +227,7 @@ impl Context {
         let (run, options) = (self.run(), &self.options);
         let (token, aside_dir) = (self.lock_holder.token.clone(), options.aside_dir.clone());
         let (choices, furthest) = (Some(Box::new(options.choices.clone())), run.furthest);
-        // `last_at` is set only if this machine's journal already has an entry.
+        // `last_at` is the time of the last entry in this machine's journal, if there is one.
         self.write_event(match run.last_at {
             Some(_) => Event::Resumed {
                 token,

@@ -41,7 +41,6 @@ pub enum V2Error {
     Unreadable(#[from] DbError),
     #[error("the WAL is damaged")]
     DamagedWal,
-    /// The store in this raft snapshot cannot be decoded.
     #[error("the v2 store in {0:?} is invalid or larger than the limit of {limit} MiB", limit = MAX_STORE_BYTES >> 20)]
     InvalidStore(String),
 }

@@ -12,7 +12,6 @@ use etcd_logs::{
 };
 use serde::Serialize;
 
-/// The output of the `logs` command.
 #[derive(Debug, Serialize)]
 pub struct Report {
     /// The worst member, with the verdict of the whole input. Its fields are at the top level of the
@@ -40,6 +39,7 @@ impl Report {
         for log in &mut members {
             reconcile_with_cluster(log, &cluster);
         }
+        // etcdctl output in which every request failed does not count, because its flags may be at fault.
         let covers_cluster =
             is_bundle || members.len() != 1 || outputs.iter().any(EtcdctlOutput::reached_etcd);
         let cluster = covers_cluster.then_some(cluster);
@@ -119,7 +119,6 @@ fn reconcile_with_cluster(log: &mut MemberLog, cluster: &Conclusion) {
     }
 }
 
-/// Formats the cluster's section: verdict, members, findings, unread files and the next step.
 fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
     let summary = wrap(&cluster.summary, "  ");
     let mut out = format!("cluster: {}\n{summary}\n", cluster.verdict);
@@ -130,6 +129,7 @@ fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
             let id = member
                 .id
                 .map_or_else(|| "(ID unknown)".to_owned(), |id| id.to_string());
+            // Without its ID, a member's role is unknown.
             let role = if member.is_voter || member.id.is_none() {
                 ""
             } else {

@@ -25,7 +25,6 @@ use engine::{Choices, Environment, Options};
 #[derive(Clone, Debug, Default)]
 pub struct RehearsalOptions {
     pub image: ImageChoice,
-    /// A snapshot to load.
     pub snapshot: Option<PathBuf>,
     /// The credentials for a snapshot that has authentication enabled.
     pub login: Option<Login>,
@@ -136,7 +135,6 @@ impl Rehearsal {
         })
     }
 
-    /// The member that is to be replaced.
     pub fn target_member(&self) -> String {
         names::member(&self.id, self.spec.target_index + 1)
     }
@@ -167,7 +165,7 @@ impl Rehearsal {
         fill::verify(&client(&self.settings).await?, &self.acknowledged_keys).await
     }
 
-    /// Builds the report from the replacement's journal. `elapsed` is its total duration.
+    /// Builds the report from the journal of `run`. `elapsed` is its duration. The caller sets `kept`.
     pub fn report(&self, run: &Run, elapsed: Duration) -> Result<Report, ShownError> {
         let journal = run.folder.join(engine::journal::JOURNAL_FILE);
         let text = std::fs::read_to_string(&journal).map_err(|error| RehearsalError::File {

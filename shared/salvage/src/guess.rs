@@ -128,7 +128,7 @@ impl Guesser<'_> {
         let (lease, is_certain) = match guess.outcome {
             Outcome::Put(put) => (put.lease, guess.is_certain),
             Outcome::Deleted { .. } => return guess,
-            _ => (stored_lease, true),
+            Outcome::Unknown | Outcome::MatchesNewestRecord => (stored_lease, true),
         };
         match self.revoked.get(&lease).filter(|_| lease != LeaseId::NONE) {
             Some(lower_bound) => Guess {
@@ -225,9 +225,11 @@ impl KeyWrite<'_> {
                 // a deletion and the write may have come before it.
                 let may_precede_deletion = stored_put.is_none() && !follows_record;
                 let is_stale = expected < record_revision && !may_precede_deletion;
-                if is_stale || !(before.min_revision..self.upper_bound).contains(&expected) {
+                let is_possible = (before.min_revision..self.upper_bound).contains(&expected);
+                if is_stale || !is_possible {
                     return before;
                 }
+                // If it expects the live record's revision, this write or an earlier one changed the key.
                 succeeded(expected + 1, expected == record_revision && has_live_record)
             }
         }

@@ -41,6 +41,7 @@ pub(crate) struct Inputs {
     pub empty_logs: Vec<Log>,
     /// The newest raft snapshot of each member, with its index.
     pub raft_snapshots: Vec<(PathBuf, u64)>,
+    /// The members that wrote the WALs.
     pub log_member_ids: Vec<u64>,
     pub keys: KeyInterner,
 }
@@ -204,7 +205,7 @@ impl Inputs {
             .filter(move |db| db.has_comparable_indexes || !has_comparable)
     }
 
-    /// The highest revision in a verified bbolt tree, and at least 1, as in an empty etcd.
+    /// The highest revision in a bbolt tree that `roots` accepted as real. At least 1, as in an empty etcd.
     pub fn verified_revision(&self) -> i64 {
         self.authoritative_databases()
             .map(|db| db.verified.highest_revision)

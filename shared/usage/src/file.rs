@@ -106,6 +106,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     Ok(tally.finish(Report {
         file_bytes: Some(file_bytes),
         free_bytes: Some(walker.unread_bytes),
+        // A compaction can also remove the newest record if that is a deletion.
         revision: Some(last_revision.main.max(compacted)),
         compact_revision: Some(compacted),
         ..report
@@ -124,7 +125,6 @@ fn metadata_at(file: &FileSource, record: &Range<u64>) -> Option<Metadata> {
 /// Receives a key, its value and the value's offset in the file. Returns `None` if they are invalid.
 type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8], u64) -> Option<()>;
 
-/// Walks the B+trees of a bbolt file.
 struct TreeWalker<'a> {
     reader: ReadAheadBuffer<'a>,
     page_bytes: u64,

@@ -43,7 +43,6 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns the main conclusion and then the others.
     pub(crate) fn conclusions(&self) -> impl Iterator<Item = &Conclusion> {
         std::iter::once(&self.conclusion).chain(&self.other_conclusions)
     }
@@ -157,7 +156,9 @@ pub struct Conclusion {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
+    /// One resource's objects are too many or too large, or multiply quickly.
     Accumulation,
+    /// Frequent updates fill the database with old revisions.
     Rewrites,
     NoCompaction,
     FreePages,

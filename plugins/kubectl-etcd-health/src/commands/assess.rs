@@ -115,6 +115,7 @@ pub fn report_options(args: &CheckArgs, printer: Printer) -> ReportOptions {
         no_headers: args.no_headers,
         columns: printer.stdout_columns(),
         plain: printer.is_plain(),
+        // `--read-db` shows the evidence in full, as `-o wide` does.
         all_evidence: args.read_db.is_some(),
     }
 }

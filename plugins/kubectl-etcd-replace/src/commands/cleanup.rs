@@ -41,7 +41,6 @@ pub struct CleanupArgs {
     pub access: cluster::access::args::AccessArgs,
 }
 
-/// Removes what earlier runs set aside, each confirmed by name.
 pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError> {
     let flags = RunArgs {
         access: args.access.clone(),

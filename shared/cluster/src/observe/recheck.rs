@@ -84,7 +84,7 @@ fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
 /// linearizable read. If no read succeeds, it refreshes only each member's status.
 pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReason) -> Recheck {
     let answering = Vec::from_iter(probes.iter().filter(|result| result.header().is_some()));
-    if reason == RecheckReason::NoLeader && !leader_found(prober, &answering).await {
+    if reason == RecheckReason::NoLeader && !may_have_leader(prober, &answering).await {
         return Recheck {
             answers: with_new_status(&answering).await,
             note: Some(format!(
@@ -125,9 +125,9 @@ async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
     repeated.collect().await
 }
 
-/// Whether any member serves a linearizable read. With etcdctl there is no connection to wait on, so it
-/// returns true and all probes are repeated.
-async fn leader_found(prober: &Prober, answering: &[&EndpointProbes]) -> bool {
+/// Whether any member serves a linearizable read. Members that are probed by running etcdctl have no `client`
+/// to wait on, so it then returns true and all probes are repeated.
+async fn may_have_leader(prober: &Prober, answering: &[&EndpointProbes]) -> bool {
     let clients = answering.iter().filter_map(|result| result.client.as_ref());
     let reads = FuturesUnordered::from_iter(clients.map(|client| prober.linearizable_read(client)));
     if reads.is_empty() {

@@ -21,9 +21,7 @@ const WAL_HEAD_BYTES: u64 = 4096;
 /// Where Docker stores the configuration of its containers.
 const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
 
-/// Where a member's files can be read.
 pub(super) enum DataLocation {
-    /// On this machine.
     Local {
         data_dir: PathBuf,
         /// The value of `--wal-dir`, if it is set.
@@ -129,7 +127,6 @@ async fn read_container_definition(machine: &Arc<dyn Machine>, id: &str) -> Opti
     serde_json::from_str(&stored.ok()?).ok()
 }
 
-/// Reads the id of the member that wrote the WAL in this directory.
 async fn wal_writer_id(machine: &dyn Machine, directory: &str) -> Option<u64> {
     let names = machine.list(directory).await.ok()?;
     let segment = names.iter().find(|name| name.ends_with(".wal"))?;

@@ -142,6 +142,7 @@ impl<'a> ClusterView<'a> {
                 }
                 (text, vec![command])
             }
+            // Another tool manages the members, and the blocker says how to remove one with it.
             Some(Err(blocker)) if blocker.id == RefusalId::NotOursToChange => (
                 format!(
                     "Only if the machine is permanently gone: {}",
@@ -183,6 +184,7 @@ impl<'a> ClusterView<'a> {
     fn candidate(&self, member: &MemberView<'_>) -> Candidate<'a> {
         let target = Target::new(member.listed(), member.observed.process.as_ref());
         let mut candidate = Candidate::new(self.clone(), target);
+        // A runtime reports a crash loop as running during each start. `process_state` also reads the log.
         if process_state(member.observed) == Some(ProcessState::Restarting) {
             candidate.process = ProcessState::Restarting;
         }
@@ -251,7 +253,7 @@ impl<'a> ClusterView<'a> {
     fn unnamed_ssh_destination<'m>(&self, member: &MemberView<'m>) -> Option<&'m str> {
         let (access, process) = (&self.observation.access, member.observed.process.as_ref()?);
         let destination = process.seen_on.strip_prefix("ssh://")?;
-        // A pattern such as `{address}` names every node.
+        // A pattern such as `{address}` names every node. A flag may end with a shell quote.
         let names_node = |flag: &String| {
             flag.contains('{') || flag.trim_end_matches('\'').ends_with(destination)
         };
@@ -264,10 +266,11 @@ impl<'a> ClusterView<'a> {
     /// Whether a repair needs `--ssh`, because the current access method cannot act on the node.
     pub(super) fn needs_ssh(&self, member: &MemberView<'_>) -> bool {
         let distribution = self.observation.distribution();
+        let is_rke2_or_k3s = distribution.is_some_and(Distribution::joins_automatically);
         match self.observation.access.via {
             Via::Ssh | Via::Docker => false,
             Via::Local => member.observed.process.is_none(),
-            _ if distribution.is_some_and(Distribution::joins_automatically) => true,
+            _ if is_rke2_or_k3s => true,
             _ => member.observed.process.is_none() || self.kubelet_depends_on(member),
         }
     }

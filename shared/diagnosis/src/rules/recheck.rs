@@ -28,7 +28,7 @@ pub fn election_wait(observation: &Observation) -> Option<Duration> {
         it.answers_as_listed
             || (it.process_state() == ProcessState::Running && !it.has_lost_its_data())
     });
-    // Waiting is pointless if there is a quorum, or too few voters run.
+    // A slow cluster has a quorum too: its reads time out, but a majority follows one leader.
     let has_quorum = view.quorum_holds() || view.is_slow();
     if has_quorum || running_voters.clone().count() < view.quorum.quorum {
         return None;

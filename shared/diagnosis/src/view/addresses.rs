@@ -96,11 +96,12 @@ impl<'a> ClusterView<'a> {
             return false;
         }
         let process = member.observed.process.as_ref();
-        let uses_host_network = member.host().is_some_and(|host| !host.addresses.is_empty())
+        // A Docker container may have a network of its own, with addresses that the node does not show.
+        let knows_etcd_interfaces = member.host().is_some_and(|host| !host.addresses.is_empty())
             && process.is_some_and(|p| p.kind != ProcessKind::DockerContainer);
         let listening = member.configured_hosts("listen-peer-urls");
         // etcd can listen only on its node's own addresses, so a listen address cannot be a NAT address.
-        if uses_host_network && listening.iter().any(|host| host == address) {
+        if knows_etcd_interfaces && listening.iter().any(|host| host == address) {
             return true;
         }
         if member.observed.answered() || member.peer_port_answered() {
@@ -112,7 +113,7 @@ impl<'a> ClusterView<'a> {
         // As a last resort, assume a move if etcd is unreachable while it listens on another node address.
         let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
         let is_on_node = |host: &String| member.has_address(host) == Some(true);
-        uses_host_network
+        knows_etcd_interfaces
             && member.process_state() == ProcessState::Running
             && member.no_response_error(&unreachable).is_some()
             && listening.iter().any(is_on_node)

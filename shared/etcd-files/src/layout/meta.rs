@@ -37,10 +37,8 @@ pub struct Meta {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MetaFault {
-    /// The magic number is not bbolt's.
     #[error("invalid database")]
     Magic { found: u32 },
-    /// A format version other than 2.
     #[error("version mismatch")]
     Version { found: u32 },
     /// The FNV-1a checksum of the fields does not match.

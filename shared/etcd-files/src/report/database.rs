@@ -12,7 +12,6 @@ use crate::meta_pages::MetaPage;
 use crate::mvcc::{HashOutcome, KeyContent, Resource};
 use crate::snapshot::Trailer;
 
-/// The result of checking a database file or snapshot.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct DbReport {
     pub verdict: Verdict,
@@ -140,7 +139,6 @@ pub struct LostResource {
     pub examples: Vec<Resource>,
 }
 
-/// The state before the last commit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct OlderState {
     pub txid: u64,

@@ -48,7 +48,7 @@ pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
     let mut in_word = false;
     for (offset, c) in truncate(line, MAX_PREFIX_BYTES).char_indices() {
         let was_in_word = std::mem::replace(&mut in_word, c.is_alphanumeric());
-        if was_in_word && in_word || c == ' ' {
+        if (was_in_word && in_word) || c == ' ' {
             continue;
         }
         let (before, rest) = line.split_at(offset);
@@ -110,7 +110,7 @@ pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
         "critical", "fatal", "panic", "unknown", "ok", "changed",
     ];
     let bytes = prefix.as_bytes();
-    let has_date = bytes.windows(8).any(|window| time_of_day(window).is_some());
+    let has_time = bytes.windows(8).any(|window| time_of_day(window).is_some());
     let mut label = String::new();
     for word in prefix.split(|c: char| c.is_whitespace() || ",;|\"[]{}<>".contains(c)) {
         let word = word.trim_end_matches(':');
@@ -123,7 +123,7 @@ pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
         let is_name = word.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/' || c == '.');
         // Next to a time, a short word is taken for a month, a weekday or a zone.
         let is_date =
-            has_date && word.chars().count() <= 4 && word.chars().all(char::is_alphabetic);
+            has_time && word.chars().count() <= 4 && word.chars().all(char::is_alphabetic);
         // A UUID or a trace ID differs on every line. The range leaves out container IDs (12 or 64 digits).
         let is_event_id = (20..=40).contains(&word.len())
             && word.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-');
@@ -142,7 +142,7 @@ pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
 
 /// The part of a path that stays the same when a log is rotated or its container restarts.
 pub(crate) fn log_stem(path: &str) -> &str {
-    // The files in /var/log/containers are named `POD_NAMESPACE_CONTAINER-ID.log`.
+    // A file in /var/log/containers is `POD_NAMESPACE_CONTAINER-ID.log`. A collector's tag has `.` for `/`.
     for directory in ["containers/", "containers."] {
         if let Some((_, file)) = path.split_once(directory)
             && let Some((pod, _)) = file.split_once('_')

@@ -137,7 +137,7 @@ async fn list_objects(
     }
     match pods {
         Ok(pods) => objects.pods = pods,
-        // The API server failed, and the nodes without their pods would misidentify the cluster.
+        // The server failed rather than denied access. Nodes without pods would misidentify the cluster.
         Err(error) if error.is_transient() && !error.is_rejection() => return Err(error),
         Err(error) => notes.push(error.to_string()),
     }

@@ -21,7 +21,6 @@ pub struct HelperPodSpec {
     pub name: String,
     /// The name of the ConfigMap that holds the binary.
     pub config_map: String,
-    /// The node that the pod is pinned to.
     pub node: String,
     /// Any image works, because none of its programs is run.
     pub image: String,

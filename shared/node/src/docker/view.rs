@@ -37,7 +37,6 @@ pub fn restart_policy_argument(inspect: &Value) -> String {
     }
 }
 
-/// Lists the reasons not to re-create the container.
 pub fn obstacles(containers: &MemberContainers, member_label: &str) -> Vec<Obstacle> {
     let mut obstacles = Vec::new();
     let mut add = |refusal: RefusalId, sentence: String, remedy: &str| {
@@ -62,6 +61,7 @@ pub fn obstacles(containers: &MemberContainers, member_label: &str) -> Vec<Obsta
             "Swarm re-creates its tasks automatically: remove the member, clear its volume, add it again, and give the service the new settings with `docker service update`",
         );
     }
+    // The old container keeps its labels, so Compose could start both containers on the same data.
     if let Some(project) = label("com.docker.compose.project") {
         add(
             RefusalId::ComposeProject,
@@ -110,7 +110,6 @@ fn may_be_run_by_service(inspect: &Value, now: Timestamp) -> bool {
     is_attached && (is_alive || finished_at.is_some_and(is_recent))
 }
 
-/// The etcd binary in this container.
 pub(crate) fn etcd_program(inspect: &Value) -> String {
     let path = inspect["Path"].as_str();
     let mut words = path.into_iter().chain(strings(&inspect["Args"]));

@@ -104,7 +104,6 @@ pub async fn compare_logs(
     let machine = machine.and_then(|node| node.machine.ok());
     let target_log = read_log(context, ReachedNode { manager, machine }, &copies).await?;
     let mut result = LogComparison::default();
-    let may_use_pod = false;
     let view = ClusterView::new(observation);
     // Read the WAL of every healthy voter. If one of them ran `--force-new-cluster`, its WAL may be the only
     // one that records the removal of `id`.
@@ -114,7 +113,7 @@ pub async fn compare_logs(
     {
         let resolved = nodes::resolve_member(member);
         let request = nodes::open_request(context, observation, &resolved);
-        if let Ok(Some(node)) = nodes::try_open(context, &request, may_use_pod).await
+        if let Ok(Some(node)) = nodes::try_open(context, &request, /* may_use_pod */ false).await
             && let Some(log) = read_log(context, node, &copies).await
         {
             let count = count_unreplicated_writes(&target_log, &log, id);
@@ -143,7 +142,7 @@ async fn open_workspace(node: &ReachedNode) -> Option<Workspace> {
     let paths = DataPaths {
         data_dir: view.data.data_dir + nesting,
         wal_dir: view.data.wal_dir,
-        ..DataPaths::from_config(&view.settings, "/")
+        ..DataPaths::from_config(&view.settings, /* working_dir */ "/")
     };
     let container = node.manager.helper_container().await.ok()?;
     let is_container = container.is_some();

@@ -38,7 +38,7 @@ impl Recovery {
                     || self.record.choices.source.is_some()
             }
         };
-        // Allow the recovery of a single-voter cluster whose address has changed, although it has a quorum.
+        // A single voter that has moved has a quorum, but a recovery may re-create it at its new address.
         let has_moved_alone = view.quorum.voters == 1 && view.have_all_moved();
         if !has_quorum(&self.observation) || may_be_split || has_moved_alone {
             return Ok(());
@@ -122,6 +122,7 @@ impl Recovery {
     /// connects to the member's ports.
     async fn probe(&self, member: &Member) -> Response {
         if let Some(observed) = member.find_in(&self.observation) {
+            // A member that demands a login but cannot process one is running too.
             let is_running = observed.answered()
                 || observed.cannot_serve_login()
                 || observed.peer_tls.value().is_some();

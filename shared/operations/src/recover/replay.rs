@@ -29,7 +29,7 @@ use crate::member_files::workspace::{Workspace, with_io_timeout};
 const CHECKSUM_BYTES: u64 = 32;
 
 impl Recovery {
-    /// Whether the part of the WAL that is replayed on `base` adds a learner.
+    /// Whether the part of the WAL that is replayed on `base` adds a learner, on which some releases panic.
     pub(crate) fn replays_a_learner(&self, source: Source, base: AppliedState) -> bool {
         let adds_learner = |member: usize| {
             let log = self.members[member].files.log()?;
@@ -50,6 +50,7 @@ impl Recovery {
             return Some(self.salvage()?.oldest_etcd());
         }
         let replay = self.members[source.log?].files.log()?.replay.as_ref()?;
+        // An older etcd would misread an entry that holds a password as a hash.
         (replay.last_hashed_password? > base.applied_index)
             .then_some(FIRST_VERSION_WITH_PASSWORD_HASHES)
     }
@@ -118,6 +119,7 @@ impl Recovery {
                 progress.inc_length(size);
                 workspace.upload(&path, size, &to, &progress).await?;
             }
+            // An empty base needs no database, and a salvage replays the WAL by itself.
             _ => {}
         }
         for segment in segments {

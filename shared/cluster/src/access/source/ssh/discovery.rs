@@ -38,10 +38,10 @@ pub struct NodeVisit {
     pub survey: Option<Survey>,
     /// Whether the user named this destination, as opposed to a pattern or the member list.
     pub is_named: bool,
+    /// The kernel's host name in lower case. Empty if it was not read.
     host_name: String,
 }
 
-/// A node to log in to.
 #[derive(Debug)]
 struct SshTarget {
     destination: Destination,
@@ -50,7 +50,6 @@ struct SshTarget {
     address: Option<String>,
 }
 
-/// The inputs of a discovery over ssh.
 pub struct SshDiscovery<'a> {
     pub settings: &'a Settings,
     /// The certificates that the user gave.
@@ -72,7 +71,7 @@ impl SshDiscovery<'_> {
         let port_probe = PortProbe::default();
         let mut visits = self.visit_all(targets, &port_probe).await;
         if known_nodes.is_empty() {
-            let targets = self.other_nodes(&visits).await;
+            let targets = self.unvisited_targets(&visits).await;
             let targets = targets.map_err(invalid_destination_error)?;
             for mut visit in self.visit_all(targets, &port_probe).await {
                 visit.node.is_from_member_list = true;
@@ -85,7 +84,8 @@ impl SshDiscovery<'_> {
             Some(survey) => seen.insert((visit.host_name.clone(), survey.endpoints.clone())),
             None => true,
         });
-        if known_nodes.is_empty() && !self.settings.has_kube_flags {
+        let is_without_kubernetes = known_nodes.is_empty() && !self.settings.has_kube_flags;
+        if is_without_kubernetes {
             use_host_names(&mut visits);
         }
         self.settings.nodes.set(nodes_of(&visits));
@@ -113,8 +113,8 @@ impl SshDiscovery<'_> {
                 let host = address.as_deref().unwrap_or(&destination.host);
                 // Abandon the login if a node that was reached finds this host's etcd ports timing out.
                 let ports_time_out = port_probe.wait_until_unreachable(self.settings, host);
-                let notice = announce_wait(&destination, self.settings.progress);
-                let give_up = async { tokio::join!(ports_time_out, notice).0 };
+                let waiting_notice = announce_wait(&destination, self.settings.progress);
+                let give_up = async { tokio::join!(ports_time_out, waiting_notice).0 };
                 let helper = &self.settings.helper;
                 log_in(&destination, helper, self.connect_timeout, give_up).await
             }
@@ -188,7 +188,7 @@ impl SshDiscovery<'_> {
 
     /// Returns the members' nodes that have not been visited. Each uses its `--ssh` pattern, or
     /// else the user and port of the first reached node.
-    async fn other_nodes(&self, visits: &[NodeVisit]) -> Result<Vec<SshTarget>, String> {
+    async fn unvisited_targets(&self, visits: &[NodeVisit]) -> Result<Vec<SshTarget>, String> {
         let Some(first) = visits.iter().find(|visit| visit.survey.is_some()) else {
             return Ok(Vec::new());
         };
@@ -201,6 +201,7 @@ impl SshDiscovery<'_> {
         let mut seen = BTreeSet::new();
         peers.retain(|(name, address)| {
             let is_visited = |visit: &NodeVisit| {
+                // After a failed login to `--ssh NAME`, the node's address is unknown, so match its name.
                 let has_failed_by_name = visit.survey.is_none() && visit.node.has_name(name);
                 visit.node.has_name(address) || has_failed_by_name
             };
@@ -232,7 +233,8 @@ impl SshDiscovery<'_> {
         let mut members = self.member_list(visits, &configured).await;
         if members.is_empty() {
             let stored = timeout(self.settings.command_timeout, peers_from_database(first)).await;
-            let untried = &stored.ok().flatten().unwrap_or_default() - &configured;
+            let stored = stored.ok().flatten().unwrap_or_default();
+            let untried = &stored - &configured;
             members = self.member_list(visits, &untried).await;
             // If the list lacks the first node, no member answered or another cluster now has a
             // stored address. Fall back to the configured hosts and etcd's open peer connections.
@@ -247,8 +249,8 @@ impl SshDiscovery<'_> {
         members
     }
 
-    /// Returns the first member list with more than one entry. A member that was restarted without its
-    /// data lists only itself.
+    /// Returns the names and peer hosts in the first member list with more than one entry. A member that was
+    /// restarted without its data lists only itself.
     async fn member_list(
         &self,
         visits: &[NodeVisit],
