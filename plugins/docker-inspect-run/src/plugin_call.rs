@@ -11,7 +11,6 @@ pub const PLUGIN_NAME: &str = "inspectrun";
 /// The subcommand with which docker requests a plugin's metadata.
 pub const METADATA_COMMAND: &str = "docker-cli-plugin-metadata";
 
-/// Who made this plugin, as docker shows it.
 const VENDOR: &str = "kubectl-etcd";
 
 /// Options that docker puts before a plugin's name, with a value in the next word.
@@ -31,7 +30,6 @@ const OPTIONS_WITH_VALUE: [&str; 10] = [
 /// The purpose for which this program was invoked.
 #[derive(Debug, PartialEq, Eq)]
 pub enum PluginCall {
-    /// `docker-cli-plugin-metadata`.
     Metadata,
     /// `__complete`, with the words so far. The last word is incomplete.
     Complete(Vec<OsString>),

@@ -148,7 +148,6 @@ pub fn print_changes(changed: &[AppliedChange], printer: Printer) {
     }
 }
 
-/// Warns about the settings that the command cannot express.
 fn print_losses(losses: &[(String, Loss)], printer: Printer) {
     for (name, loss) in losses {
         let why = visible(&mask_text(&loss.why));

@@ -211,7 +211,6 @@ impl EtcdClient {
             .await
     }
 
-    /// Disarms one alarm of one member.
     pub async fn disarm(&self, alarm: Alarm) -> Result<Vec<Alarm>, EtcdError> {
         let kind = match alarm.kind {
             AlarmKind::NoSpace => ALARM_NOSPACE,
@@ -245,7 +244,6 @@ impl EtcdClient {
         Ok(alarms.collect())
     }
 
-    /// Hashes this member's keys at `revision`.
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKv, EtcdError> {
         let request = wire::HashKvRequest { revision };
         let path = "/etcdserverpb.Maintenance/HashKV";

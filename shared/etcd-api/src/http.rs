@@ -19,7 +19,6 @@ use super::{Endpoint, EtcdError};
 /// `/metrics` of a busy member is about 150 kB; a page larger than this is not etcd's.
 const MAX_PAGE_BYTES: usize = 8 * 1024 * 1024;
 
-/// A response from one of etcd's HTTP endpoints.
 #[derive(Clone, Debug)]
 pub struct HttpPage {
     pub status: u16,
@@ -45,7 +44,6 @@ impl HttpConnection {
         Self::from_stream(stream, endpoint).await
     }
 
-    /// Starts HTTP on an open stream.
     pub async fn from_stream(
         stream: Box<dyn Stream>,
         endpoint: &Endpoint,

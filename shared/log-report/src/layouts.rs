@@ -64,7 +64,6 @@ pub(crate) enum BundleFileKind<'p> {
     Unrelated,
 }
 
-/// Decides what a file is from its path alone.
 pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
     let parts = Vec::from_iter(path.split('/'));
     let Some((name, directories)) = parts.split_last() else {
@@ -123,6 +122,7 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
         }
         [.., "sos_commands" | "sos_strings", "logs"] => BundleFileKind::SystemLog,
         _ if name_starts_with(&["syslog", "messages", "dmesg.log"]) => BundleFileKind::SystemLog,
+        // Any container's log may be etcd's, so check its contents even in an excluded directory.
         _ if name_starts_with(&["crictl_logs", "podman_logs", "docker_logs"]) => {
             BundleFileKind::Unknown
         }

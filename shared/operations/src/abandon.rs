@@ -103,11 +103,12 @@ async fn check_not_running(context: &Context, observation: &Observation) -> Resu
 /// Removes the run's lock from every reachable node, and returns the number of locks removed.
 async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<usize, ShownError> {
     let (run, view) = (context.run(), ClusterView::new(observation));
-    if !matches!(run.operation, Kind::Node | Kind::Remove | Kind::Recover) {
+    let locks_nodes = matches!(run.operation, Kind::Node | Kind::Remove | Kind::Recover);
+    if !locks_nodes {
         return Ok(0);
     }
-    // Start with the member that the run was changing. Find it by the name that the user gave, because it may
-    // be neither listed nor running. A helper pod may be created only on this member's node.
+    // A replacement or removal locks only its member's node, so try that first. Use the name that the user
+    // gave, because the member may be neither listed nor running. Only that node may get a helper pod.
     if run.operation != Kind::Recover
         && let Ok(resolved) = target::find(observation, &run.named, /* is_node */ true)
     {

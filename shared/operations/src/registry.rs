@@ -15,7 +15,6 @@ use crate::remove::Removal;
 use crate::replace::Replacement;
 use crate::replace::promote::Promotion;
 
-/// An unfinished run, as the user named it.
 pub struct Unfinished<'a> {
     pub name: &'a str,
     /// `None` if this machine has no journal of the run. A replacement can still be continued, because it

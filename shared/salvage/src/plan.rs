@@ -167,7 +167,8 @@ impl Planner<'_> {
                 return None;
             }
         }
-        // If the file has a later commit whose tree is lost, only a WAL can make the result complete.
+        // If the file has a later commit whose tree is lost, only a WAL can make the result complete. Another
+        // list shows such a commit if a meta page points to it, or if it is at least as trusted as `list`.
         let has_later_commit = database.bucket_lists.iter().any(|other| {
             other.trust >= list.trust.min(Trust::PreviousMeta) && other.consistent_index > index
         });
@@ -303,12 +304,12 @@ impl Planner<'_> {
     /// Takes the state after the entry of `anchor` as the base. `position` selects the WAL.
     fn base_at_anchor(&self, history: &History<'_>, position: usize, anchor: Anchor) -> Plan {
         let (log, min_applied) = (&self.inputs.logs[position], anchor.entry + 1);
-        // The base may extend over entries that change no key, to reach readable authentication data.
-        let keeps_revision = |entry: &&Entry| {
+        // The base may include entries that change no key or alarm, to reach readable authentication data.
+        let keeps_keys_and_alarms = |entry: &&Entry| {
             !entry.request.changes_keys() && !matches!(entry.request, Request::Alarm { .. })
         };
-        let same_revision = log.entries[min_applied..].iter().take_while(keeps_revision);
-        let applied = min_applied..=min_applied + same_revision.count();
+        let later = log.entries[min_applied..].iter();
+        let applied = min_applied..=min_applied + later.take_while(keeps_keys_and_alarms).count();
         let auth_data = auth::buckets_at(self.inputs, log, &history.timeline.anchors, applied);
         let index_after = |count: usize| log.index_before_first + count as u64;
         let (applied, auth, mut buckets) = match auth_data {
@@ -333,6 +334,7 @@ impl Planner<'_> {
         let history = History::build(self.inputs, None, log)?;
         let records = history.records.iter();
         let mut in_leaves = records.filter(|found| found.evidence > RecordEvidence::Fragment);
+        // Skip deletions: only a put repeats its revision in its value, which exposes a flipped bit.
         let last = in_leaves
             .rfind(|found| !found.record.revision.is_tombstone)
             .ok_or(SalvageError::NoRecords)?;
@@ -345,6 +347,7 @@ impl Planner<'_> {
             true => verified.max(last.record.revision.main),
             false => verified,
         };
+        // A WAL can reveal later authentication changes. Without one, only a member's last commit is current.
         let has_reliable_index = |db: &Database| {
             let is_current = db.bucket_lists[0].trust == Trust::CurrentMeta && !db.is_backup();
             db.has_comparable_indexes && (log.is_some() || is_current)

@@ -81,6 +81,7 @@ impl HttpListeners<'_> {
         }
         match self.route(member, &listener) {
             Some((prober, endpoint)) => prober.sample_metrics(&endpoint).await.ok(),
+            // The client endpoint is on the same loopback address, so the listener needs no tunnel either.
             None if listener.host == client_endpoint.host => {
                 self.prober.sample_metrics(&listener).await.ok()
             }
@@ -126,7 +127,6 @@ impl HttpListeners<'_> {
     }
 }
 
-/// Whether these are the metrics of this member.
 pub(super) fn is_sample_of_member(sample: &MetricSample, id: MemberId) -> bool {
     let id_series = format!("etcd_server_id{{server_id=\"{id}\"}}");
     sample.values.contains_key(&id_series)

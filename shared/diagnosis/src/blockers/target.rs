@@ -140,6 +140,7 @@ fn higher_revision_elsewhere(candidate: &Candidate<'_>, cluster_revision: i64) -
         .then_some(sentence)
 }
 
+/// Describes a listed target that may have data that the quorum has lost, unless this replacement added it.
 fn majority_started_over(candidate: &Candidate<'_>) -> Option<String> {
     let old_member = candidate.member().filter(|_| !candidate.is_new_member)?;
     let sign = candidate.view.majority_data_loss_evidence(old_member);

@@ -58,7 +58,9 @@ fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
 fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
     let lists_as_voter =
         |log: &MemberLog, id: Option<u64>| id.is_some_and(|id| log.voters.contains(&id));
-    // The logs must overlap in time. Otherwise the peer's log may just predate an ordinary membership change.
+    // The logs must overlap in time, or they may just show an ordinary membership change. So `peer` must go
+    // on after `log` last showed a leader, and `log` after `peer` lost the connection or last showed a
+    // leader.
     let log_ends_after = |time| is_after(end_time(log), time, MAX_LOG_SKEW);
     let are_concurrent = |loss: &Finding| {
         is_after(end_time(peer), log.leader_seen_at, SignedDuration::ZERO)
@@ -241,10 +243,11 @@ impl Roster {
                     SavedState::Working => !is_witness_cut_off,
                     _ => false,
                 };
-                let shows_no_life = log.is_none_or(|log| {
+                // A starting member does not serve yet, so its log cannot contradict the witness.
+                let is_silent_or_starting = log.is_none_or(|log| {
                     is_silent(log) || log.diagnosis.state == MemberState::Starting
                 });
-                if may_be_gone && shows_no_life {
+                if may_be_gone && is_silent_or_starting {
                     let mut detail = format!("is unreachable from {}", member_name(witness));
                     if let Some(time) = log.and_then(|log| end_time(log)) {
                         detail += &format!(", and its own log ends at {time:.0}");
@@ -252,6 +255,7 @@ impl Roster {
                     member.set_state(SavedState::Unreachable, detail);
                 }
                 if log.is_none() && !is_witness_cut_off {
+                    // A log that reports any lost peer may be another survivor's, so it is not doubted.
                     let mut silent_logs = latest.clone();
                     silent_logs.retain(|_, log| is_silent(log) && lost_peers(log).next().is_none());
                     self.doubt_members_without_id(&silent_logs, id);

@@ -109,7 +109,7 @@ fn hide_secret_values(text: &str) -> String {
             break;
         };
         let end = match before_value.chars().next_back() {
-            // A quoted secret can contain spaces and commas.
+            // A quoted secret can contain spaces and commas. In an empty value (`""`), no quote is open.
             Some(quote @ ('"' | '\'')) if !before_value.ends_with("\"\"") => {
                 closing_quote(value, quote)
             }

@@ -27,7 +27,7 @@ use crate::wrapper::{
     Producer, SplitLineJoiner, Unwrapped, member_label_in_prefix, producer_of, unwrap_line,
 };
 
-const LAST_CSV_HEADER_LINE: u64 = 5;
+const CSV_HEADER_SEARCH_LINES: u64 = 5;
 const MAX_LABEL_BYTES: usize = 1024;
 
 /// Returns one segment for each member in the file. `template` is an empty scanner, cloned for each label.
@@ -189,7 +189,7 @@ impl FileReader<'_> {
                 .read(json, &mut |entry| self.router.route_entry(&entry))?;
         } else if starts_journal_entry(line) {
             self.journal_entry = Some(Entry::default());
-        } else if self.lines <= LAST_CSV_HEADER_LINE
+        } else if self.lines <= CSV_HEADER_SEARCH_LINES
             && let Some(csv_header) = CsvHeader::parse(line)
         {
             self.csv_header = Some(csv_header);
@@ -260,6 +260,7 @@ impl Router<'_> {
             meta.wrapper.get_or_insert(Wrapper::Export);
             meta.wrapper_time = meta.wrapper_time.or(entry.time);
             let producer = producer_of(&entry.program, line);
+            // A producer that the line's own wrapper names wins, unless the entry's program rules out etcd.
             if meta.producer == Producer::MaybeEtcd || producer == Producer::Irrelevant {
                 meta.producer = producer;
             }

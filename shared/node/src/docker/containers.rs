@@ -9,8 +9,7 @@ use serde_json::Value;
 use super::names;
 use crate::transport::docker::names as helper_names;
 
-/// The number of containers that are inspected concurrently.
-const CONCURRENCY: usize = 8;
+const CONCURRENT_INSPECTS: usize = 8;
 
 /// One member's containers. *Inspect data* is the JSON that `docker inspect` prints.
 #[derive(Clone, Debug, Default)]
@@ -20,7 +19,6 @@ pub struct MemberContainers {
     /// Inspect data of the container that was set aside last.
     pub newest_set_aside: Option<Value>,
     pub newest_set_aside_name: Option<String>,
-    /// The names of all containers that were set aside.
     pub set_aside_names: Vec<String>,
     /// The ID of the running container that holds the database lock.
     pub lock_holder: Option<String>,
@@ -82,7 +80,7 @@ pub async fn find(
     if with_references && let Some(current) = &containers.current {
         let id = current["Id"].as_str().unwrap_or_default();
         // A Kubernetes node has dozens of containers, and each costs a round trip.
-        for batch in others.chunks(CONCURRENCY) {
+        for batch in others.chunks(CONCURRENT_INSPECTS) {
             let requests = batch.iter().map(|(_, other_id)| inspect(engine, other_id));
             let inspects = futures_util::future::try_join_all(requests).await?;
             for ((other, _), inspect) in batch.iter().zip(inspects) {

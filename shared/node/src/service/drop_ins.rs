@@ -35,7 +35,7 @@ impl NewFile {
             .map_or("/", |(directory, _)| directory)
     }
 
-    /// The shell commands that write it.
+    /// The shell commands that write the file.
     pub fn commands(&self) -> Vec<String> {
         let mut commands = vec![join(["mkdir", "-p", self.directory()])];
         if let Some(like) = &self.permissions_from {

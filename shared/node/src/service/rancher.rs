@@ -80,7 +80,7 @@ impl ServiceManager {
                         .to_owned(),
                 ));
             }
-            // The new file may overwrite the file that set `token-file`, so the setting is repeated.
+            // Repeat a configured `token-file`: it may come from this tool's file, which is being rewritten.
             if server.get("token-file").is_none() || !added_yaml.is_empty() {
                 added_yaml += &format!("token-file: {}\n", json!(file));
             }
@@ -207,6 +207,7 @@ pub(super) fn permanent_config_note(server: &RancherServer) -> Option<String> {
     })
 }
 
+/// The backup is outside `pod-manifests`, so that the kubelet does not run it.
 pub(super) fn backup_manifest_path(server: &RancherServer, stamp: &str) -> String {
     data::names::set_aside_path(&server.data_path("agent/etcd.yaml"), stamp)
 }

@@ -259,6 +259,7 @@ impl MemberManager for StaticPodNode {
         let file = self.cache.borrow().manifest_file.clone();
         let file = file.as_deref().unwrap_or(names::MANIFEST_FILE);
         let mut commands = script::manual_commands(&self.node, file, step);
+        // A kubelet whose API server needs this member would hang before it acts on the moved manifest.
         if matches!(step, NodeStep::Stop) && self.cache.borrow().restarts_kubelet == Some(true) {
             commands
                 .push("crictl ps -q --name '^kube-apiserver$' | xargs -r crictl stop".to_owned());
@@ -325,7 +326,7 @@ impl StaticPodNode {
                 let since: &mut Instant = gone_since.get_or_insert_with(Instant::now);
                 let may_be_exiting = since.elapsed() < UNLOCK_DEADLINE;
                 if !may_be_exiting
-                    || self.is_unlocked(&database).await?
+                    || self.is_unlocked_or_missing(&database).await?
                     || self.runner.has_lock_holder().await?
                 {
                     // If another process holds the lock, `lock_database` reports it.
@@ -346,8 +347,7 @@ impl StaticPodNode {
         ))
     }
 
-    /// Whether the database is unlocked or missing.
-    async fn is_unlocked(&self, database: &str) -> Result<bool, NodeError> {
+    async fn is_unlocked_or_missing(&self, database: &str) -> Result<bool, NodeError> {
         if self.runner.is_missing(database).await? {
             return Ok(true);
         }
@@ -406,8 +406,8 @@ impl StaticPodNode {
     }
 }
 
-/// Whether the staged manifest equals the stopped one with the join settings applied. A manifest
-/// that an earlier replacement staged may have an old image and old flags.
+/// Whether the staged manifest has the join settings, and equals the edited stopped manifest if there is one.
+/// A manifest that an earlier replacement staged may have an old image and old flags.
 fn can_reuse_staged(manifests: &Manifests, join: &JoinSettings) -> bool {
     let Some(staged) = &manifests.staged else {
         return false;

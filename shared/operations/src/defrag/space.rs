@@ -52,6 +52,7 @@ impl MemberDiskSpace {
                 ..before.max(after).saturating_add(DRIFT_BYTES);
             let is_shared = match free_bytes {
                 Some(free) => same_disk_range.contains(&free),
+                // With no reading to compare, assume that a member on this machine shares the disk.
                 None => observation.access.via == Via::Endpoints && has_local_address(member),
             };
             is_shared.then_some(after)

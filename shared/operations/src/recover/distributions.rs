@@ -106,7 +106,7 @@ pub(crate) fn refusal<'a>(
     if is_rke2_or_k3s {
         refusal.steps = best
             .and_then(|best| reset::steps(&best.name, &evidence.candidates, &servers))
-            .unwrap_or_else(|| reset::general_steps(distribution, ""));
+            .unwrap_or_else(|| reset::general_steps(distribution, /* flags */ ""));
     }
     Some(refusal)
 }

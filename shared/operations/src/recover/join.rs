@@ -48,7 +48,8 @@ impl Recovery {
         self.enable_writes(&client, revision).await?;
         let name = self.first_member().name();
         self.context.note(&format!("{name} accepts writes again"));
-        // This future never completes, so `select!` runs it only until the snapshot has been downloaded.
+        // `save_and_remove_scratch` downloads the recovered snapshot and deletes the node's temporary
+        // directory. This future never completes, so `select!` runs it only until then.
         let end_api_server_backoff = async {
             tokio::time::sleep(WAIT_READY_DELAY).await;
             node.manager.wait_ready(&self.context.stop).await;

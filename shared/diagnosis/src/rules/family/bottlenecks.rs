@@ -173,8 +173,8 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     if let Some(finding) = disk_contention(latency) {
         return Some(finding.with_severity(severity));
     }
-    let write_share = timing.seconds / latency.seconds;
-    let lacks_cpu = node.is_some_and(|node| cpu_explains_writes(node, write_share));
+    let write_time_share = timing.seconds / latency.seconds;
+    let lacks_cpu = node.is_some_and(|node| cpu_explains_writes(node, write_time_share));
     if lacks_cpu && let Some(starved) = cpu_starvation(latency) {
         // Expensive requests may be what uses up the CPU, so they take precedence.
         return expensive_requests(view, latency).or(Some(starved));
@@ -230,10 +230,8 @@ fn describe_other_causes(latency: &Latency<'_, '_>) -> String {
 ///   is summed over all threads, and only one of them syncs.
 /// - The hypervisor withheld 50% of the CPU time. That slows all work evenly, so a smaller share would
 ///   explain less than half of a write's duration.
-///
-/// `share` is the part of the measured time that the writes took.
-fn cpu_explains_writes(node: &NodeLoad, share: f64) -> bool {
-    node.cpu_wait_share >= Some((share * 3.0).max(1.0)) || node.steal_share >= Some(0.5)
+fn cpu_explains_writes(node: &NodeLoad, write_time_share: f64) -> bool {
+    node.cpu_wait_share >= Some((write_time_share * 3.0).max(1.0)) || node.steal_share >= Some(0.5)
 }
 
 /// Returns another program that writes far more than etcd. The kernel does not say to which disk a process
@@ -270,6 +268,7 @@ fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Opti
     let lines = logged_within(view, latency.member, latency.seconds + 15.0);
     let trace = lines.iter().find(|line| line.id == "expensive-read");
     let is_frequent = slow_count >= (latency.seconds / 2.0).max(3.0);
+    // Large means 5 MiB/s in total, and on average 1 MiB for each slow request.
     let is_large =
         sent_per_second >= 5.0 * MIB && sent_per_second * latency.seconds >= slow_count * MIB;
     // The log must have three traces of expensive reads. A single large LIST is normal, and so is a request
