@@ -98,7 +98,6 @@ pub fn print_plan(printer: Printer, plan: &Plan) {
     printer.data(&with_invoked_names(lines.join("\n").trim_end()));
 }
 
-/// Prints the result of a finished run in `format`, followed by its warnings.
 pub fn print_report(
     printer: Printer,
     format: Format,
@@ -112,6 +111,7 @@ pub fn print_report(
         }
         facts.push(("journal", report.journal.display().to_string()));
         let verb = match report.outcome {
+            // This outcome displays as "overtaken", which cannot be the verb of the sentence below.
             Outcome::Obsolete => "closed".to_owned(),
             outcome => outcome.to_string(),
         };

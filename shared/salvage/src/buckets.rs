@@ -32,10 +32,10 @@ pub(crate) struct Lease {
 /// The evidence that etcd wrote a list of buckets, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Trust {
-    /// No meta page points to the list, but it includes the member that wrote the log. It counts
-    /// only where the log confirms its content.
+    /// No meta page points to the list, but its members include the owner of one of the WALs. Its users and
+    /// roles are used only if a write in the WAL confirms their `auth_revision`.
     Unlinked,
-    /// The list points to the root of a verified tree of the bucket `key`.
+    /// The list points to a version of the bucket `key` that etcd evidently wrote, as `roots` decides.
     HasVerifiedTree,
     /// The older meta page points to the list. A client's value can imitate other pages, but not a meta page,
     /// whose offset is fixed.
@@ -131,8 +131,9 @@ impl SmallBuckets {
         self.0.get(name).cloned().unwrap_or_default()
     }
 
+    /// Whether all authentication buckets could be read. They may be empty.
     pub fn has_auth_data(&self) -> bool {
-        AUTH_BUCKETS.iter().all(|name| self.0.contains_key(name))
+        AUTH_BUCKETS.iter().all(|name| self.is_readable(name))
     }
 
     pub fn is_auth_enabled(&self) -> bool {

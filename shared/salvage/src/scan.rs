@@ -142,6 +142,7 @@ impl Scan<'_> {
         let first_revision = || first.key(bytes).and_then(parse_plausible_revision);
         match header.kind() {
             PageKind::Branch => self.read_branch(page, bytes),
+            // A key that is a revision shows a leaf of the bucket `key`, whatever its bucket flag says.
             PageKind::Leaf if first.is_bucket && first_revision().is_none() => {
                 self.read_bucket_list(page, header.count, bytes)
             }
@@ -269,8 +270,8 @@ impl Scan<'_> {
             false => (kv.mod_revision == revision.main && !kv.key.is_empty()) || length == 0,
         };
         let whole = rest.get(..length).and_then(parse).filter(is_plausible);
-        // The start of a damaged record still names its key. Hide the last 16 bytes, so that the parser
-        // treats the record as partial and stops within the value.
+        // The start of a damaged record still names its key. Hide the last 16 bytes, more than the final
+        // lease field can take, so that the parser treats the record as partial and stops within the value.
         let kv = whole.or_else(|| {
             let head = rest.len().min(length.saturating_sub(16));
             parse(&rest[..head]).filter(is_plausible)

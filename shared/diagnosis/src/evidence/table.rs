@@ -13,7 +13,7 @@ pub(super) enum Basis {
     Source(&'static str),
 }
 
-/// Quoted text that looks like a command, but that the user is not told to run.
+/// Commands that a remedy's prose quotes without advising them. If also printed to run, they are in `TABLE`.
 pub(super) const NOT_ADVICE: &[&str] = &["k8s remove-node", "kubeadm join"];
 
 pub(super) const TABLE: &[(Basis, &[&str])] = &[

@@ -57,7 +57,7 @@ pub struct Run {
     pub set_aside: Vec<(String, String)>,
     /// The id of the member that this run added.
     pub added: Option<MemberId>,
-    /// The restart policy that the member had before the run.
+    /// The member's restart policy before the run. `Some` also shows that its definition has been saved.
     pub restart_policy: Option<String>,
     /// The flags that say how to reach the cluster, such as `--ssh`.
     pub access_flags: Vec<String>,

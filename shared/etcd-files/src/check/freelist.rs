@@ -92,6 +92,7 @@ fn check_entries(
             } else if context.visited.get(id) {
                 report_page(context, faults, id, FaultKind::ReachableFreed);
             } else if id < context.file_pages && !freed.set(id) {
+                // `set` also returns false past the end of a truncated file, hence the test of `file_pages`.
                 report_page(context, faults, id, FaultKind::DoubleFreed);
             }
         }

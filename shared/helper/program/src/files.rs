@@ -106,7 +106,6 @@ pub fn sync_parent(path: &[u8]) -> Result<()> {
     sync(opened)
 }
 
-/// Flushes a file or directory to disk.
 pub fn sync(file: impl AsFd) -> Result<()> {
     match rustix::fs::fsync(file) {
         // Some file systems do not support syncing a directory.
@@ -146,7 +145,6 @@ pub fn write_at(to: impl AsFd, mut bytes: &[u8], mut offset: u64) -> Result<()> 
     Ok(())
 }
 
-/// Renames a file, and fails if the destination exists.
 pub fn rename_no_replace(from: &CStr, to: &CStr) -> Result<()> {
     let cwd = rustix::fs::CWD;
     match rustix::fs::renameat_with(cwd, from, cwd, to, RenameFlags::NOREPLACE) {

@@ -28,6 +28,7 @@ pub(super) fn parse_line(line: &str, rows: &mut Vec<Row>) -> Option<()> {
             _ => rows.push(parse_columns(&cells)?),
         }
     } else if line.starts_with("memberID:") || line.starts_with("alarm:CORRUPT") {
+        // A CORRUPT alarm can have the member ID 0, which etcdctl leaves out.
         rows.extend(parse_alarms(line).into_iter().map(Row::Alarm));
     } else if !is_border {
         rows.push(parse_sentence(line).or_else(|| parse_columns(&split_simple_row(line)))?);

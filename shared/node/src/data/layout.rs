@@ -96,7 +96,6 @@ impl DataPaths {
         format!("{member_dir}{nesting}/snap/db")
     }
 
-    /// The path of an entry in the data directory.
     pub fn in_data_dir(&self, name: &str) -> String {
         format!("{}/{name}", self.data_dir)
     }

@@ -107,6 +107,7 @@ pub(super) fn edit_obstacle(
     if file.helper_mount.is_none() {
         return uneditable("that is in the container's own layer");
     }
+    // With a config file, a replacement reuses the container, so the old data would stay in its layer.
     if data_in_layer {
         let why = "its data is in the container's own layer";
         let remedy = "mount a directory of the node for the data first";

@@ -60,6 +60,7 @@ pub trait HelperRunner {
     }
 
     /// The output of `program --version` in the helper's image, without etcd's environment variables.
+    /// It is empty if the helper runs directly on a machine.
     async fn program_version(&self, program: &str) -> Result<String, NodeError>;
 
     /// Starts a lock holder: a helper that keeps etcd's database locked (`lock FILE`) and outlives
@@ -78,7 +79,6 @@ pub fn reports_absent(lines: &[Outcome]) -> bool {
     lines.any(|line| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent))
 }
 
-/// Finds the result of `stat PATH` in the helper's output.
 pub fn find_stat<'a>(lines: &'a [Outcome], path: &str) -> Option<&'a Stat> {
     lines.iter().find_map(|line| match line {
         Outcome::Stat(stat) if stat.path == path => Some(stat),

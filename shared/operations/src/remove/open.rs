@@ -85,6 +85,7 @@ impl Removal {
             old_id: candidate.entry().map(|entry| entry.id),
             ..Run::new(Kind::Remove, name)
         };
+        // What a failed join left in the member list can be removed without access to its node.
         let is_node_optional = candidate.is_joining();
         let context = environment.context(cluster, run);
         let record = Record {

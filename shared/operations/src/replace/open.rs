@@ -266,7 +266,7 @@ impl Replacement {
             if resolved.target.name.is_empty() {
                 resolved.target.name.clone_from(&run.member);
             }
-            // Reuse the run's `--aside-dir`, because part of the old data may be there already.
+            // Some old data may be in the run's `--aside-dir`. For `resume`, `reopen` requires the flag.
             if !is_reopen && options.aside_dir.is_none() {
                 options.aside_dir.clone_from(&run.aside_dir);
             }
@@ -376,7 +376,8 @@ fn update_run(run: &mut Run, state: &TargetState) -> Result<Option<MemberDefinit
         // The other machine may have reached any step, so assume the last one.
         run.furthest = Some(StepId::Verify);
     }
-    // Forget the snapshot, so that a new one is taken, if nothing is removed yet or the file is gone.
+    // Forget the snapshot, so that a new one is taken, if nothing is removed yet or the file is gone. A run
+    // without an `old_id` has no member to remove, so it first removes something in the step `SetAside`.
     let is_nothing_removed = state.id_to_remove().is_some()
         || (run.old_id.is_none() && run.furthest < Some(StepId::SetAside));
     run.snapshot
@@ -392,7 +393,6 @@ fn update_run(run: &mut Run, state: &TargetState) -> Result<Option<MemberDefinit
     Ok(node_definition(record, &run.run, run.old_id))
 }
 
-/// Fails if a cluster other than the run's `cluster` answers.
 fn check_same_cluster(
     member: &str,
     cluster: &str,
@@ -451,6 +451,7 @@ fn is_finished_elsewhere(run: &Run, state: &TargetState) -> bool {
     let (node, unreadable) = (&state.node, [RefusalId::HelperFailed, RefusalId::NoHelper]);
     let mut obstacles = node.obstacles.iter();
     let was_node_read = obstacles.all(|o| !unreadable.contains(&o.refusal));
+    // Data in a container's own layer never has a lock file, so a missing one proves nothing there.
     let is_released = node.lock.is_none() && node.record.is_none() && !node.data.in_container_layer;
     let is_idle = idle_time.is_some_and(|time| time.as_secs() > IDLE_SECONDS);
     is_idle && is_voter && state.entry_is_successor() && was_node_read && is_released

@@ -89,12 +89,15 @@ impl Operation for Replacement {
     /// definition was read from the `RunRecord` on the node.
     fn checkpoint(&mut self, _: StepId) -> Result<(), ShownError> {
         let run = self.context.run();
-        // `restart_policy` is set once the definition is saved. For a rejoin, the recovery has saved it.
-        let is_stored = run.restart_policy.is_some() || self.is_rejoin;
+        let has_saved_event = run.restart_policy.is_some(); // Only `Event::Saved` sets this field.
+        // For a rejoin, the recovery has saved the definition.
+        let is_stored = has_saved_event || self.is_rejoin;
         if let Some(definition) = self.definition.as_ref().filter(|_| !is_stored) {
             self.context.journal()?.save_definition(definition)?;
-            // Skip the event while the local journal is empty, as in a run taken over from another machine.
-            if run.last_at.is_some() {
+            // A journal must start with `Begun`. In a run taken over from another machine, the first
+            // checkpoint precedes that event, so the next checkpoint writes `Saved`.
+            let journal_has_entries = run.last_at.is_some();
+            if journal_has_entries {
                 self.context.write_event(Event::saved(definition))?;
             }
         }
@@ -203,7 +206,8 @@ impl MemberOperation for Replacement {
 }
 
 impl Replacement {
-    /// Returns the successor's id if it cannot continue with its data and must be replaced too.
+    /// Returns the successor's id if it cannot continue with its data and must be replaced too. The state
+    /// never asks to remove a usable successor, so any id to remove other than `old_id` is a broken one.
     pub(super) fn broken_successor(&self) -> Option<MemberId> {
         let old_id = self.context.run().old_id;
         self.state.id_to_remove().filter(|id| Some(*id) != old_id)

@@ -174,7 +174,7 @@ async fn download(
                 break;
             }
         }
-        Ok::<_, Failure>(progress)
+        Ok::<_, Failure>(progress) // Keeps the bar visible until the writer has finished.
     };
     // Wait for the writer even after an error: the file must be closed before the caller removes it.
     let (transferred, written) = tokio::join!(transfer, writer);

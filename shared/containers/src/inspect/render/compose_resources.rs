@@ -145,7 +145,6 @@ fn add_ulimits(ulimits: &Value, file: &mut ComposeFile) {
     file.set("ulimits", Value::Object(map));
 }
 
-/// Sets `blkio_config` to the container's I/O weight and its limits for each device.
 fn add_block_io_limits(request: &CreateRequest, file: &mut ComposeFile) {
     let host = |key: &str| map_get(&request.host_config, key);
     let mut config = Map::new();

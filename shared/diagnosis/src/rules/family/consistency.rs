@@ -221,7 +221,8 @@ fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
 fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
     view.observation.hash_revision?;
     let missing = view.compare_hashes(|_| true).missing;
-    if missing.is_empty() || view.responding_members().filter(|m| m.is_voter()).count() < 2 {
+    let has_pair_to_compare = view.responding_members().filter(|m| m.is_voter()).count() >= 2;
+    if missing.is_empty() || !has_pair_to_compare {
         return None;
     }
     let names: Vec<_> = missing.iter().map(|(m, _)| m.label()).collect();

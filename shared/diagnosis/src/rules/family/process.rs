@@ -174,10 +174,11 @@ impl ClusterView<'_> {
     /// The finding that says why the runtime could not start the member's process, or has killed it.
     pub(crate) fn runtime_failure(&self, member: &MemberView<'_>) -> Option<Finding> {
         let process = member.observed.process.as_ref()?;
-        let has_error = process.kind == ProcessKind::DockerContainer
+        // `pod_failure` covers pods, and a service's `error` is a reason not to start it, not a failure.
+        let start_failed = process.kind == ProcessKind::DockerContainer
             && process.error.as_deref().is_some_and(|e| !e.is_empty());
         match process.state {
-            ProcessState::Exited | ProcessState::Created if has_error => {
+            ProcessState::Exited | ProcessState::Created if start_failed => {
                 let finding = state_finding(self, member, process)?;
                 Some(finding.with_remedy("Fix the cause of that error."))
             }
@@ -197,7 +198,6 @@ impl<'a> MemberView<'a> {
     }
 }
 
-/// Reports data that was moved or deleted under a running etcd, and advises a snapshot first.
 fn displaced_data(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -83,7 +83,7 @@ fn print_names(path: &CStr, is_wanted: impl Fn(&CStr) -> bool) -> Result<()> {
     Ok(())
 }
 
-/// `metadata PATH`: prints mode, size and times as JSON. Unlike `stat`, it follows symbolic links.
+/// `metadata PATH`: prints mode, size and times as JSON. Unlike the command `stat`, it follows symlinks.
 pub fn metadata(path: &CStr, _: Command) -> Result<()> {
     let stat = rustix::fs::stat(path)?;
     Line::new("metadata")
