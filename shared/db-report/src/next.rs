@@ -100,7 +100,7 @@ fn add_damage_steps(report: &FilesReport, database: &DbReport, steps: &mut Vec<S
              an error and serve wrong data",
         );
     }
-    // A member's database always has this name.
+    // A member's database always has this name. Any other file may be a snapshot that lost its checksum.
     let is_named_db = Path::new(&report.path).file_name() == Some("db".as_ref());
     if report.files == FilesKind::Database && !is_named_db {
         step(

@@ -19,7 +19,6 @@ const SHOWN_FAULTS: usize = 20;
 const SHOWN_PREFIXES: usize = 5;
 const SHOWN_EXAMPLES: usize = 5;
 
-/// Renders the verdict, a section for each kind of file, and the next steps.
 pub fn render(report: &FilesReport) -> String {
     let mut out = Output::default();
     let path = format!("{}: ", report.path);
@@ -68,7 +67,6 @@ fn split_command(step: &str) -> (&str, Option<&str>) {
     }
 }
 
-/// Writes the database's checksum, meta pages and state, then its faults and unreachable data.
 fn render_database(out: &mut Output, database: &DbReport) {
     out.heading("database");
     if database.changed_while_read {
@@ -121,7 +119,6 @@ fn describe_meta_page(meta: &MetaPage) -> String {
     }
 }
 
-/// Writes what the database holds: sizes, keys, hashes, raft position, members and alarms.
 fn render_state(out: &mut Output, state: &DbState) {
     let sizes = &state.sizes;
     out.line(&format!(
@@ -172,6 +169,7 @@ fn describe_hash(outcome: &HashOutcome) -> String {
             "hashkv {} at revision {} (compact revision {})",
             hash.hash, hash.revision, hash.compact_revision
         ),
+        // `HashOptions::compacted_at` can name a revision that the file has not reached.
         HashOutcome::NotComparable {
             compact_revision,
             current_revision,
@@ -192,7 +190,6 @@ fn describe_hash(outcome: &HashOutcome) -> String {
     }
 }
 
-/// Writes the revisions, the key counts and the largest key prefixes.
 fn render_content(out: &mut Output, content: &KeyContent) {
     let at_revision = if content.keys_revision == content.current_revision {
         String::new()
@@ -337,7 +334,6 @@ fn render_lost(out: &mut Output, lost: &LostData, database: &DbReport) {
     }
 }
 
-/// Writes the log's verdict, member, size, range of entries and faults.
 fn render_wal(out: &mut Output, wal: &WalReport) {
     out.0.push('\n');
     let title = (Some(Style::Heading), "write-ahead log: ");

@@ -228,6 +228,7 @@ impl ClusterView<'_> {
 
     /// How to keep the new quota from filling up too.
     pub fn after_raising_quota(&self, contents: Option<&Contents>) -> Remedy {
+        // These methods can reach an etcd other than that of kubectl's current context.
         let check = match self.observation.access.via {
             Via::Endpoints | Via::Docker | Via::Local | Via::Ssh => {
                 " Check first that kubectl points at this cluster."
@@ -273,6 +274,7 @@ impl ClusterView<'_> {
         match self.observation.access.via {
             Via::Ssh => true,
             Via::Local => self.quorum.voters == 1,
+            // A Docker engine can re-create a plain container, but a pod's settings are in its manifest.
             _ => self.voters().all(runs_outside_pod),
         }
     }
@@ -295,6 +297,7 @@ impl ClusterView<'_> {
         let mut processes = self.voters().filter_map(|it| it.observed.process.as_ref());
         self.observation.distribution().filter(|it| match it {
             Distribution::Kubeadm | Distribution::Etcdadm | Distribution::Rke1 => false,
+            // With Docker, kubespray's service creates the container anew at each start.
             Distribution::Kubespray => processes.any(|it| it.kind == ProcessKind::DockerContainer),
             _ => true,
         })
@@ -353,7 +356,7 @@ impl ClusterView<'_> {
         let others = self.voters().filter(|it| it.id() != id);
         let down = labels(others.filter(|it| !it.health.is_healthy()));
         let is_healthy = self.member(id).is_some_and(|it| it.health.is_healthy());
-        // Restarting an unhealthy member is safe if the quorum holds without it, or is lost anyway.
+        // Restarting an unhealthy member is safe if the quorum holds without it, or is certainly lost anyway.
         let cannot_break_quorum =
             self.quorum.healthy_voters >= self.quorum.quorum || self.quorum_is_lost();
         if down.is_empty() || (!is_healthy && cannot_break_quorum) {

@@ -155,7 +155,6 @@ impl Http {
         self.with_timeout(what, timeout, work).await
     }
 
-    /// Builds a request for `path`, with `body` as JSON.
     pub(super) fn request(
         &self,
         method: Method,

@@ -159,7 +159,6 @@ impl Engine {
         self.post_json(&path, &body).await.map(drop)
     }
 
-    /// Connects a container to a network with the given endpoint settings.
     pub async fn connect_network(
         &self,
         network: &str,

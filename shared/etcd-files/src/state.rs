@@ -51,10 +51,11 @@ pub(crate) fn walk_state<'a>(
     progress: &'a (dyn Fn(Progress) + Sync),
 ) -> Walk<'a> {
     let walk = walk_once(source, meta, hash, threads, progress);
-    let has_shared_pages = ["multiple_references", "overflow_out_of_bounds"]
+    // The message predicted for an overflow also depends on which pages were already claimed.
+    let depends_on_walk_order = ["multiple_references", "overflow_out_of_bounds"]
         .iter()
         .any(|name| walk.faults.has_kind(name));
-    if threads > 1 && has_shared_pages {
+    if threads > 1 && depends_on_walk_order {
         progress(Progress::PhaseStarted {
             part: CheckPhase::PagesAgain,
             bytes: source.len(),
@@ -165,7 +166,7 @@ fn report_missing_buckets(buckets: &[BucketTree], lost: &[LostRange], faults: &m
     for name in ["key", "meta"] {
         if has_all_bucket_names && !buckets.iter().any(|bucket| bucket.name == name) {
             let kind = FaultKind::BucketMissing { name: name.into() };
-            faults.push(Fault::new(kind, None, 0));
+            faults.push(Fault::new(kind, /* page */ None, /* offset */ 0));
         }
     }
 }

@@ -76,7 +76,6 @@ struct Report<'a> {
     cluster_version: Option<MinorVersion>,
 }
 
-/// Rebuilds a database from the files, and writes it as a snapshot.
 pub async fn run(args: &SalvageArgs, printer: Printer) -> Result<u8, ShownError> {
     if args.file.symlink_metadata().is_ok() {
         let sentence = format!("\"{}\" already exists", args.file.display());
@@ -177,6 +176,7 @@ async fn read_files(
         replay,
         auth_was_off: args.auth_was_off,
     };
+    // The extra `Ok` passes a `SalvageError` through unconverted, so that it can be matched below.
     let read = run_with_progress(printer, move |notify| {
         Ok(Salvage::read(&paths, options, notify))
     })

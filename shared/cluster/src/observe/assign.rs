@@ -118,7 +118,7 @@ fn take_member_answers(
             *answer = remove_first(probes, |result| has_address(member_urls, &result.endpoint));
         }
         if answer.is_none() {
-            // A server that responds on another port of the host is not this member.
+            // Accept another port of the host only if it was silent. A response would be another server's.
             *answer = remove_first(probes, |result| {
                 result.header().is_none() && is_on_host_of(member, member_urls, &result.endpoint)
             });

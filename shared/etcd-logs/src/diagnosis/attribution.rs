@@ -53,6 +53,7 @@ impl Catalogue {
         let mut diagnosis = self.diagnose_possible_excerpt(scan);
         let (is_working, is_catching_up) = (diagnosis.is_working(scan), diagnosis.is_catching_up());
         let mut blames_peer = false;
+        // A crash or a restart loop counts as damage, whoever is blamed below.
         let mut is_damaged = state::verdict(scan) == Verdict::Damaged;
         for (position, finding) in diagnosis.current_findings_mut().enumerate() {
             let hit = scan.hits.iter().find(|hit| hit.id == finding.id);
@@ -99,6 +100,7 @@ impl Catalogue {
     }
 }
 
+/// Whether this is an error between members (`Origin::Connection`), or one that may involve a client.
 fn is_connection_error(signature: &Signature) -> bool {
     signature.origin == Origin::Connection
         || matches!(

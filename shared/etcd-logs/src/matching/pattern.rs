@@ -36,7 +36,7 @@ enum Gap {
     Quoted,
     /// A Go duration such as `1.5s`.
     Duration,
-    /// `%v`, `%s`: anything, as little as possible.
+    /// `%v`, `%s`: anything, up to the next literal.
     Any,
 }
 
@@ -251,8 +251,8 @@ struct Search<'c, 'p> {
 }
 
 impl<'p> Search<'_, 'p> {
-    /// Matches `pieces` at the start of `text`. An `any` or `word` gap takes as little text as possible.
-    /// Returns `None` if they do not match, or if no attempts are left.
+    /// Matches `pieces` at the start of `text`. An `any` or `word` gap before a literal takes as little text
+    /// as possible, and any other gap as much. Returns `None` on a mismatch, or if no attempts are left.
     fn match_pieces(&mut self, pieces: &'p [Piece], text: &str) -> Option<()> {
         self.attempts_left = self.attempts_left.checked_sub(1)?;
         let Some((piece, remaining_pieces)) = pieces.split_first() else {

@@ -142,7 +142,8 @@ async fn connect(
         ),
         false => (None, LoginGuard::without_prompts(command)),
     };
-    let (mut ssh, job) = started.map_err(|error| LoginError::NoSshClient(error.to_string()))?;
+    let (mut ssh, login_guard) =
+        started.map_err(|error| LoginError::NoSshClient(error.to_string()))?;
     let (Some(stdin), Some(stdout), Some(stderr)) =
         (ssh.stdin.take(), ssh.stdout.take(), ssh.stderr.take())
     else {
@@ -175,7 +176,7 @@ async fn connect(
         }
         Err(error) => error,
     };
-    job.abort(ssh).await;
+    login_guard.abort(ssh).await;
     Err(error)
 }
 
@@ -251,6 +252,7 @@ impl RemoteShell {
                     self.write(format!("{password}\n").as_bytes()).await;
                     has_answered = true;
                 }
+                // sudo printed nothing. For empty text, `last_line` gives "the connection was closed".
                 _ if text.trim().is_empty() => {
                     return Err(LoginError::Unreachable(last_line(&text)));
                 }

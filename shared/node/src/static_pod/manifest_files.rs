@@ -44,7 +44,7 @@ impl Manifests {
         active.or(self.staged.as_ref()).or(self.stopped.as_ref())
     }
 
-    /// The manifest that a new one is based on. Unlike `current`, it prefers `stopped` to `staged`.
+    /// The manifest that a new one is based on. It prefers the original (`stopped`) to its edit (`staged`).
     pub fn template(&self) -> Option<&Manifest> {
         let active = self.active.first().map(|(_, manifest)| manifest);
         active

@@ -20,8 +20,7 @@ use super::own_api_server::{self, ApiServers};
 use crate::NodeError;
 use crate::view::Obstacle;
 
-/// The time limit for reading the pod's log.
-const DEADLINE: Duration = Duration::from_secs(20);
+const LOG_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The calls that depend on how the node is reached. [`MirrorPodObserver`] overrides `set_run_id` and
 /// `remove_helper_pods`. `MachinePodObserver`, for ssh and local access, overrides the other defaults.
@@ -101,7 +100,7 @@ impl PodObserver for MirrorPodObserver {
             pod: &pod.name,
             container: &pod.container,
         };
-        let log = log_with_previous(&self.target, &container, lines, DEADLINE).await;
+        let log = log_with_previous(&self.target, &container, lines, LOG_TIMEOUT).await;
         log.map_err(access_error)
     }
 
@@ -114,7 +113,7 @@ impl PodObserver for MirrorPodObserver {
         self.obstacle.get_or_init(|| found).clone()
     }
 
-    /// Reads the Ready conditions of the API server's pod and of the node, as the server may be unreachable.
+    /// Relies on Ready conditions, because this machine may be unable to reach the node's own API server.
     async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
         let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
         let name = format!("kube-apiserver-{}", self.node.name);

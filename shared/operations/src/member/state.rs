@@ -199,10 +199,10 @@ impl TargetState {
             RuntimeState::Stopped => ProcessState::Stopped,
             RuntimeState::CrashLooping => ProcessState::CrashLooping,
             RuntimeState::Paused => ProcessState::RunningSilent,
-            // A single restart counts as a crash loop if etcd last exited with a fatal error.
             RuntimeState::Running => match self.view().responder(&self.target) {
                 Responder::ThisCluster => ProcessState::RunningAsMember,
                 Responder::OtherCluster => ProcessState::RunningForeign,
+                // A single restart counts as a crash loop if etcd last exited with a fatal error.
                 Responder::Nobody if self.node.exit_log_line.is_some() => {
                     ProcessState::CrashLooping
                 }
@@ -258,7 +258,7 @@ impl TargetState {
     }
 
     /// Whether a member that has started can keep its id. It can if it answers with the right data, or still
-    /// has the data that it started with.
+    /// has the data that it started with. With data in the container's own layer, any answer is enough.
     ///
     /// A member that restarts under the same id without its data forgets its vote and the entries that
     /// it acknowledged, which can lose committed writes. etcd then panics with "tocommit is out of range".
@@ -351,6 +351,7 @@ impl TargetState {
     pub(crate) fn runs_successor(&self) -> bool {
         match self.process_state() {
             ProcessState::RunningForeign => false,
+            // It has already joined, and etcd ignores the join settings once it has data.
             ProcessState::RunningAsMember if self.data_matches_entry() => self.is_ready_to_join(),
             _ => self.is_ready_to_join() && self.has_join_settings(),
         }

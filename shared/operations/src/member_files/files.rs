@@ -79,10 +79,11 @@ pub(crate) enum NodeCheck {
 
 #[derive(Default)]
 pub(crate) struct MemberFiles {
-    /// Whether the files are checked as copies in the local `directory`, which `Recovery::add_members` sets.
+    /// Whether the files are checked as copies in the local `directory`: for a salvage, or as a fallback.
     pub uses_local_copy: bool,
     pub directory: PathBuf,
     pub listing: Listing,
+    /// Whether the database's metadata changed while it was checked or copied.
     pub database_was_changing: bool,
     pub read_errors: Vec<String>,
     /// `None` if the member has no files.
@@ -96,6 +97,7 @@ pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, 
     let snap = format!("{}/snap", paths.member_dir());
     for (kind, directory) in [("snap", snap), ("wal", paths.wal())] {
         for (name, metadata) in workspace.list_files(&directory).await? {
+            // The name comes from the node, and becomes part of a local path.
             let is_safe_name = name
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));

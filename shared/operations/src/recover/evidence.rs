@@ -80,7 +80,7 @@ impl Recovery {
         for known in &self.members {
             unread.retain(|entry| !known.has_any_peer_url(&entry.peer_urls));
         }
-        // Old etcd versions can leave a removed member's entry in the list.
+        // Old etcd versions can leave a removed member's entry in the list, so two can share peer URLs.
         unread.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
         unread.dedup_by(|a, b| a.peer_urls == b.peer_urls);
         unread
@@ -214,6 +214,7 @@ impl Recovery {
         let observed = member.find_in(&self.observation);
         let status = observed.and_then(|observed| observed.status.value());
         let listed = observed.and_then(|observed| observed.listed.as_ref());
+        // The configured and the listed peer URLs can differ, so include both.
         let mut peer_urls = member.record.target.peer_urls.clone();
         peer_urls.extend(listed.iter().flat_map(|entry| entry.peer_urls.clone()));
         let is_running = match (node, &member.process) {
@@ -303,6 +304,7 @@ fn file_problems(files: &MemberFiles) -> Vec<String> {
 fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
     let (files, log) = (&member.files, member.files.log()?);
     let replay = log.replay.as_ref();
+    // A read error names its file, as in "cannot read wal/NAME: ...".
     let lacks_wal_file = files.read_errors.iter().any(|error| error.contains("wal/"));
     let replayable_from = earliest_replay_start(log, member.version);
     Some(LogFacts {

@@ -75,15 +75,16 @@ impl Recovery {
         let evidence_by_source: Vec<_> = sources
             .map(|source| self.survey_for(Some(source)).evidence())
             .collect();
-        let choices = choices(&evidence_by_source, |name| {
+        let offered = choices(&evidence_by_source, |name| {
             self.rerun_command("recover --dry-run", |flags| {
                 flags.source = Some(name.to_owned())
             })
         });
-        (!choices.is_empty()).then(|| refusal.with_choices(choices))
+        (!offered.is_empty()).then(|| refusal.with_choices(offered))
     }
 
-    /// If the refusal says that newer data would be lost, adds the command with `--accept-data-loss`.
+    /// If the refusal says that newer data would be lost, adds the command with `--accept-data-loss`. That
+    /// command starts a recovery, so a resumed run does not get it. Nor does a refusal with its own command.
     pub(super) fn with_consent_command(&self, refusal: Refusal) -> Refusal {
         let needs_consent = refusal.id == RefusalId::NewerDataExists && refusal.commands.is_empty();
         if !needs_consent || self.is_resumed {

@@ -10,7 +10,7 @@ use engine::{Report, Summary};
 use serde_json::json;
 
 use super::Replacement;
-use super::start::start;
+use super::start::start as first_changing_step;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
 
 impl Replacement {
@@ -71,7 +71,7 @@ impl Replacement {
                 "process": process,
                 "process_text": node.runtime_text,
                 "last_words": node.exit_log_line,
-                "start": start(entry, process),
+                "start": first_changing_step(entry, process),
                 "initial_cluster": join_settings.initial_cluster,
                 "removed_settings": join_settings.removed,
                 "tolerance": { "now": now, "meanwhile": during, "after": after },
@@ -117,6 +117,7 @@ impl Replacement {
             true => "every member is healthy".to_owned(),
             false => "the new member is healthy".to_owned(),
         };
+        // With this override, the verification passes even if a member's hash could not be compared.
         if !options.overrides(RefusalId::HashUnknown) {
             report.result += " and holds the same data";
         }

@@ -270,7 +270,7 @@ pub async fn collect_endpoints(
     configs: &mut mpsc::UnboundedReceiver<ContainerConfig>,
     confirm_timeout: Duration,
 ) -> (Vec<Endpoint>, Option<TlsMaterial>) {
-    let mut seeds: Vec<Endpoint> = Vec::new();
+    let mut endpoints: Vec<Endpoint> = Vec::new();
     let mut certificates: Vec<TlsMaterial> = Vec::new();
     let mut deadline: Option<Instant> = None;
     loop {
@@ -280,16 +280,16 @@ pub async fn collect_endpoints(
         };
         let Some(container) = container else { break };
         for endpoint in endpoints_from_config(&container.config) {
-            if !seeds.contains(&endpoint) {
-                seeds.push(endpoint);
+            if !endpoints.contains(&endpoint) {
+                endpoints.push(endpoint);
             }
         }
         certificates.extend(container.tls);
         // Set no deadline until a connection is possible: it needs an endpoint and, with TLS, a certificate.
-        if seeds.is_empty() {
+        if endpoints.is_empty() {
             continue;
         }
-        let has_plain_endpoint = seeds.iter().any(|seed| !seed.tls);
+        let has_plain_endpoint = endpoints.iter().any(|endpoint| !endpoint.tls);
         let new_deadline = if has_plain_endpoint || client_certificate::is_confirmed(&certificates)
         {
             Instant::now() + LATE_ENGINE_WAIT
@@ -303,7 +303,7 @@ pub async fn collect_endpoints(
         }
     }
     let best = client_certificate::best_index(&certificates);
-    (seeds, best.map(|index| certificates.swap_remove(index)))
+    (endpoints, best.map(|index| certificates.swap_remove(index)))
 }
 
 /// Sends a container's configuration to `configs`, and then its state and log to `processes`.
@@ -343,7 +343,6 @@ async fn resolve_config_file(engine: &Engine, container: &str, config: EtcdConfi
         .unwrap_or(config)
 }
 
-/// Reads the end of a container's log.
 async fn read_log(engine: &Engine, id: &str, name: &str) -> Probe<LogTail> {
     let began = std::time::Instant::now();
     match engine.logs_tail(id, LOG_LINES, None).await {
@@ -381,7 +380,8 @@ async fn read_client_certificate(
     None
 }
 
-/// Reads a small file from a running or stopped container, following symbolic links.
+/// Reads a small file from a running or stopped container, following symbolic links. `Pem` only pairs the
+/// bytes with their origin, so it also carries a configuration file.
 async fn read_file(engine: &Engine, id: &str, path: &str) -> Option<Pem> {
     let mut path = path.to_owned();
     for _ in 0..MAX_PATH_LOOKUPS {
@@ -424,9 +424,9 @@ mod tests {
                 tokio::time::sleep(LATE_ENGINE_WAIT * 2).await;
             }
         };
-        let ((seeds, tls), ()) =
+        let ((endpoints, tls), ()) =
             tokio::join!(collect_endpoints(&mut configs, confirm_timeout), engines);
-        assert_eq!(seeds.len(), 1);
+        assert_eq!(endpoints.len(), 1);
         tls
     }
 

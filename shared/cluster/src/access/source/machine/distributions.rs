@@ -31,7 +31,7 @@ pub async fn find_installation(
     search: InstallationSearch,
 ) -> Option<Installation> {
     use Distribution::{Etcdadm, K3s, Kubespray, Rke2};
-    // Over ssh every read is a round trip, so all are tried at once. The first match wins.
+    // Over ssh every read is a round trip, so all are tried at once. The earliest match in the list wins.
     let detected = join_all([
         detect_kubeadm(machine).boxed(),
         detect_rancher(machine, Rke2, &["rke2-server.service"]).boxed(),
