@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Implements [`Machine`] for a remote node. Each call becomes a command of the node helper, which
-//! runs there as an *agent*: a process that serves many commands over one stream.
+//! runs there as root, as an *agent*: a process that serves many commands over one stream.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -23,13 +23,13 @@ const PATH: &str =
 const MAX_GREETING_BYTES: u64 = 500;
 const NO_INPUT: &[u8] = &[];
 
-/// A machine on which the node helper runs as an agent, as root.
 pub(super) struct RemoteMachine {
     name: String,
     agent: Agent,
     /// Killed on drop, which ends the agent.
     pub _ssh: Option<Child>,
-    /// Set once `check_detach` has passed. Without ssh it starts out set, which skips that check.
+    /// Set once `check_detach` has passed. Without ssh it starts out set, because the Docker and pod runners
+    /// lock the database from a separate container.
     can_detach: OnceCell<()>,
 }
 
@@ -202,7 +202,6 @@ impl Machine for RemoteMachine {
     }
 }
 
-/// Parses the error that the helper reported on stderr.
 fn parse_failure(stderr: &[u8]) -> io::Error {
     match node_helper::parse(&String::from_utf8_lossy(stderr)).as_deref() {
         Ok([Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),

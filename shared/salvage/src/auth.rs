@@ -108,6 +108,7 @@ fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
         return Some(first.buckets.clone());
     }
     let votes = |copy| copies.iter().filter(|it| it.agrees_with(copy)).count();
+    // `rev` makes the most trusted copy win a tie.
     let winner = trusted.rev().max_by_key(|copy| votes(copy))?;
     let has_majority = 2 * votes(winner) > copies.len();
     (has_majority && top_trust == Trust::PreviousMeta).then(|| winner.buckets.clone())
@@ -155,6 +156,7 @@ fn check_against_log<'a>(
     // Whether the revision in the header of `write` matches the copy. `None` if there is no `write`.
     let is_confirmed = write.map(|write| match log.entries[write.entry].auth_revision {
         ..=REVISION_WITHOUT_USERS => !is_enabled,
+        // A client's value can imitate an `Unlinked` copy, so that copy cannot prove authentication off here.
         sent => sent == revision && (is_enabled || trust > Trust::Unlinked),
     });
     // The weaker the trust in a copy, the more support it needs from the WAL.
@@ -350,6 +352,7 @@ fn highest_enabled_revision(inputs: &Inputs, since: u64) -> Option<u64> {
 }
 
 /// The highest consistent index among the databases with an intact meta page, and its small buckets.
+/// Returns `None` without a WAL, because only a WAL shows that no restore has reset a database's index.
 fn last_committed_buckets(inputs: &Inputs) -> Option<(u64, SmallBuckets)> {
     let databases = inputs.comparable_databases();
     let databases = databases.filter(|db| db.bolt.meta.is_some() && !inputs.logs.is_empty());
@@ -378,6 +381,7 @@ fn newest_version(inputs: &Inputs) -> Option<(AuthVersion, PathBuf)> {
         db.has_comparable_indexes || db.verified.highest_revision >= inputs.verified_revision()
     });
     let versions = recent.filter_map(|db| {
+        // With `max`, no copy matches in a database that has only `Unlinked` ones.
         let trust = db.bucket_lists.first()?.trust.max(Trust::HasVerifiedTree);
         let trusted = auth_copies(db).filter(|copy| copy.list.trust == trust);
         let version = trusted.map(|copy| auth_version(&copy.buckets)).max()?;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Groups the revisions that `file` reads by key, because etcd stores them in the order of their writes.
+//! Groups the revisions of a database file by key, because etcd stores them in the order of their writes.
 //! Grouping takes as long as reading, so it has its own thread.
 
 use std::collections::HashMap;

@@ -107,14 +107,12 @@ impl Printer {
         let _ = err.flush();
     }
 
-    /// Writes a note to stderr, dropped when quiet.
     pub fn note(self, text: &str) {
         if !self.quiet {
             self.stderr_line(text);
         }
     }
 
-    /// Writes `warning: …` to stderr.
     pub fn warning(self, text: &str) {
         self.stderr_line(&format!("{} {text}", Style::Warning.paint("warning:")));
     }

@@ -30,7 +30,6 @@ const COPY_DEADLINE: Duration = Duration::from_secs(120);
 /// The largest database that is read over ssh unless `--read-db` sets another limit.
 const SSH_LIMIT_BYTES: u64 = 256 << 20;
 
-/// Options for reading a crashed member's files.
 #[derive(Clone, Debug, Default)]
 pub struct PostmortemOptions {
     /// The size limit from `--read-db`. Without it, no database is copied through a Docker engine.
@@ -154,6 +153,7 @@ pub(super) async fn read_remote(
             open,
             /* progress */ &|_| (),
         );
+        // If no segment was read, `faults` claims that the WAL is missing, and is ignored below.
         let faults = describe_file_faults(log.faults.iter());
         // The comparison with the WAL may have found damage in the database, so its verdict is read again. A
         // sound database is mentioned only if there is no WAL fault to report.

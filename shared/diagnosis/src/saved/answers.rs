@@ -118,7 +118,7 @@ impl Roster {
             let id = answer
                 .status()
                 .map(|status| status.header.member_id)
-                .or_else(|| self.member_id_at(&answer.endpoint));
+                .or_else(|| self.sole_member_at(&answer.endpoint));
             let member_index = self.index_or_insert(id, &answer.endpoint);
             let member = &mut self.members[member_index];
             // An endpoint without an ID may be a known member under another name. It counts as a
@@ -137,7 +137,8 @@ impl Roster {
         // earlier or on an isolated node, so it cannot disprove the logs.
         if !self.shows_leader() {
             for (member, logged_state) in self.members.iter_mut().zip(logged_states) {
-                if logged_state.shows_leader() && (member.is_voter || member.id.is_none()) {
+                let may_be_voter = member.is_voter || member.id.is_none();
+                if logged_state.shows_leader() && may_be_voter {
                     member.state = SavedState::Conflicting;
                     member.detail += ", but its log ends with a leader";
                 }
@@ -145,8 +146,7 @@ impl Roster {
         }
     }
 
-    /// Returns the only member with this client URL.
-    fn member_id_at(&self, endpoint: &str) -> Option<MemberId> {
+    fn sole_member_at(&self, endpoint: &str) -> Option<MemberId> {
         let has_url = |member: &&SavedMember| {
             let mut urls = member.client_urls.iter();
             urls.any(|url| strip_scheme(url) == strip_scheme(endpoint))

@@ -121,6 +121,7 @@ fn observe(member: &SavedMember, fallback_id: MemberId, alarms: &[Alarm]) -> Mem
     let read = answered(ReadProbe { header });
     let failed = |kind| Probe::failed(kind, &member.detail);
     let (linearizable_read, serializable_read) = match member.state {
+        // One file shows that a `Conflicting` member has a leader. `conclusion` reports the conflict.
         SavedState::Working | SavedState::Conflicting => (read.clone(), read),
         SavedState::NotServing => (failed(ProbeErrorKind::NoAnswer), read),
         SavedState::NoLeader => (failed(ProbeErrorKind::NoLeader), read),

@@ -101,6 +101,7 @@ impl Scanner<'_> {
         }
         let values = captured_values(std::slice::from_ref(text), record);
         // If one of etcd's own messages appears without a time and level, this log is known to omit both.
+        // k3s and RKE2 write the `Datastore` messages, and Talos the `Configured` ones.
         self.has_bare_messages |= record.header.format == Format::Plain
             && text.pattern.matches_whole(&record.message, &mut |_, _| ())
             && !line.meta.producer.is_other_program_about_etcd()

@@ -261,9 +261,10 @@ impl<'c> Scanner<'c> {
                 let is_known = self.has_bare_messages
                     || producer == Producer::Etcd
                     || producer.is_other_program_about_etcd();
-                is_known && !line.text.starts_with('{')
+                let is_unknown_json = line.text.starts_with('{');
+                is_known && !is_unknown_json
             }
-            // Many programs use this format (a date followed by text), so the format alone is not enough.
+            // Many programs write a date and text, so require a level or the prefix of Go's HTTP server.
             Format::GoLog => record.header.level.is_some() || record.message.starts_with("http"),
             _ => !record.message.is_empty(),
         }
@@ -326,6 +327,7 @@ impl<'c> Scanner<'c> {
             self.is_in_stack_trace = false;
             if stats.format.is_none() {
                 stats.format = Some(meta.header.format);
+                // Earlier lines may have been dated by the wrapper before its times proved unusable.
                 stats.first_time = stats.first_time.filter(|_| !self.ignores_wrapper_times);
             }
         }
@@ -366,6 +368,7 @@ impl<'c> Scanner<'c> {
 
     /// Takes the previous run if it crashed and the log ends before the last start shows a result.
     fn take_crash_before_restart(&mut self) -> Option<Run> {
+        // Minor problems, and those that outlast a restart, do not show how the new start went.
         let is_inconclusive = |index: usize| {
             let signature = &self.catalogue.signatures()[index];
             signature.persists || signature.is_alarm() || signature.severity < Severity::Warning

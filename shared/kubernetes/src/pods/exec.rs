@@ -198,7 +198,6 @@ fn is_kubelet_unreachable(message: &str) -> bool {
         && (message.contains("dial tcp") || message.contains("No agent available"))
 }
 
-/// Extracts the exit code and the message from the final status of an exec.
 fn exit_code_and_message(status: Option<&Status>) -> (Option<i32>, String) {
     let Some(status) = status else {
         return (None, "it ended without a status".to_owned());

@@ -38,7 +38,7 @@ impl StaticPodNode {
             runtime_text,
             restarts_by_itself: !manifests.active.is_empty(),
             obstacles: manifests.obstacles.clone(),
-            // A manifest from an earlier replacement may be years old, so it is never offered.
+            // An earlier replacement's manifest may be years old, so it does not count as a stopped member.
             set_aside_definition: None,
             has_current_definition: manifests.current().is_some(),
             dependent_api_server: manifests.api_servers.dependent_address(&self.host_name),
@@ -51,17 +51,17 @@ impl StaticPodNode {
         }
         view.obstacles
             .extend(self.observer.obstacle(&manifests.api_servers).await);
-        let Some(template) = manifests.current().or(manifests.newest_backup.as_ref()) else {
+        let Some(manifest) = manifests.current().or(manifests.newest_backup.as_ref()) else {
             return Ok(view);
         };
         // The operation is planned from the first manifest that is read. `stop` refuses if it has changed.
         if self.cache.borrow().initial_manifest.is_none() {
-            self.cache.borrow_mut().initial_manifest = Some(template.text.clone());
+            self.cache.borrow_mut().initial_manifest = Some(manifest.text.clone());
         }
-        view.settings = template.config().clone();
-        view.forbidden_flags = flags_to_remove(template.config());
-        view.obstacles.extend(edit_obstacle(template, &view.place));
-        match template.host_paths() {
+        view.settings = manifest.config().clone();
+        view.forbidden_flags = flags_to_remove(manifest.config());
+        view.obstacles.extend(edit_obstacle(manifest, &view.place));
+        match manifest.host_paths() {
             Ok(host_paths) => {
                 let host_paths = self.mount_paths(host_paths).await?;
                 let inspection = self.inspect_data(&host_paths.data).await?;
@@ -78,7 +78,7 @@ impl StaticPodNode {
                 remedy: "move it to a hostPath volume first".to_owned(),
             }),
         }
-        view.etcd_version = self.version(template).await;
+        view.etcd_version = self.version(manifest).await;
         if let Some(pod) = &pod {
             view.exit_log_line = self.exit_reason(pod, view.runtime).await;
         }
@@ -117,22 +117,22 @@ impl StaticPodNode {
     }
 
     /// Reads etcd's version from its binary, or else from its log, or else from the image's tag.
-    async fn version(&self, template: &Manifest) -> Option<Version> {
+    async fn version(&self, manifest: &Manifest) -> Option<Version> {
         if let Some(cached) = self.cache.borrow().version {
             return Some(cached);
         }
         // With `--helper-image`, the helper's image may contain a different etcd.
         let helper_image = self.runner.image();
-        let is_member_image = helper_image.is_none_or(|image| template.image() == Some(image));
+        let is_member_image = helper_image.is_none_or(|image| manifest.image() == Some(image));
         let mut version = None;
         if is_member_image {
-            version = data::etcd_version(self.runner.as_ref(), &template.etcd_binary()).await;
+            version = data::etcd_version(self.runner.as_ref(), &manifest.etcd_binary()).await;
         }
         if version.is_none() {
             version = data::version_from_log(&self.observer.version_lines().await);
         }
         // The start of the log may have been rotated away.
-        let version = version.or_else(|| data::version_from_image_tag(template.image()?));
+        let version = version.or_else(|| data::version_from_image_tag(manifest.image()?));
         // A new pod may not have logged its version yet, so a failure is not cached.
         self.cache.borrow_mut().version = version;
         version

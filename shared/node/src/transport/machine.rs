@@ -24,7 +24,6 @@ pub(super) const DEADLINE: Duration = Duration::from_secs(120);
 /// between two mounts, for example, takes several commands.
 pub(super) const REQUEST_AGENT_ARGS: [&str; 2] = ["agent", "--requests"];
 
-/// Runs the helper directly on a machine.
 #[derive(Clone)]
 pub struct MachineRunner {
     pub description: String,
@@ -57,7 +56,7 @@ impl MachineRunner {
     }
 
     /// The output of `program --version` in a helper container whose `PATH` is `path`. It is empty if
-    /// the image has no such program.
+    /// the image has no such program. The Docker and pod runners implement `program_version` with this.
     pub(super) async fn version_in_image(
         &self,
         program: &str,
@@ -108,8 +107,8 @@ impl HelperRunner for MachineRunner {
         self.parse_output(&self.with_deadline(helper).await?)
     }
 
-    /// Returns no output, because a pod's etcd binary is in its image and cannot be run on the machine. The
-    /// caller then reads the version from the log.
+    /// Returns an empty string, meaning unknown. This is called for a static pod, whose etcd binary exists
+    /// only in its image. `StaticPodNode::version` then falls back to etcd's log and the image's tag.
     async fn program_version(&self, _: &str) -> Result<String, NodeError> {
         Ok(String::new())
     }

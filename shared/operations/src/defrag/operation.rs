@@ -115,6 +115,7 @@ impl Defrag {
             context.run_mut().snapshot = None;
         }
         let named_member = run.old_id;
+        // The restarts follow the defragmentation, so a resumed quota change is already past that step.
         let selected = if resumes_quota_change && named_member.is_none() {
             Vec::new()
         } else {
@@ -195,7 +196,6 @@ impl Defrag {
         self.context.cluster.etcdctl().is_some()
     }
 
-    /// Measures the space of `members` again, and fails unless it suffices.
     pub(super) async fn recheck_space(&self, members: &[SelectedMember]) -> Result<(), Failure> {
         let view = self.view();
         let refusals = join_all(members.iter().map(async |member| {
@@ -330,6 +330,7 @@ impl Operation for Defrag {
         steps
     }
 
+    /// Saves the planned quota change at the start of the run, so that `resume` can load it.
     fn checkpoint(&mut self, next: StepId) -> Result<(), ShownError> {
         match next {
             StepId::Observe => self.quota.save(&self.context),

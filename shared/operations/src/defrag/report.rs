@@ -24,7 +24,6 @@ fn reclaimable_bytes(member: &MemberView<'_>) -> u64 {
 }
 
 impl Defrag {
-    /// Builds the summary that the user confirms, with one row for each voter.
     pub(super) fn describe_plan(&self) -> Summary {
         let (view, cluster) = (self.view(), self.context.run().cluster);
         let refusals = self.refusals();
@@ -34,7 +33,7 @@ impl Defrag {
             schema: "kubectl-etcd/defrag-plan/v1",
             cluster_id: self.observation.cluster_id,
             title: match cluster.as_str() {
-                "" => String::new(),
+                "" => String::new(), // The cluster id is unknown.
                 id if !self.quota.members.is_empty() => format!(
                     "raise the quota of cluster {id} to {}",
                     format_size(self.quota.bytes)
@@ -62,7 +61,6 @@ impl Defrag {
         self.find_selected(member)?.space.free_bytes
     }
 
-    /// Returns the cells for the columns MEMBER, SIZE, QUOTA, GAIN and PAUSE.
     fn plan_row(&self, member: &MemberView<'_>) -> Vec<String> {
         if member.observed.status.value().is_none() {
             return [member.label(), "unknown", "unknown", "unknown", "-"]
@@ -200,6 +198,7 @@ impl Defrag {
     fn quota_notes(&self) -> Vec<String> {
         let (view, bytes) = (self.view(), self.quota.bytes);
         if self.quota.members.is_empty() {
+            // `bytes` is 0 in a run without `--quota`.
             let has_requested_quota = bytes > 0 && view.quorum.healthy_voters > 0;
             let note = format!("Every voter already has a quota of {}.", format_size(bytes));
             return Vec::from_iter(has_requested_quota.then_some(note));

@@ -201,6 +201,7 @@ impl Recovery {
         // The distribution restores backups with its own procedure, so no `recover` command is offered.
         if refusal.id == RefusalId::NotOursToChange {
             refusal.remedy += " Restore it on that node, or copy it to the same path on another.";
+            // Only the refusals for RKE2 and k3s have steps. Rebuild those with the path of this backup.
             if let Some(distribution) = self.observation.distribution()
                 && !refusal.steps.is_empty()
             {
@@ -349,9 +350,11 @@ impl Recovery {
                 });
             }
         }
+        // Skip partial copies, salvage reviews, RKE1's state, and tarballs such as OpenShift's pod resources.
         for non_backup_suffix in [".part", ".txt", ".rkestate", ".tar.gz"] {
             backups.retain(|backup| !backup.path.ends_with(non_backup_suffix));
         }
+        // The paths are printed, so they must not contain control characters.
         backups.retain(|backup| !backup.path.contains(controls_terminal));
         backups.sort_by_key(|backup| std::cmp::Reverse(backup.modified));
         backups

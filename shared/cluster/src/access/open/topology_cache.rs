@@ -36,7 +36,6 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// Whether this topology was saved for the context.
     pub fn matches_context(&self, context: &CurrentContext) -> bool {
         self.keys.contains(&context_key(context))
     }
@@ -53,7 +52,6 @@ impl Topology {
         self.members.iter().filter_map(name_and_host).collect()
     }
 
-    /// Returns the members' client endpoints.
     pub fn endpoints(&self) -> Vec<Endpoint> {
         let urls = self.members.iter().filter_map(|m| m.client_urls.first());
         urls.filter_map(|url| Endpoint::parse(url, /* default_tls */ true).ok())
@@ -357,7 +355,7 @@ mod tests {
         cache
             .save(&observation_at(2, "10.0.0.9"), &by_context)
             .unwrap();
-        // The old cluster can still be found by its endpoint.
+        // Saving the old cluster under its endpoint does not overwrite the entry of the context.
         let old = by_endpoint("10.0.0.1", &tls("AAAA"));
         cache.save(&observation_at(1, "10.0.0.1"), &old).unwrap();
         assert_eq!(

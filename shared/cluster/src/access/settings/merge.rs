@@ -51,12 +51,10 @@ pub struct Settings {
     pub docker_origin: Origin,
     pub ssh: Vec<SshArg>,
     pub ssh_origin: Origin,
-    /// The node helper to run on machines.
     pub helper: HelperSource,
     /// The machines reached with these settings. [`open`](crate::access::open) fills it.
     pub nodes: DiscoveredNodes,
     pub kube: KubeArgs,
-    /// Whether a kubectl flag was given.
     pub has_kube_flags: bool,
     /// The access method given with `--via`.
     pub via: Option<Via>,
@@ -167,7 +165,6 @@ impl Settings {
         })
     }
 
-    /// Reads the certificates that the flags, the environment or the [`ContextFile`] name.
     pub(crate) fn load_tls(&self) -> Result<TlsMaterial, ShownError> {
         let load = |role, path: &Option<PathBuf>| {
             path.as_ref().map(|path| Pem::load(role, path)).transpose()

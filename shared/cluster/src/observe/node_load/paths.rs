@@ -28,6 +28,7 @@ impl CounterPaths {
         let process = format!("/proc/{}", self.pid);
         add(&process, &["stat", "task/*/schedstat"]);
         if let Some(device) = &self.device {
+            // If the device is a partition, `..` is its disk.
             add(device, &["stat", "uevent", "../stat", "../uevent"]);
         }
         for group in &self.cpu_groups {
@@ -39,7 +40,6 @@ impl CounterPaths {
     }
 }
 
-/// A line of mountinfo (proc_pid_mountinfo(5)).
 struct Mount<'a> {
     device: &'a str,
     /// The directory of the file system that appears at `mount_point`.
@@ -49,7 +49,7 @@ struct Mount<'a> {
     options: &'a str,
 }
 
-/// Parses lines of `ID PARENT DEVICE ROOT MOUNT_POINT … - TYPE SOURCE OPTIONS`, where `\040` is a space.
+/// Parses mountinfo: `ID PARENT DEVICE ROOT MOUNT_POINT … - TYPE SOURCE OPTIONS`, where `\040` is a space.
 fn mounts(text: &str) -> impl Iterator<Item = Mount<'_>> {
     text.lines().filter_map(|line| {
         let (head, tail) = line.split_once(" - ")?;

@@ -97,6 +97,7 @@ fn nospace_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {
         Some(blocker) if blocker.id == RefusalId::NotPermitted => finding.with_remedy(
             "Run `kubectl etcd-replace defrag` with a `--user` that has the root role.",
         ),
+        // A full learner must be removed first, so print the commands for that instead of `defrag`.
         Some(blocker) if blocker.id == RefusalId::LearnerFull => finding
             .with_remedy(format!(
                 "Do not defragment yet: {}. {}",

@@ -84,6 +84,7 @@ fn member_certificates<'a>(member: &MemberView<'a>) -> Vec<LocatedCertificate<'a
     let mut certificates: Vec<LocatedCertificate<'_>> = Vec::new();
     for file in member.host().into_iter().flat_map(|it| &it.certificates) {
         let is_new = certificates.iter().all(|known| known.location != file.path);
+        // etcd does not use the API server's serving certificate. It matters only if an address changes.
         if is_new && file.role != CertificateRole::ApiServer {
             certificates.push(LocatedCertificate {
                 location: file.path.clone(),

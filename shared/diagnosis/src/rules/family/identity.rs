@@ -130,7 +130,6 @@ pub(crate) const MAJORITY_STARTED_OVER: Rule = Rule {
 /// The id that etcd derives from its default peer URL and token.
 const DEFAULT_CLUSTER_ID: ClusterId = ClusterId(0xcdf8_1819_4e3a_8c32);
 
-/// Looks for a second or re-created cluster, and compares each member's ids with the member list.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let Some(cluster) = view.observation.cluster_id else {
         return;
@@ -228,6 +227,7 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
         .finding(Subject::Cluster, cause)
         .with_title("the cluster may be split")
         .with_evidence(format!("status of {first_member}"), evidence);
+    // While the former members are stopped, no second group serves clients.
     let has_exited = |member: &MemberView<'_>| member.process_state() == ProcessState::Exited;
     if others.into_iter().all(has_exited) {
         finding.severity = Severity::Warning;
