@@ -64,7 +64,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         ));
     }
     if plan.remove_old || plan.auto_removed.is_some() {
-        warn_of_data_loss(&engine, &source.container, &plan, cli, printer).await?;
+        warn_or_refuse_data_loss(&engine, &source.container, &plan, cli, printer).await?;
     }
     if !cli.act.yes {
         ask::confirm(&format!("Re-create \"{}\"?", plan.name), printer, &stop).await?;
@@ -157,7 +157,7 @@ async fn refuse_references(
 
 /// Warns that files outside the volumes are not carried over. A container with `--rm` loses them as soon as
 /// it stops, and no rollback restores them. For such a container, `--yes` without `--remove-old` is refused.
-async fn warn_of_data_loss(
+async fn warn_or_refuse_data_loss(
     engine: &Engine,
     container: &Value,
     plan: &Plan,

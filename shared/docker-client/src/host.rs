@@ -81,7 +81,6 @@ impl DockerHost {
     }
 }
 
-/// Masks the password in an address.
 fn without_password(value: &str) -> String {
     let scheme_end = value.find("://").map_or(0, |index| index + "://".len());
     let (scheme, rest) = value.split_at(scheme_end);

@@ -60,6 +60,7 @@ const ROLES: &[Role] = &[
                    can create one has root access to every node.",
         namespaced_rules: &[
             rule(&["pods"], &["get", "list", "create", "delete"]),
+            // A ConfigMap delivers the helper's binary to the pod.
             rule(&["configmaps"], &["get", "create", "update", "delete"]),
             rule(&["events"], &["get", "list"]),
             READ_LOGS,

@@ -56,6 +56,7 @@ pub(crate) struct Database {
 /// What the WALs contribute to the verification of a database.
 pub(crate) struct LogEvidence<'a> {
     logs: &'a [Log],
+    /// The ids of the members that wrote the WALs.
     log_members: &'a [u64],
     /// For each key and value that was put, the raft index of the first entry that put it.
     puts: HashMap<(KeyId, ContentDigest), u64>,
@@ -165,6 +166,7 @@ impl Database {
         let lists = pages.filter_map(|page| BucketList::read(&self.bolt, *page, trust(*page)));
         self.bucket_lists = lists.take(MAX_LISTS).collect();
         // If any list names one of `log_members`, the lists that name none of them are older or imitated.
+        // A list whose members are unreadable is kept only if a meta page points to it.
         if self.has_any_member(log_members) == Some(true) {
             self.bucket_lists.retain(|list| {
                 list_has_any_member(list, &self.bolt, log_members)
@@ -188,8 +190,8 @@ impl Database {
     pub fn last_commit_lists(&self) -> impl Iterator<Item = &BucketList> {
         let tree = &self.verified.tree;
         self.bucket_lists.iter().filter(|list| {
-            let is_empty = self.is_sound && self.verified.highest_revision == 1;
-            (is_empty || (tree.has_last_record && list.key_root == Some(tree.top_page)))
+            let is_empty_store = self.is_sound && self.verified.highest_revision == 1;
+            (is_empty_store || (tree.has_last_record && list.key_root == Some(tree.top_page)))
                 && (list.trust == Trust::CurrentMeta || self.bolt.meta.is_none())
         })
     }

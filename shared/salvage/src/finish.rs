@@ -62,14 +62,14 @@ impl Salvage {
         requirements.check(Some(&auth_buckets))?;
         // A database that is ahead of the result supplies the authentication data instead.
         let auth_buckets = requirements.newer_buckets.unwrap_or(auth_buckets);
-        let (mut written, mut denied_keys) = (ReplayedRecords::new(), BTreeSet::new());
+        let (mut written, mut unsure_keys) = (ReplayedRecords::new(), BTreeSet::new());
         write_snapshot(snapshot, |writer| {
             let mut bumped_revision = None;
             writer.write_bucket(b"key", |records| {
                 match &replayed {
                     Some(bolt) => {
                         written = self.copy_records(bolt, records, watch)?;
-                        denied_keys = self.possibly_denied_keys(bolt)?;
+                        unsure_keys = self.possibly_denied_keys(bolt)?;
                     }
                     None => self.write_records(records, watch)?,
                 }
@@ -82,12 +82,12 @@ impl Salvage {
             }
             self.write_small_buckets(writer, replayed.as_ref(), bumped_revision)
         })?;
-        for &key in &denied_keys {
+        for &key in &unsure_keys {
             let doubts = &mut self.plan.keys.doubts;
             doubts.insert(key, ReviewReason::PossiblyDenied);
         }
         let mut summary = self.verify(&written);
-        if let Some((log, _)) = self.entries_to_replay().filter(|_| !denied_keys.is_empty()) {
+        if let Some((log, _)) = self.entries_to_replay().filter(|_| !unsure_keys.is_empty()) {
             summary.case = SalvageCompleteness::Incomplete;
             summary.omissions.push(Omission {
                 file: log.directory.display().to_string(),
@@ -191,7 +191,8 @@ impl Salvage {
         }
     }
 
-    /// Checks that the replay wrote the same key as each confirmed record. Returns the summary.
+    /// Checks that the replay reproduced `plan.later_records`, the real records that the input files hold
+    /// after the base. Marks the keys that differ for review, and returns the final summary.
     fn verify(&mut self, written: &ReplayedRecords) -> Summary {
         let revision = self.last_revision(written);
         let later_records = self.plan.later_records.iter();

@@ -97,6 +97,7 @@ impl Salvage {
     /// nothing, fail the authentication check or need a newer etcd.
     pub fn retry(&mut self) -> bool {
         let mut plan = match self.planner().plan_from_pages(/* is_retry */ true) {
+            // Even a base that is no newer is a change if it withdraws the old plan's claim to be complete.
             Ok(plan) if plan.revision > self.plan.revision || self.plan.is_complete => plan,
             _ => return false,
         };
@@ -129,9 +130,9 @@ impl Salvage {
 
     /// Fails if the plan would leave the authentication data lost, outdated or wrongly disabled.
     fn check_expected_auth(&self) -> Result<(), SalvageError> {
-        let is_final = !self.replayed_requests().any(Request::changes_auth);
+        let keeps_base_auth = !self.replayed_requests().any(Request::changes_auth);
         self.auth_requirements()
-            .check(is_final.then_some(&self.plan.buckets))
+            .check(keeps_base_auth.then_some(&self.plan.buckets))
     }
 
     /// Whether there is no etcd, and a replay would recover more.

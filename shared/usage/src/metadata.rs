@@ -16,7 +16,7 @@ const MAX_NAME_CHARS: usize = 128;
 pub(crate) struct Metadata {
     /// The field manager with the newest entry. Several are joined with "or".
     pub writer: Option<String>,
-    /// The first manager. The API server sorts them by operation, and then by time.
+    /// A guess: the first field manager. The API server sorts them by operation, and then oldest first.
     pub creator: Option<String>,
     /// `Kind/name`.
     pub owner: Option<String>,

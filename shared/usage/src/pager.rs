@@ -74,7 +74,8 @@ impl Pager {
         self.next.as_ref()
     }
 
-    /// Divides the limit by [`INITIAL_LIMIT`] after a failure. Returns false if it cannot get any lower.
+    /// Shrinks a failed page, whose response may have been too large. The caller retries only once, so the
+    /// cut is steep: an initial page drops to one key. Returns false if the limit is already 1.
     pub fn reduce_limit(&mut self) -> bool {
         match &mut self.next {
             Some(page) if page.limit > 1 => page.limit = page.limit.div_ceil(INITIAL_LIMIT),
@@ -109,7 +110,7 @@ impl Pager {
         if !self.is_small_database {
             // Request as many keys as should fit in `limits.bytes`, but raise the limit gradually.
             let max_limit = self.limits.keys.min(page.limit * GROWTH_FACTOR);
-            next.limit = (self.limits.bytes / expected_key_bytes(keys)).clamp(1, max_limit);
+            next.limit = (self.limits.bytes / expected_bytes_per_key(keys)).clamp(1, max_limit);
             // The sizes in one resource say nothing about the next.
             let is_one_resource = matches!(keys, [(first, _), ..] if first.starts_with(resource));
             if !is_one_resource || !next.start.starts_with(resource) {
@@ -151,7 +152,7 @@ fn nearer_end(a: RangeEnd, b: RangeEnd) -> RangeEnd {
     [a, b].into_iter().flatten().min()
 }
 
-fn expected_key_bytes(keys: &[(&[u8], u64)]) -> u64 {
+fn expected_bytes_per_key(keys: &[(&[u8], u64)]) -> u64 {
     let mean_bytes = keys.iter().map(|(_, bytes)| *bytes).sum::<u64>() / keys.len().max(1) as u64;
     let last_bytes = keys.last().map_or(0, |(_, bytes)| *bytes);
     last_bytes.max(mean_bytes).max(1)

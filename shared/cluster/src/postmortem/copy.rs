@@ -18,7 +18,6 @@ const MIN_FREE_BYTES: u64 = 64 * 1024 * 1024;
 /// How many chunks of the stream may wait to be written.
 const QUEUED_CHUNKS: usize = 16;
 
-/// Why a database was not copied.
 #[derive(Debug, Error)]
 pub(super) enum CopyError {
     #[error(transparent)]

@@ -141,6 +141,7 @@ impl Candidate<'_> {
         let command = commands.with_access_flags("kubectl etcd-replace node NEW_NAME");
         match self.view.observation.access.via {
             crate::model::Via::Docker => format!("{command} --docker-host URL"),
+            // The new machine is reached over ssh, so drop the current access method.
             via => format!(
                 "{} --ssh NEW_ADDRESS",
                 command.replace(&format!(" --via {via}"), "")

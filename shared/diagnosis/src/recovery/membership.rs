@@ -157,6 +157,7 @@ impl<'s> Membership<'s> {
                 }
                 // Adding a member that is already listed promotes a learner.
                 (ChangeKind::AddVoter, Some(entry)) if is_pending => entry.is_learner = false,
+                // A pending removal keeps its entry, which only makes the checks stricter.
                 _ => {}
             }
             self.is_settled &= self.is_finished(change, commit);
@@ -209,6 +210,7 @@ impl<'s> Membership<'s> {
 
     /// Finds a member's entry by the id in its WAL, which survives a move, or else by address.
     pub(super) fn entry_of(&self, member: &MemberFacts<'_>) -> Option<&ListedMember> {
+        // Search newest first, because a replaced member and its successor can share an address.
         let mut entries = self.entries.iter().rev();
         entries.find(|entry| match self.member_with_wal_of(entry) {
             Some(_) => member.wal_member_id() == Some(entry.id),

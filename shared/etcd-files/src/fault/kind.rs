@@ -190,7 +190,7 @@ impl FaultKind {
         }
     }
 
-    /// Whether a well-formed tree has lost a write, which etcd does not notice.
+    /// Whether a well-formed tree has lost a write or its position in the WAL, which etcd does not notice.
     pub fn is_silent_loss(&self) -> bool {
         matches!(
             self,

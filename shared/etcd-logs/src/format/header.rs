@@ -64,7 +64,7 @@ impl Header {
 }
 
 /// Parses `{"level":"warn","ts":"2026-11-22T07:32:27.101Z",…`. Objects that a tool has reordered or
-/// reformatted are handled as JSON exports.
+/// reformatted give `None`, which leaves them to the reader of JSON exports from log stores.
 #[inline]
 fn parse_zap_json(line: &[u8]) -> Option<Header> {
     let (level, rest) = split_zap_level(line.strip_prefix(br#"{"level":""#)?)?;

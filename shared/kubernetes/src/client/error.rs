@@ -77,7 +77,6 @@ impl KubeError {
         }
     }
 
-    /// Classifies a failed request for `what`.
     pub(crate) fn from_request(server: &str, what: &str, error: &kube::Error) -> Self {
         let server = server.to_owned();
         let what = what.to_owned();
@@ -191,7 +190,7 @@ fn root_cause(error: &(dyn Error + 'static)) -> String {
 }
 
 impl KubeError {
-    /// Whether the API server answered with a 4xx status, or a provider manages the control plane.
+    /// Whether the error comes from a working API server: a 4xx status, or a provider-managed control plane.
     /// Status 429 does not count, because it only asks the client to slow down.
     pub fn is_rejection(&self) -> bool {
         matches!(self, Self::Answered { code, .. } if (400..500).contains(code) && *code != 429)

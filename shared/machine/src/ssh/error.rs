@@ -85,7 +85,6 @@ impl LoginError {
         }
     }
 
-    /// Builds the message and the hint for the user.
     pub fn explain(self, destination: &Destination) -> ShownError {
         let target = shell::join(destination.arguments().iter().map(String::as_str));
         let kind = match self {

@@ -4,7 +4,7 @@
 //!
 //! The list is k3s's `CriticalControlArgs` (pkg/daemons/config/types.go). A server compares these settings
 //! only when it has no data, so a difference goes unnoticed until a server has to join again. The entry for
-//! `servicelb` is left out: k3s stores that setting in another field of the same name.
+//! `servicelb` is left out: k3s stores that setting outside this struct, so it is never compared.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -86,6 +86,7 @@ impl UnitControl {
             true => "sudo".to_owned(),
             false => join(["ssh", self.machine().name(), "sudo"]),
         };
+        // With a plain prefix, the user's own shell would interpret these, outside sudo and ssh.
         let needs_shell = command.contains(['\'', '>', '&']);
         if !needs_shell {
             return format!("{sudo} {command}");

@@ -2,6 +2,7 @@
 
 //! Implements [`MemberManager`] for a systemd unit. While the member is stopped, a *guard* drop-in
 //! keeps the unit from starting. A *join* drop-in then holds the settings for joining the cluster.
+//! The *lock holder* is a helper process that locks the stopped member's database, so that no etcd opens it.
 
 use std::rc::Rc;
 
@@ -286,8 +287,8 @@ impl ServiceManager {
                 .map_err(|error| self.unit_obstacle(&error)),
             Program::Rancher(server) => {
                 let config = self.join_config(server).await;
-                let drop_in = drop_ins::join_drop_in(name, "");
-                config.map(|file| file.into_iter().chain([drop_in]).collect())
+                let no_start_timeout = drop_ins::join_drop_in(name, /* directives */ "");
+                config.map(|file| file.into_iter().chain([no_start_timeout]).collect())
             }
         };
         files.map_err(|obstacle| self.refuse(obstacle))

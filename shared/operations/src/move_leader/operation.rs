@@ -105,6 +105,7 @@ impl LeadershipTransfer {
     }
 
     async fn new(mut context: Context, observation: Observation) -> Result<Self, ShownError> {
+        // The empty target excludes no member from the peers.
         context.set_peers(&observation, &Target::default());
         let (view, run) = (ClusterView::new(&observation), context.run());
         let leader = view.current_leader();
@@ -298,6 +299,7 @@ impl Operation for LeadershipTransfer {
         let run = self.context.run();
         let mut result = None;
         if let Some(to) = run.old_id.filter(|_| self.foreign_lock.is_none()) {
+            // Locking writes a key to etcd, and in a diverged cluster it is undecided whose data is kept.
             if supports_lock(&self.context) && !self.view().has_diverged() {
                 self.context.lock_for_rollback().await?;
             }

@@ -41,7 +41,7 @@ impl Recovery {
         source: Source,
     ) -> Result<(PathBuf, i64), ShownError> {
         let base = self.evidence()?.base(source);
-        let path = self.snapshot_path("");
+        let path = self.snapshot_path(/* suffix */ "");
         if source.log.is_some() {
             let last_index = self.stage_for_replay(source).await?;
             let revision = self.replay_to_snapshot(last_index, &path).await?;
@@ -61,7 +61,7 @@ impl Recovery {
                 self.save_database(workspace, &from, checked, &path).await?;
             }
         } else if self.unpacked_snapshot().exists() {
-            // Move the unpacked snapshot out of `copy_directory`, which is deleted at exit.
+            // Move the unpacked `--snapshot` file out of `copy_directory`, which is deleted at exit.
             fs::rename(self.unpacked_snapshot(), &path).map_err(local_error(&path))?;
         } else if let Some(given_file) = self.snapshot_file() {
             return Ok((given_file, base.revision));
@@ -198,7 +198,7 @@ impl Recovery {
     /// The user may have given `resume` another directory because the original was full.
     pub(super) async fn update_snapshot_path(&mut self) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
-        let path = self.snapshot_path("");
+        let path = self.snapshot_path(/* suffix */ "");
         let replayed = workspace
             .metadata(&workspace.scratch_path(STAGED_DATABASE))
             .await?;

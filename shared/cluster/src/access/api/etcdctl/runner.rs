@@ -272,7 +272,6 @@ impl PodEtcdctl {
         }
     }
 
-    /// Queries the HashKV of one endpoint at a revision.
     pub async fn hash(&self, endpoint: &Endpoint, revision: i64) -> Probe<HashKv> {
         let url = endpoint.to_string();
         let began = Instant::now();
