@@ -16,10 +16,10 @@ use crate::plugin_call::{METADATA_COMMAND, PLUGIN_NAME, is_this_plugins_metadata
 /// Links this binary into docker's plugin directory under the name that docker requires.
 pub fn install(
     dir: Option<&Path>,
-    config: Option<&Path>,
+    docker_config_dir: Option<&Path>,
     printer: Printer,
 ) -> Result<(), ShownError> {
-    let dir = match (dir, config) {
+    let dir = match (dir, docker_config_dir) {
         (Some(dir), _) => dir.to_owned(),
         (None, Some(config)) => config.join("cli-plugins"),
         (None, None) => default_dir()?,

@@ -55,7 +55,6 @@ impl Environment {
     }
 }
 
-/// One engine and how to reach it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
     pub host: DockerHost,

@@ -152,14 +152,15 @@ impl Cluster {
     }
 
     /// Finds and observes the members, and caches how to reach them. `seeds`, if given, replace the
-    /// discovered endpoints as the first ones to ask.
+    /// discovered endpoints: only they and the members that they list are probed.
     async fn discover(
         &self,
         seeds: Option<Vec<Endpoint>>,
         with_hashes: bool,
     ) -> Result<Observation, ShownError> {
         let mut access = self.backend.access(self.settings.clone()).await?;
-        if access.etcdctl.is_some() && self.settings.via.is_none() && !self.avoids_helper_pod {
+        let user_chose_method = self.settings.via.is_some();
+        if access.etcdctl.is_some() && !user_chose_method && !self.avoids_helper_pod {
             // No client certificate was found, so access fell back to the etcdctl in etcd's pods. A snapshot
             // and the lock need real connections, so start a helper pod that reads a certificate.
             let settings = Settings {

@@ -95,7 +95,7 @@ impl Log {
             let last_entry = last.entries.last();
             let end = last_entry.map(|entry| (&names[entry.segment], entry.offset));
             let mut faults = faults.iter().filter(|fault| hides_entries(fault));
-            // Damage is at the end if a skipped record or the fault itself follows the last entry.
+            // `has_skipped_record` is reset at each entry, so here it means a skip after the last entry.
             let follows_end = |fault: &FileFault| fault.file.as_ref().zip(fault.offset) > end;
             last.has_unreadable_end = faults.any(|it| reader.has_skipped_record || follows_end(it));
         }
@@ -203,6 +203,7 @@ impl Reader<'_> {
             let data = record.data();
             let mut writes = 0;
             match record.known_kind() {
+                // This record only carries the checksum over from the previous file, so it is not checked.
                 Some(RecordKind::Crc) => {}
                 _ if !is_intact => self.has_skipped_record = true,
                 Some(RecordKind::Entry) => match FullEntry::decode(data) {

@@ -64,6 +64,7 @@ pub(crate) fn delete(
     let name_filter = match resource {
         // Events expire anyway, and their names can contain what xargs would split.
         "events" => return Some(format!("kubectl delete events{flag} --all --wait=false")),
+        // Custom resources are selected by their creator alone.
         _ if is_custom => String::new(),
         _ if DELETED_BY_NAME.contains(&resource) => {
             format!(" | grep '^{}'", prefix?.replace('.', "[.]"))
@@ -77,6 +78,7 @@ pub(crate) fn delete(
         // A field manager's name may also contain `_` and `/`.
         .filter(|it| is_valid_name(&it.replace(['_', '/'], "-")))?;
     let items = format!(r#".items[?(@.metadata.managedFields[0].manager=="{creator}")]"#);
+    // grep needs one name on each line, while xargs also accepts names separated by spaces.
     let names = match name_filter.is_empty() {
         true => format!("{{{items}.metadata.name}}"),
         false => format!(r#"{{range {items}}}{{.metadata.name}}{{"\n"}}{{end}}"#),

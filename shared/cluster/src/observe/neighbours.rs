@@ -42,14 +42,15 @@ pub(crate) fn exclude_other_clusters(
     let cached_addresses = ClusterAddresses::from_member_list(cached_members);
     merge_cluster(&mut clusters, cached_addresses);
     // Loopback addresses are not grouped, so also match a named endpoint by its member list.
-    let answers = probes
+    let named_answers = probes
         .iter()
         .filter(|answer| named.contains(&answer.endpoint));
-    let answers: Vec<ClusterAddresses> = answers.map(ClusterAddresses::from_probes).collect();
+    let named_answers: Vec<ClusterAddresses> =
+        named_answers.map(ClusterAddresses::from_probes).collect();
     let is_named = |cluster: &ClusterAddresses| {
         let mut named_addresses = named.iter().map(address);
         named_addresses.any(|address| cluster.clients.contains(&address))
-            || answers.iter().any(|answer| cluster.overlaps(answer))
+            || named_answers.iter().any(|answer| cluster.overlaps(answer))
     };
     let preferred_port = clusters.iter().map(ClusterAddresses::port_rank).min();
     let (target, mut neighbours): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {

@@ -76,7 +76,7 @@ impl Procedures for Kubeadm {
         // etcd reads its certificate at every handshake, but its CA only at startup.
         let etcd = if includes_ca(due) { "etcd|" } else { "" };
         let mut members = Vec::from_iter(due.iter().map(|(member, _)| *member));
-        // The unhealthy members are restarted first.
+        // Unhealthy members go first, without a wait: restarting them takes no working member away.
         members.sort_by_key(|member| member.health.is_healthy());
         for member in members {
             let mut script = vec![restart_static_pods(&format!(
@@ -135,6 +135,7 @@ fn restart_static_pods(programs: &str) -> String {
 
 /// Returns a script line that waits for the node's API server. An API server is ready only if the etcd member
 /// on its node is. A node of an external etcd has no API server, so it gets a fixed pause instead.
+/// The script runs under `bash -e`, so the failing `test` aborts it after 300 seconds.
 fn wait_for_api_server(member: &MemberView<'_>) -> Option<String> {
     let address = quote(&bracket_ipv6(host(member.listed()?.peer_urls.first()?)?));
     let lines = [

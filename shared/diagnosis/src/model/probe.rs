@@ -86,7 +86,6 @@ pub enum ProbeErrorKind {
     NoAnswer,
     /// No route, an unreachable network, or another failure to connect.
     NoRoute,
-    /// The name does not resolve.
     Dns,
     /// The server's certificate is not signed by the CA given.
     UnknownCa,
@@ -104,11 +103,9 @@ pub enum ProbeErrorKind {
     NotEtcd,
     /// etcd wants a user and password, or refuses the ones given.
     Auth,
-    /// etcd says that it has no leader.
     NoLeader,
     /// The server does not support the call, or rejects it as a learner.
     Unsupported,
-    /// The revision asked for was compacted away.
     Compacted,
     /// etcd answered with another error.
     Server,

@@ -209,10 +209,9 @@ impl Evidence {
             // A database that conflicts with the source may have applied entries twice, so its higher
             // revision does not prove a loss. The plan has already asked the user to accept a loss, because
             // `members_ahead_of` includes the member with that database.
-            let is_conflicting = |it: &Candidate| it.has_other_database && it.has_own_writes;
             if self.requested_source.is_some()
                 && source.log.is_some()
-                && self.candidates.iter().any(is_conflicting)
+                && self.candidates.iter().any(has_conflicting_database)
             {
                 let reason = Uncertainty::DatabasesDisagree;
                 return Loss::Unknown { reason };
@@ -290,6 +289,8 @@ impl Evidence {
         self.names_where(|it| self.is_ahead_of(it, source))
     }
 
+    /// Where raft indexes prove nothing, this relies on `has_own_writes`: the member may hold writes that the
+    /// `--source` (or else the most advanced) member lacks. Those cases come first.
     fn is_ahead_of(&self, member: &Candidate, source: Source) -> bool {
         let (base, replay_end) = (self.base(source), self.replay_end(source));
         let is_past_base = member
@@ -301,8 +302,7 @@ impl Evidence {
         if may_lose_writes && self.is_incomparable(member, source) {
             return true;
         }
-        let has_newer_database = member.has_other_database && member.has_own_writes;
-        if has_newer_database && self.requested_source.is_some() {
+        if has_conflicting_database(member) && self.requested_source.is_some() {
             return true;
         }
         let source_history = match (source.log, source.base) {
@@ -371,6 +371,11 @@ impl Evidence {
         let wanted = self.candidates.iter().filter(|member| is_wanted(member));
         wanted.map(|member| member.name.clone()).collect()
     }
+}
+
+/// Whether the database differs from the `--source` member's and may hold writes which that one lacks.
+fn has_conflicting_database(member: &Candidate) -> bool {
+    member.has_other_database && member.has_own_writes
 }
 
 fn has_complete_log(member: &Candidate) -> bool {

@@ -12,7 +12,7 @@ pub struct KeyValue {
     pub create_revision: i64,
     #[prost(int64, tag = "3")]
     pub mod_revision: i64,
-    /// Number of changes since its creation.
+    /// Number of changes since the key's creation.
     #[prost(int64, tag = "4")]
     pub version: i64,
     #[prost(bytes = "vec", tag = "5")]
@@ -78,7 +78,6 @@ pub struct DeleteRangeRequest {
     pub range_end: Vec<u8>,
 }
 
-/// A condition of a transaction.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Compare {
     /// 0 equal, 1 greater, 2 less, 3 not equal.
@@ -111,7 +110,6 @@ pub struct RequestOp {
     pub request: Option<Operation>,
 }
 
-/// One operation of a transaction.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum Operation {
     #[prost(message, tag = "1")]
@@ -126,10 +124,8 @@ pub enum Operation {
 pub struct TxnRequest {
     #[prost(message, repeated, tag = "1")]
     pub compare: Vec<Compare>,
-    /// Runs if all comparisons are true.
     #[prost(message, repeated, tag = "2")]
     pub success: Vec<RequestOp>,
-    /// Runs otherwise.
     #[prost(message, repeated, tag = "3")]
     pub failure: Vec<RequestOp>,
 }
@@ -139,7 +135,6 @@ pub struct TxnRequest {
 pub struct TxnResponse {
     #[prost(message, optional, tag = "1")]
     pub header: Option<Header>,
-    /// Whether all comparisons were true.
     #[prost(bool, tag = "2")]
     pub succeeded: bool,
 }

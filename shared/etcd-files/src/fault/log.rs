@@ -54,6 +54,7 @@ pub struct Fault {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub etcd_says: Vec<EtcdMessage>,
     /// Sorting by this puts faults in the order in which etcd would reach them when it opens the file.
+    /// It holds the bucket's position, followed by the element's index at each level of the tree.
     #[serde(skip)]
     pub(crate) order: Vec<u32>,
 }

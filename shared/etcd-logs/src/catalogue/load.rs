@@ -11,7 +11,6 @@ use thiserror::Error;
 use super::{EVENTS, Event, GROUPS, Group, NO_QUORUM, Signature};
 use crate::matching::{Occurrence, Prefilter};
 
-/// All signatures and events, ready to be searched for.
 #[derive(Debug)]
 pub struct Catalogue {
     groups: Vec<(&'static str, Group)>,
@@ -55,9 +54,6 @@ impl Explain for CatalogueError {
 const PARSE_TRIGGERS: &[&str] = &["published local member", "fatal", "panic", " C | "];
 
 /// Returns the catalogue. It is loaded on first use, so that other commands start faster.
-///
-/// # Errors
-/// A mistake in one of the data files, which cannot happen in a tested build.
 pub fn catalogue() -> Result<&'static Catalogue, &'static CatalogueError> {
     static CATALOGUE: OnceLock<Result<Catalogue, CatalogueError>> = OnceLock::new();
     CATALOGUE.get_or_init(Catalogue::read).as_ref()

@@ -158,7 +158,7 @@ pub struct Signature {
     /// The problem is usually a symptom of another one, often on another member.
     #[serde(default)]
     pub echo: bool,
-    /// A restart does not resolve the problem.
+    /// No event resolves the problem, not even one in `resolved_by`.
     #[serde(default)]
     pub persists: bool,
     /// Fewer occurrences than this are a minor finding.

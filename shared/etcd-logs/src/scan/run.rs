@@ -170,6 +170,7 @@ impl Run {
 
         // Take over the problems, except those of a shutdown after a signal, which are expected.
         self.summary.awaits_disarm |= later.summary.awaits_disarm;
+        // If `later` became ready or crashed, it is more than such a shutdown.
         if self.summary.signal.is_none() || later.has_start_ended() {
             self.active.absorb(later.active);
             self.unknown_errors.append(later.unknown_errors);
@@ -243,6 +244,7 @@ impl Run {
         peer: &str,
         time: Option<Timestamp>,
     ) -> bool {
+        // No field marks probes, so any periodic signature of this group counts, such as `peer-unhealthy`.
         let is_probe = signature.group == PEER_GROUP && signature.repeats_seconds.is_some();
         let times = self.connected.get(peer).zip(time);
         is_probe && times.is_some_and(|(since, time)| time.duration_since(*since) <= PROBE_LAG)
@@ -308,6 +310,7 @@ impl Run {
             let signature = &catalogue.signatures()[index];
             let is_ended_by_event = signature.resolved_by.contains(&event) && !signature.persists;
             let has_recurred = until.is_some() && tally.last_time() > until;
+            // `resolve_peer` changes the tally, so it comes last. It is false while other peers are affected.
             if is_ended_by_event && !has_recurred && peer.is_none_or(|id| tally.resolve_peer(id)) {
                 ended.push(index);
             }

@@ -22,7 +22,6 @@ const CLIENT_URLS_ANNOTATION: &str = "kubeadm.kubernetes.io/etcd.advertise-clien
 /// A URL without a scheme is assumed to use TLS.
 const DEFAULT_TLS: bool = true;
 
-/// A pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EtcdPod {
     /// etcd's configuration and the container's state, in the form that the diagnosis uses.
@@ -32,7 +31,6 @@ pub struct EtcdPod {
     /// The container that runs etcd.
     pub container: String,
     pub node: Option<String>,
-    /// The node's address.
     pub host_address: Option<String>,
     pub pod_address: Option<String>,
     /// The container's environment variables whose values the API shows.
@@ -238,7 +236,6 @@ fn state_of(pod: &Pod, etcd_status: Option<&ContainerStatus>) -> (ProcessState, 
     match &state.terminated {
         Some(ended) => {
             let reason = ended.reason.clone();
-            // With this policy, the container is about to be restarted.
             let will_restart =
                 pod.spec.as_ref().and_then(|s| s.restart_policy.as_deref()) == Some("Always");
             let kind = if will_restart {

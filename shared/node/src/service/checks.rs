@@ -60,6 +60,7 @@ pub(super) fn check(service: &Service, running: Option<&EtcdConfig>) -> Result<(
     }
     // A replacement writes its settings to `JOIN_DROP_IN`, and systemd applies drop-ins in the
     // order of their file names. The first file is skipped, because it is the unit itself.
+    // An override from outside /etc is only caught later, when the join settings are read back.
     let mut drop_in_paths = service.unit.files().skip(1);
     let sorts_later = |path: &str| file_name(path) > JOIN_DROP_IN;
     if let Some(later) = drop_in_paths.find(|path| sorts_later(path) && path.starts_with("/etc/")) {
@@ -72,7 +73,6 @@ pub(super) fn check(service: &Service, running: Option<&EtcdConfig>) -> Result<(
     }
 }
 
-/// Checks a unit that runs etcd itself: its hooks, its paths and its flags.
 fn check_etcd(
     service: &Service,
     etcd: &EtcdService,

@@ -67,8 +67,8 @@ pub(super) struct ServiceManager {
     pub healthy_peers: Vec<String>,
     /// The nodes that were reached, on which the peers' settings are read.
     pub nodes: DiscoveredNodes,
+    /// `--aside-dir`: where the old data is kept.
     pub aside_dir: Option<String>,
-    /// etcd's version, once it is known.
     pub version: Cell<Option<Version>>,
     /// The result of the first `load`, on which the operation's plan is based.
     pub initial_service: OnceCell<Service>,
@@ -91,6 +91,7 @@ impl ServiceManager {
             // RKE2 and k3s renew their certificates at startup, so no TLS files are checked.
             let paths = DataPaths {
                 data_dir: server.data_path("server/db"),
+                // The files are in `etcd/member` instead of `member`.
                 is_nested: true,
                 ..DataPaths::default()
             };

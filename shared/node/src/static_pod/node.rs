@@ -19,6 +19,7 @@ use crate::transport::HelperRunner;
 pub struct StaticPodNode {
     /// The node's name in messages. Over ssh, it includes the machine's address.
     pub(super) node: String,
+    /// The node's name in Kubernetes, without an address.
     pub(super) host_name: String,
     pub(super) runner: Rc<dyn HelperRunner>,
     pub(super) observer: Box<dyn PodObserver>,
@@ -68,7 +69,7 @@ impl StaticPodNode {
         Refusal::new(id, sentence, remedy).into()
     }
 
-    /// Discards the cached inspection of the data. Call it whenever the data changes.
+    /// Must be called whenever the data changes.
     pub(super) fn invalidate_data_cache(&self) {
         self.cache.borrow_mut().data = None;
     }

@@ -49,6 +49,7 @@ impl Step<Defrag> for Compact {
         let revision = view
             .revision()
             .ok_or_else(|| defrag.context.no_survivor_error())?;
+        // One request compacts the whole cluster, but it only waits for the member that receives it.
         for member in view.voters() {
             let client = MaintenanceClient::connect(&defrag.context, member.endpoint()).await?;
             client.compact(revision).await?;
@@ -57,7 +58,7 @@ impl Step<Defrag> for Compact {
     }
 }
 
-/// Wraps the [`MoveLeader`] step, so that it also works through the etcdctl in the members' pods.
+/// Replaces the `run` of [`MoveLeader`] with one that also works through the etcdctl in the members' pods.
 pub struct MoveLeaderAway(pub MoveLeader);
 
 #[async_trait(?Send)]
@@ -76,7 +77,7 @@ impl Step<Defrag> for MoveLeaderAway {
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         // During a NOSPACE alarm, the plan has not compared the members' data. Get the hashes now,
-        // so that a member with wrong data does not become the leader.
+        // so that a member with wrong data does not become the leader. `Defrag::observe` never gets them.
         if defrag.view().has_nospace_alarm() && defrag.view().observation.hash_revision.is_none() {
             defrag.observation = defrag.context.observe(/* with_hashes */ true).await?;
         }
@@ -120,7 +121,8 @@ impl Step<Defrag> for Defragment {
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
-        let condition = match defrag.quota.members.is_empty() {
+        let keeps_quota = defrag.quota.members.is_empty();
+        let condition = match keeps_quota {
             true => "",
             false => " if that frees space",
         };
@@ -209,6 +211,7 @@ impl Step<Defrag> for Disarm {
 }
 
 fn refuse_if_near_quota(defrag: &Defrag) -> Result<(), Failure> {
+    // Here `old_id` is the only member to defragment, if the user named one.
     let (named_member, contents) = (defrag.context.run().old_id, defrag.contents.as_ref());
     let refusal = defrag.view().over_quota_refusal(named_member, contents);
     refusal.map_or(Ok(()), refuse)
@@ -233,6 +236,7 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
         defrag.observe(/* with_hashes */ false).await?;
         let view = defrag.view();
         let is_full = view.voters().any(MemberView::is_at_quota) || view.has_nospace_alarm();
+        // A run that clears an alarm must end below 90% of the quota. Any other may end below 100%.
         if defrag.had_alarm || is_full {
             refuse_if_near_quota(defrag)?;
         }

@@ -32,6 +32,7 @@ impl Recovery {
     pub(super) async fn reobserve(&mut self) -> Result<(), Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
+            // Repeat the plan's checks. The plan itself is not needed again.
             return self.prepare(&mut Plan::default()).await;
         }
         self.stop_old_members_again().await?;
@@ -140,6 +141,7 @@ impl Recovery {
         let needs_consent = match loss {
             Loss::None => false,
             Loss::AtLeast { .. } => true,
+            // An unknown loss is only worse than the confirmed plan if that plan ruled out any loss.
             Loss::Unknown { .. } => self.record.promised_no_loss,
         };
         if needs_consent && !self.record.choices.accept_data_loss {

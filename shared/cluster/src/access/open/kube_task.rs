@@ -21,10 +21,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(350);
 
 pub(super) type KubeReceiver = mpsc::UnboundedReceiver<SourceResult<KubernetesObservation>>;
 
-/// The API client, and what was discovered with it.
 pub(super) type ApiResponse = (Arc<KubeTarget>, ApiDiscovery);
 
-/// A query of the Kubernetes API that runs in the background.
 pub(super) struct KubeTask {
     pub server: String,
     task: JoinHandle<Result<ApiResponse, KubeError>>,

@@ -139,7 +139,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Checks elections, round trips and counters over the one period that `metrics` covers.
+/// Checks the period between the two samples in `metrics`. Without such a period, it checks only elections
+/// and round trips, since etcd started.
 pub(in crate::rules) fn check_rates(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -240,7 +241,7 @@ fn leader_changes(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding>
     };
     // A shorter period counts as 15 minutes, so that a few elections are not extrapolated.
     let quarter_hours = (seconds / QUARTER_HOUR_SECONDS).max(1.0);
-    if changes < 4.0 || changes / quarter_hours < 4.0 {
+    if changes / quarter_hours < 4.0 {
         return None;
     }
     let evidence = format!("{changes:.0} leader changes {}", window.label());

@@ -33,21 +33,21 @@ pub fn run(args: Command) -> i32 {
 /// Returns the number of holders before any was killed. Fails with `BUSY` if one does not exit.
 fn holders(args: Command) -> Result<u64> {
     let should_kill = args.flag(c"--end");
-    let found = count_holders(args, should_kill)?;
+    let found = count_and_maybe_kill(args, should_kill)?;
     if !should_kill || found == 0 {
         return Ok(found);
     }
     for _ in 0..EXIT_CHECKS {
         // Polling no descriptors only sleeps.
         let _ = rustix::event::poll(&mut [], Some(&POLL_INTERVAL));
-        if count_holders(args, should_kill)? == 0 {
+        if count_and_maybe_kill(args, should_kill)? == 0 {
             return Ok(found);
         }
     }
     Err(Errno::BUSY)
 }
 
-fn count_holders(args: Command, should_kill: bool) -> Result<u64> {
+fn count_and_maybe_kill(args: Command, should_kill: bool) -> Result<u64> {
     let proc_dir = files::open_directory(rustix::fs::CWD, c"/proc")?;
     let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
     let mut entries = RawDir::new(proc_dir.as_fd(), &mut buffer);

@@ -117,8 +117,9 @@ async fn certificates(
     let mut empty_paths = Vec::new();
     for (paths, file) in to_load.iter().zip(&files) {
         let path = paths.path.to_owned();
+        let is_for_etcd = paths.role != CertificateRole::ApiServer;
         if file.is_none()
-            && paths.role != CertificateRole::ApiServer
+            && is_for_etcd
             && !empty_paths.contains(&path)
             && let Ok(text) = machine.read_text(&path).await
             && !text.contains("-----END CERTIFICATE-----")
