@@ -150,7 +150,7 @@ impl Recovery {
 
     /// Returns the locked nodes to their state before the recovery, and unlocks them. The first member gets
     /// its old data back unless the new cluster has started. Each member gets its saved container, manifest
-    /// or unit back if a restart is safe. Returns the members that are unsafe to restart or have changed data.
+    /// or unit back if a restart is safe. Returns those that are unsafe to restart or whose data changed.
     pub(crate) async fn undo(&mut self) -> Result<Vec<String>, Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
