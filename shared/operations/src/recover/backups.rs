@@ -54,6 +54,8 @@ struct Backup {
 }
 
 struct CheckedBackups<'a> {
+    /// The usable backup that was modified last.
+    newest: Option<&'a Backup>,
     /// The results, as they are shown to the user.
     lines: Vec<String>,
     /// The usable backup with the highest revision, and that revision.
@@ -128,7 +130,11 @@ impl Recovery {
     async fn offer_backups(&self, refusal: &mut Refusal) {
         let backups = self.find_backups().await;
         let best_copy = self.copy_directory.path.join("best.db");
-        let CheckedBackups { lines, best } = self.check_newest(&backups, &best_copy).await;
+        let CheckedBackups {
+            lines,
+            best,
+            newest,
+        } = self.check_newest(&backups, &best_copy).await;
         let text = &mut refusal.remedy;
         let searched_only_locally = self.nodes_to_search().is_empty();
         *text += match (lines.is_empty(), searched_only_locally) {
@@ -143,7 +149,16 @@ impl Recovery {
         };
         text.extend(lines.iter().map(|line| format!("\n  {line}")));
         if let Some((backup, revision)) = best {
-            *text += &format!("\nThe best is {}.", backup.location());
+            if let Some(newest) = newest.filter(|it| it.modified > backup.modified) {
+                *text += &format!(
+                    "\nThe newest is {}. Use it instead if the cluster was restored or created again after the backup below, because their revisions then cannot be compared.",
+                    newest.location()
+                );
+            }
+            *text += &format!(
+                "\nThe best is {}, judging by its revision.",
+                backup.location()
+            );
             self.add_restore_advice(backup, revision, &best_copy, refusal);
         }
     }
@@ -157,6 +172,7 @@ impl Recovery {
         let current_copy = self.copy_directory.path.join("backup.db");
         let (mut lines, mut usable_count) = (Vec::new(), 0);
         let mut best: Option<(&Backup, i64)> = None;
+        let mut newest = None;
         for backup in backups.iter().take(MAX_CHECKS) {
             let _ = fs::remove_file(&current_copy);
             let checked = self.verify_and_read_revision(backup, &current_copy).await;
@@ -171,6 +187,7 @@ impl Recovery {
             let (location, age) = (backup.location(), backup.age());
             lines.push(format!("{location}: {age} old, {state}"));
             let Ok(revision) = checked else { continue };
+            newest = newest.or(Some(backup));
             // Rank by revision, because copying a file can change its modification time.
             if best.is_none_or(|(_, highest)| revision > highest)
                 && (backup.node.is_none() || fs::rename(&current_copy, best_copy).is_ok())
@@ -187,7 +204,11 @@ impl Recovery {
             let rest = pluralize((backups.len() - lines.len()) as u64, "older file");
             lines.push(format!("not checked: {rest}"));
         }
-        CheckedBackups { lines, best }
+        CheckedBackups {
+            lines,
+            best,
+            newest,
+        }
     }
 
     /// Adds the way to restore `backup`, which was downloaded to `copy` if it is on a node.

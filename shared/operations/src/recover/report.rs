@@ -153,7 +153,7 @@ fn row(member: &Candidate) -> Vec<String> {
         (Some(_), Some(_)) if member.is_intact => "intact",
         // etcd could start from these files, but the cluster may have split.
         (Some(_), Some(_)) if member.has_sound_files => "log and database",
-        (Some(_), Some(_)) => "inconsistent",
+        (Some(_), Some(_)) => "in doubt",
         (Some(_), None) => "log only",
         (None, Some(_)) => "database only",
         (None, None) => "unusable",
