@@ -98,6 +98,35 @@ pub fn shrink() {
         user.expect(&remove, 3, &["(control-plane-endpoint)", source]);
         shell(&edit.replace("EDIT", &format!("s/{own}:/{balancer}:/")));
     }
+
+    // The endpoint is another node, whose API server uses only the member.
+    let other = lab.node(1).address;
+    let manifest = lab
+        .node(1)
+        .host_path("/etc/kubernetes/manifests/kube-apiserver.yaml");
+    let edit = |path: &std::path::Path, from: String, to: String| {
+        let original = std::fs::read_to_string(path).unwrap();
+        std::fs::write(path, original.replace(&from, &to)).unwrap();
+        original
+    };
+    let old_manifest = edit(&manifest, "127.0.0.1:2379".into(), format!("{own}:2379"));
+    let old_admin = edit(&admin, format!("{balancer}:"), format!("{other}:"));
+    let wait_for_plan = |code, phrase: &str| {
+        until(phrase, 3 * PATIENCE, || {
+            let output = user.run(&user.replace("remove n3 --dry-run"));
+            let text = output.stdout + &output.stderr;
+            (output.code == Some(code) && text.contains(phrase))
+                .then_some(())
+                .ok_or(text)
+        })
+        .unwrap();
+    };
+    wait_for_plan(3, "(control-plane-endpoint)");
+    std::fs::write(&admin, old_admin).unwrap();
+    wait_for_plan(0, "The API servers on n3, ");
+    std::fs::write(&manifest, old_manifest).unwrap();
+    wait_for_plan(0, "The API server on n3 ");
+
     assert_eq!(user.count("event"), 0);
     let report = user.expect(
         &remove,

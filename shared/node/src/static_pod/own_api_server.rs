@@ -36,7 +36,7 @@ impl ApiServers {
     pub(crate) fn dependent_address(&self, node: &str) -> Option<SocketAddr> {
         let address = SocketAddr::new(self.local.address.as_ref()?.parse().ok()?, self.local.port);
         self.local
-            .depends_only_on(&self.node_observation(node))
+            .depends_only_on(&self.node_observation(node), &self.hosts_file)
             .then_some(address)
     }
 
@@ -62,7 +62,7 @@ impl ApiServers {
         let resolved = resolve_host(server, &self.hosts_file).await;
         let (port, is_client_on_node) = (self.local.port, true);
         let uses_local = leads_only_to_node(server, &resolved, node, port, is_client_on_node);
-        (uses_local && self.local.depends_only_on(node)).then_some(server)
+        (uses_local && self.local.depends_only_on(node, &self.hosts_file)).then_some(server)
     }
 }
 
@@ -118,9 +118,11 @@ impl LocalApiServer {
     }
 
     /// Whether the API server uses only the etcd on this node.
-    fn depends_only_on(&self, node: &NodeObservation) -> bool {
-        let (resolved, is_client_on_node) = (&[], true);
-        let is_local = |host: String| is_node(&host, resolved, node, is_client_on_node);
+    fn depends_only_on(&self, node: &NodeObservation, hosts_file: &str) -> bool {
+        let is_local = |host: String| {
+            let resolved = lookup_in_hosts_file(hosts_file, &host);
+            is_node(&host, &resolved, node, /* is_client_on_node */ true)
+        };
         let mut urls = self.etcd_servers.iter();
         urls.all(|url| host_of(url).is_some_and(is_local))
     }
@@ -148,7 +150,10 @@ pub async fn obstacle(
     nodes: &[NodeObservation],
     node_servers: &ApiServers,
 ) -> Option<Obstacle> {
-    if !node_servers.local.depends_only_on(target) {
+    if !node_servers
+        .local
+        .depends_only_on(target, &node_servers.hosts_file)
+    {
         return None;
     }
     let port = node_servers.local.port;
@@ -406,7 +411,10 @@ mod tests {
                         command: [kube-apiserver, '--etcd-servers=https://127.0.0.1:2379', --secure-port=7443]\n";
         let own = LocalApiServer::parse(manifest).unwrap();
         assert_eq!(own.port, 7443);
-        assert!(own.depends_only_on(&node(2)));
+        assert!(own.depends_only_on(&node(2), ""));
+        let by_name = LocalApiServer::parse(&manifest.replace("127.0.0.1", "etcd.test")).unwrap();
+        assert!(by_name.depends_only_on(&node(2), "10.0.0.2 etcd.test"));
+        assert!(!by_name.depends_only_on(&node(2), "10.0.0.1 etcd.test"));
         assert_eq!(LocalApiServer::parse("kind: Pod\n"), None);
     }
 }

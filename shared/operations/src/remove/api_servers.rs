@@ -14,42 +14,133 @@ use crate::steps::ClusterOperation as _;
 const KUBEADM_CONFIG_KEY: &str = "/registry/configmaps/kube-system/kubeadm-config";
 /// kubeadm writes the control-plane endpoint to this kubeconfig.
 const ADMIN_CONFIG: &str = "/etc/kubernetes/admin.conf";
+const DEFAULT_API_PORT: u16 = 6443;
 
-/// Who else uses the API server that stops with the member.
+/// Who else uses the API servers that stop with the member.
 #[derive(Default)]
 pub(super) enum ApiClients {
     /// The control-plane endpoint could not be read.
     #[default]
     Unknown,
-    /// Everyone, because it is the control-plane endpoint `url`, which was read from `source`.
+    /// Everyone, because the one on `node` is the control-plane endpoint `url`, which was read from `source`.
     All {
+        node: String,
         url: String,
         source: String,
     },
-    /// It is not the control-plane endpoint, but the user's kubeconfig names it.
+    /// None is the control-plane endpoint, but the user's kubeconfig names one.
     ThisKubeconfig,
     NoneFound,
 }
 
 impl Removal {
     pub(super) async fn inspect_api_servers(&mut self) {
-        self.api_servers = find_api_servers(&self.context, &self.state.observation).await;
-        self.api_clients = self.find_api_clients().await.unwrap_or_default();
+        let hosts_files = read_hosts_files(&self.context).await;
+        let mut servers = find_api_servers(&self.context, &self.state.observation).await;
+        for server in servers.iter_mut().flatten() {
+            for url in &mut server.etcd_servers {
+                self.replace_alias(url, &hosts_files).await;
+            }
+        }
+        self.api_servers = servers;
+        self.api_clients = self.find_api_clients().await;
     }
 
-    /// Finds who uses the API server that stops with the member. Returns `None` if there is no such
-    /// server, or if the control-plane endpoint is unknown.
-    async fn find_api_clients(&self) -> Option<ApiClients> {
-        let server = self.state.node.dependent_api_server?;
-        let candidate = self.candidate();
-        // Collect every name and address of the member's node, to test whether a URL leads to it.
-        let kube_node = candidate.member().and_then(|m| m.observed.node.clone());
+    /// Replaces a DNS name of the member's node with the member's own host, so that URLs can be compared.
+    async fn replace_alias(&self, url: &mut String, hosts_files: &str) {
+        if let Ok(mut endpoint) = Endpoint::parse(url, /* default_tls */ true)
+            && let Some(host) = self.member_hosts().pop()
+            && node::leads_to_node(url, hosts_files, &self.member_node(), endpoint.port).await
+        {
+            endpoint.host = host;
+            *url = endpoint.to_string();
+        }
+    }
+
+    /// Collects every name and address of the member's node, to test whether a URL leads to it.
+    fn member_node(&self) -> NodeObservation {
+        let kube_node = self
+            .candidate()
+            .member()
+            .and_then(|m| m.observed.node.clone());
         let mut node = NodeObservation {
             name: self.record.node.clone(),
             ..kube_node.unwrap_or_default()
         };
         node.addresses.extend(self.member_hosts());
-        node.addresses.push(server.ip().to_string());
+        node
+    }
+
+    /// Collects the names and addresses of an API server's node, from Kubernetes and from its etcd member.
+    fn node_of(&self, server: &ApiServer) -> NodeObservation {
+        let observation = &self.state.observation;
+        let mut kube_nodes = observation.kubernetes.iter().flat_map(|it| &it.nodes);
+        let kube_node = kube_nodes.find(|node| node.name == server.node);
+        // A node that was reached over ssh can be named `USER@HOST`.
+        let name = server
+            .node
+            .rsplit('@')
+            .next()
+            .unwrap_or_default()
+            .to_owned();
+        let mut node = NodeObservation {
+            name,
+            ..kube_node.cloned().unwrap_or_default()
+        };
+        node.addresses.push(node.name.clone());
+        for (entry, member) in observation.listed() {
+            let machine = member
+                .process
+                .as_ref()
+                .map(|it| it.seen_on.trim_start_matches("ssh://"));
+            if machine == Some(&server.node) {
+                node.addresses.extend(hosts_of(&entry.peer_urls));
+                node.addresses.push(entry.name.clone());
+            }
+        }
+        node
+    }
+
+    /// Returns the node and port of each API server that uses only this member.
+    fn dependents(&self) -> Vec<(NodeObservation, u16)> {
+        let (hosts, mut dependents) = (self.member_hosts(), Vec::new());
+        let own_server = self.state.node.dependent_api_server;
+        if let Some(server) = own_server {
+            let mut node = self.member_node();
+            node.addresses.push(server.ip().to_string());
+            dependents.push((node, server.port()));
+        }
+        for server in self.api_servers.iter().flatten() {
+            let node = self.node_of(server);
+            let is_on_member_node =
+                node.name == self.record.node || node.addresses.iter().any(|it| hosts.contains(it));
+            if is_on_member_node && own_server.is_some() {
+                continue;
+            }
+            let used_hosts = hosts_of(&server.etcd_servers);
+            let is_member =
+                |host: &String| hosts.contains(host) || (is_on_member_node && is_loopback(host));
+            if !used_hosts.is_empty() && used_hosts.iter().all(is_member) {
+                dependents.push((node, DEFAULT_API_PORT));
+            }
+        }
+        dependents
+    }
+
+    async fn find_api_clients(&self) -> ApiClients {
+        let mut clients = ApiClients::NoneFound;
+        for (node, port) in self.dependents() {
+            match self.clients_of(&node, port).await {
+                all @ ApiClients::All { .. } => return all,
+                ApiClients::NoneFound => {}
+                other => clients = other,
+            }
+        }
+        clients
+    }
+
+    /// Finds who uses the API server at `port` of `node`.
+    async fn clients_of(&self, node: &NodeObservation, port: u16) -> ApiClients {
         let stored = kubeadm_endpoint(&self.context).await;
         let mut endpoints =
             Vec::from_iter(stored.map(|url| (url, "the kubeadm-config ConfigMap".to_owned())));
@@ -57,42 +148,44 @@ impl Removal {
         // Only other nodes are read, because some installers point each node's files at that node itself.
         for other in self.context.cluster.settings().nodes.all() {
             let mut names = node.addresses.iter().chain([&node.name]);
-            let is_target = names.any(|name| other.has_name(name));
-            if !is_target && let Ok(machine) = other.machine {
+            let is_same_node = names.any(|name| other.has_name(name));
+            if !is_same_node && let Ok(machine) = other.machine {
                 hosts_files += &(machine.read_text("/etc/hosts").await.unwrap_or_default() + "\n");
                 let config = machine.read_text(ADMIN_CONFIG).await.unwrap_or_default();
                 let source = format!("{ADMIN_CONFIG} on {}", machine.name());
                 endpoints.extend(node::kubeconfig_server(&config).map(|url| (url, source)));
             }
         }
-        // Return `None` if no control-plane endpoint was found.
-        endpoints.first()?;
+        if endpoints.is_empty() {
+            return ApiClients::Unknown;
+        }
         for (url, source) in endpoints {
-            if node::leads_to_node(&url, &hosts_files, &node, server.port()).await {
-                return Some(ApiClients::All { url, source });
+            if node::leads_to_node(&url, &hosts_files, node, port).await {
+                let node = node.name.clone();
+                return ApiClients::All { node, url, source };
             }
         }
         let kubeconfig_url = self.context.cluster.api_server().unwrap_or_default();
-        match node::leads_to_node(&kubeconfig_url, "", &node, server.port()).await {
-            true => Some(ApiClients::ThisKubeconfig),
-            false => Some(ApiClients::NoneFound),
+        match node::leads_to_node(&kubeconfig_url, "", node, port).await {
+            true => ApiClients::ThisKubeconfig,
+            false => ApiClients::NoneFound,
         }
     }
 
     /// Refuses to stop the control-plane endpoint, unless it is already down with its member.
     pub(super) fn endpoint_refusal(&self) -> Option<Refusal> {
-        let ApiClients::All { url, source } = &self.api_clients else {
+        let ApiClients::All { node, url, source } = &self.api_clients else {
             return None;
         };
         let sentence = format!(
-            "the API server on {} stops with this member, and it is the control-plane endpoint \
-             {url} according to {source}",
-            self.record.node
+            "the API server on {node} stops with this member, and it is the control-plane endpoint \
+             {url} according to {source}"
         );
         let remedy = "Move the endpoint to a load balancer or to another control-plane node first. If \
                       it is a name, change its DNS record. Otherwise change it in the kubeadm-config, \
                       kube-proxy and cluster-info ConfigMaps, in every kubelet.conf and admin.conf, \
-                      and in your users' kubeconfigs.";
+                      and in your users' kubeconfigs. If that node stays, you can add the other members to \
+                      its API server's --etcd-servers instead.";
         let refusal = Refusal::new(RefusalId::ControlPlaneEndpoint, sentence, remedy);
         let is_running = self.candidate().member()?.answers_as_listed;
         is_running.then_some(refusal)
@@ -106,64 +199,52 @@ impl Removal {
                 "The whole server on {node_name} stops with its member, including the node's kubelet."
             ));
         }
-        if node_view.dependent_api_server.is_some() {
-            let clients = match &self.api_clients {
-                ApiClients::Unknown => {
-                    " The control-plane endpoint could not be read, so check that it is not this node."
-                }
-                ApiClients::All { .. } => {
-                    " It is also the control-plane endpoint, which must be moved."
-                }
-                ApiClients::ThisKubeconfig => {
-                    " Your kubeconfig names it, so point that at another server."
-                }
-                ApiClients::NoneFound => "",
-            };
-            return Some(format!(
-                "The API server on {node_name} uses only this member, so it stops working. Take it out of \
-                 your load balancer, because a TCP check does not notice that.{clients}"
-            ));
-        }
-        let servers = self.api_servers.iter().flatten().filter(|server| {
-            let urls = &server.etcd_servers;
-            !urls.is_empty() && urls.iter().all(|url| self.is_member_url(server, url))
-        });
-        let nodes: Vec<_> = servers.map(|server| server.node.as_str()).collect();
-        let text =
-            "The API servers on these nodes use only this member, and do not work without it";
-        (!nodes.is_empty()).then(|| format!("{text}: {}.", nodes.join(", ")))
-    }
-
-    fn is_member_url(&self, server: &ApiServer, url: &str) -> bool {
-        let hosts = self.member_hosts();
-        // A node that was reached over ssh can be named `USER@HOST`.
-        let server_host = server.node.rsplit('@').next().unwrap_or_default();
-        let is_on_same_node =
-            server_host == self.record.node || hosts.iter().any(|host| host == server_host);
-        Endpoint::parse(url, /* default_tls */ true).is_ok_and(|endpoint| {
-            hosts.contains(&endpoint.host) || (is_on_same_node && is_loopback(&endpoint.host))
-        })
+        let nodes = Vec::from_iter(self.dependents().into_iter().map(|(node, _)| node.name));
+        let effect = match &nodes[..] {
+            [] => return None,
+            [node] => format!(
+                "The API server on {node} uses only this member, so it stops working. Take it"
+            ),
+            _ => format!(
+                "The API servers on {} use only this member, so they stop working. Take them",
+                nodes.join(", ")
+            ),
+        };
+        let clients = match &self.api_clients {
+            ApiClients::Unknown => format!(
+                " The control-plane endpoint could not be read, so check that it is not {}.",
+                nodes.join(" or ")
+            ),
+            ApiClients::All { node, .. } => {
+                format!(" The control-plane endpoint is {node}, and must be moved.")
+            }
+            ApiClients::ThisKubeconfig => {
+                " Your kubeconfig is affected, so point it at another server.".to_owned()
+            }
+            ApiClients::NoneFound => String::new(),
+        };
+        Some(format!(
+            "{effect} out of your load balancer, because a TCP check does not notice that.{clients}"
+        ))
     }
 
     /// The distinct hosts in the member's peer and client URLs, except for loopback addresses.
     pub(super) fn member_hosts(&self) -> Vec<String> {
         let target = &self.record.target;
-        let urls = target.peer_urls.iter().chain(&target.client_urls);
-        let hosts =
-            urls.filter_map(|url| Some(Endpoint::parse(url, /* default_tls */ true).ok()?.host));
-        let hosts = hosts.filter(|host| !is_loopback(host));
+        let hosts = [hosts_of(&target.peer_urls), hosts_of(&target.client_urls)].concat();
+        let hosts = hosts.into_iter().filter(|host| !is_loopback(host));
         Vec::from_iter(std::collections::BTreeSet::from_iter(hosts))
     }
 
     /// Lists the nodes whose `--etcd-servers` has the member. `None` if no API server was found.
     pub(super) fn stale_api_servers(&self) -> Option<Vec<&str>> {
         let hosts = self.member_hosts();
-        let names_member = |url: &String| {
-            Endpoint::parse(url, /* default_tls */ true)
-                .is_ok_and(|endpoint| hosts.contains(&endpoint.host))
-        };
         let servers = self.api_servers.as_ref()?.iter();
-        let stale = servers.filter(|server| server.etcd_servers.iter().any(names_member));
+        let stale = servers.filter(|server| {
+            hosts_of(&server.etcd_servers)
+                .iter()
+                .any(|it| hosts.contains(it))
+        });
         Some(stale.map(|server| server.node.as_str()).collect())
     }
 }
@@ -189,6 +270,28 @@ async fn find_api_servers(context: &Context, observation: &Observation) -> Optio
         }
     }
     Some(servers).filter(|servers| !servers.is_empty())
+}
+
+/// Joins the nodes' hosts files, without the loopback entries, which mean a different machine on each node.
+async fn read_hosts_files(context: &Context) -> String {
+    let mut lines = Vec::new();
+    let nodes = context.cluster.settings().nodes.all().into_iter();
+    for machine in nodes.filter_map(|node| node.machine.ok()) {
+        let text = machine.read_text("/etc/hosts").await.unwrap_or_default();
+        lines.extend(
+            text.lines()
+                .filter(|line| !line.starts_with("127."))
+                .map(str::to_owned),
+        );
+    }
+    lines.join("\n")
+}
+
+fn hosts_of(urls: &[String]) -> Vec<String> {
+    let endpoints = urls
+        .iter()
+        .flat_map(|url| Endpoint::parse(url, /* default_tls */ true));
+    endpoints.map(|endpoint| endpoint.host).collect()
 }
 
 fn is_loopback(host: &str) -> bool {

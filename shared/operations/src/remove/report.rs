@@ -121,7 +121,7 @@ impl Removal {
             )),
             Some(nodes) if nodes.is_empty() => {}
             Some(nodes) => report.next.push(format!(
-                "Remove {} from `--etcd-servers` of the API servers on: {}.",
+                "Remove {} from `--etcd-servers` of the API servers on: {}. Make sure that each lists the remaining members.",
                 self.member_hosts().join(" and "),
                 nodes.join(", ")
             )),
