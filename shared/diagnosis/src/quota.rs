@@ -66,7 +66,8 @@ pub struct NodeCapacity {
 }
 
 impl MemberView<'_> {
-    /// The quota that the running process reports. Unlike `quota_bytes`, it is never taken from the settings.
+    /// The quota that the running process reports. `known_quota_bytes` falls back to the settings, and
+    /// `quota_bytes` even to etcd's default.
     pub fn reported_quota(&self) -> Option<u64> {
         let bytes = match self.observed.status.value()?.db_size_quota_bytes {
             0 => self.gauge("etcd_server_quota_backend_bytes")?,
@@ -149,12 +150,13 @@ impl ClusterView<'_> {
     /// Returns the advice for a NOSPACE alarm, or `None` if a defragmentation may clear it.
     pub(crate) fn live_data_remedy(&self) -> Option<Remedy> {
         let contents = self.observation.contents.as_ref();
-        // If the share of live data is unknown, `seems_live` assumes that a database which was just compacted
-        // holds only live data. It makes an exception if the live bytes are at most a third of the bytes in
+        // The share is unknown if the old revisions were not measured. A database that was just compacted is
+        // then assumed to hold only live data, unless the current values take at most a third of the bytes in
         // use. bbolt's pages are rarely that empty, so keys were deleted, and a defragmentation may help.
-        let live_bytes = contents.and_then(|it| it.current_bytes).unwrap_or(u64::MAX);
-        let seems_live =
-            |it: &MemberView<'_>| it.was_just_compacted() && live_bytes > it.bytes_in_use() / 3;
+        let live_bytes = contents.and_then(|it| it.current_bytes);
+        let is_sparse =
+            |it: &MemberView<'_>| live_bytes.is_some_and(|n| n <= it.bytes_in_use() / 3);
+        let seems_live = |it: &MemberView<'_>| it.was_just_compacted() && !is_sparse(it);
         let reason = match contents.and_then(Contents::live_share) {
             Some(live_share) if self.voters().any(|it| it.stays_full(live_share)) => {
                 "Current values fill the quota, so a defragmentation is not enough."

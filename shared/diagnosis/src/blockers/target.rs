@@ -155,12 +155,17 @@ fn cluster_founded_again(candidate: &Candidate<'_>, cluster_revision: i64) -> Op
     // an earlier run saw a larger cluster at these addresses.
     let may_have_started_over = view.sole_bootstrap_member().is_some()
         || view.observation.access.replaced_cluster_note().is_some();
-    let was_removed = || candidate.member().is_some_and(MemberView::was_removed);
+    let has_logged_removal = || {
+        candidate
+            .member()
+            .is_some_and(MemberView::has_logged_removal)
+    };
     let sentence = format!(
         "the running cluster (revision {cluster_revision}) may have started over with empty data, and \
          {name} may hold the original data"
     );
-    (candidate.has_unlisted_data && may_have_started_over && !was_removed()).then_some(sentence)
+    (candidate.has_unlisted_data && may_have_started_over && !has_logged_removal())
+        .then_some(sentence)
 }
 
 fn invalid_certificate(candidate: &Candidate<'_>) -> Option<Refusal> {

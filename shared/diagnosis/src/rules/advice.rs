@@ -27,7 +27,7 @@ impl<'a> ClusterView<'a> {
     ) -> Finding {
         // `is_former_member` can miss a removed member that founded the cluster, because its settings may
         // name no peers. `is_related` recognises that member, because the peers' settings name it.
-        let is_removed_peer = member.was_removed() && self.is_related(member);
+        let is_removed_peer = member.has_logged_removal() && self.is_related(member);
         let belongs_to_cluster = member.listed().is_some()
             || is_removed_peer
             || self.is_former_member(member)
@@ -111,7 +111,7 @@ impl<'a> ClusterView<'a> {
 
     /// Offers to retire the machine instead, if its member has already been removed.
     fn offer_retirement(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
-        if member.listed().is_some() || !member.was_removed() {
+        if member.listed().is_some() || !member.has_logged_removal() {
             return finding;
         }
         let remove = format!("kubectl etcd-replace remove {}", quote(&member.cli_name()));

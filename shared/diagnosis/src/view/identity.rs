@@ -148,7 +148,7 @@ impl MemberView<'_> {
     }
 
     /// Whether the member's log shows that the cluster removed it.
-    pub(crate) fn was_removed(&self) -> bool {
+    pub(crate) fn has_logged_removal(&self) -> bool {
         let cause = self.log().and_then(|log| log.diagnosis.cause.as_ref());
         cause.is_some_and(|cause| cause.id == super::log_reading::MEMBER_REMOVED)
     }

@@ -36,7 +36,8 @@ pub struct Recovery {
     pub(super) salvage: Option<Result<Salvage, Refusal>>,
     /// The database and WAL to restore. `choose_source` sets it.
     pub(super) source: Option<Source>,
-    /// The database after the replay. `recover_data` sets it if `restores_without_download`.
+    /// The database after the replay. It is set if the node can restore that database itself
+    /// (`restores_without_download`). Otherwise `Replay` downloads its result, and `Restore` uploads it again.
     pub(super) replayed_summary: Option<DatabaseSummary>,
     pub(super) programs: Programs,
     /// Empty in a resumed run.
@@ -99,7 +100,7 @@ impl Operation for Recovery {
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
-        // Find the nodes whose lock this run has lost. `undo` skips them.
+        // Find the nodes whose lock this run has lost. The rollback skips them.
         let unlocked: Vec<_> = self
             .reached_nodes()
             .filter(|(_, node)| self.record.step > StepId::Lock && !self.has_locked(node))
@@ -107,7 +108,7 @@ impl Operation for Recovery {
             .filter(|member| member.record.was_reached_at_lock())
             .map(|member| member.name().to_owned())
             .collect();
-        let changed_members = self.undo_as_requested().await?;
+        let changed_by_others = self.undo_as_requested().await?;
         if !unlocked.is_empty() {
             let sentence = format!(
                 "withdrawn: this recovery had lost its lock on {}, so it did not start etcd there. \
@@ -117,12 +118,12 @@ impl Operation for Recovery {
             );
             return Ok((Outcome::ClosedIncomplete, sentence));
         }
-        let sentence = match changed_members.is_empty() {
+        let sentence = match changed_by_others.is_empty() {
             true => "rolled back: the members have their old data and settings again".to_owned(),
             false => format!(
                 "rolled back, except for the data of {}, which was changed outside this run. \
                  Check the cluster:\n  {}",
-                changed_members.join(", "),
+                changed_by_others.join(", "),
                 self.context.options.health_command()
             ),
         };

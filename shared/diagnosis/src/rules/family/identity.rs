@@ -178,6 +178,7 @@ fn majority_started_over(view: &ClusterView<'_>, member: &MemberView<'_>) -> Opt
     let revision = format!("revision {}", view.majority_revision().unwrap_or(0));
     let finding = MAJORITY_STARTED_OVER.finding(member.subject(), cause);
     let finding = finding.with_evidence("status of the majority", revision);
+    // If both sides answer, offer a recovery from each. Otherwise only their files can be compared.
     let can_choose_data = member.answers_as_listed && view.histories().len() > 1;
     if can_choose_data {
         return Some(view.advise_histories(finding));
@@ -213,7 +214,7 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
 fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     let first_member = view.sole_bootstrap_member()?.label();
     let mut others = Vec::from_iter(&view.members);
-    others.retain(|member| view.is_former_member(member) && !member.was_removed());
+    others.retain(|member| view.is_former_member(member) && !member.has_logged_removal());
     if others.is_empty() {
         return None;
     }
@@ -239,7 +240,7 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
     let outsiders: Vec<_> = view
         .members
         .iter()
-        .filter(|m| is_another_cluster(view, m))
+        .filter(|m| is_unlisted_and_foreign(view, m))
         .filter_map(|m| m.observed.header().map(|h| (m, h)))
         .collect();
     let (_, first) = outsiders.first()?;
@@ -278,7 +279,7 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
     Some(finding)
 }
 
-pub(super) fn is_another_cluster(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+pub(super) fn is_unlisted_and_foreign(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let cluster = member.observed.header().map(|header| header.cluster_id);
     member.listed().is_none()
         && cluster.is_some()

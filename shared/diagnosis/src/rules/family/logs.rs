@@ -216,7 +216,8 @@ fn unlisted_finding(
 ) -> Option<Finding> {
     let cause = log.diagnosis.cause.as_ref()?;
     let process = member.observed.process.as_ref()?;
-    let has_exited_without_removal = process.state == ProcessState::Exited && !member.was_removed();
+    let has_exited_without_removal =
+        process.state == ProcessState::Exited && !member.has_logged_removal();
     if !log.is_crash_cause(cause) || has_exited_without_removal {
         return None;
     }

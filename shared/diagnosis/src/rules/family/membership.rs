@@ -245,12 +245,12 @@ fn with_unlisted_evidence(
 
 /// Whether the endpoint or process matches no entry in the list and no other rule reports that.
 fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    if member.listed().is_some() || identity::is_another_cluster(view, member) {
+    if member.listed().is_some() || identity::is_unlisted_and_foreign(view, member) {
         return false;
     }
     // The `logs` family reports a process that exited because its member was removed.
     let logged_state = member.log().map(|log| log.diagnosis.state);
-    if member.was_removed() && logged_state == Some(etcd_logs::MemberState::Crashed) {
+    if member.has_logged_removal() && logged_state == Some(etcd_logs::MemberState::Crashed) {
         return false;
     }
     let Some(process) = &member.observed.process else {
