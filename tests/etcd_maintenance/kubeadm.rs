@@ -123,9 +123,9 @@ pub fn shrink() {
     };
     wait_for_plan(3, "(control-plane-endpoint)");
     std::fs::write(&admin, old_admin).unwrap();
-    wait_for_plan(0, "The API servers on n3, ");
+    wait_for_plan(4, "The API servers on n3, ");
     std::fs::write(&manifest, old_manifest).unwrap();
-    wait_for_plan(0, "The API server on n3 ");
+    wait_for_plan(4, "The API server on n3 ");
 
     assert_eq!(user.count("event"), 0);
     let report = user.expect(
