@@ -36,6 +36,8 @@ pub struct TargetState {
     pub foreign_lock: Option<LockHolder>,
     /// How many writes only this member has, according to the WALs. Set by `compare_files`.
     pub unreplicated_writes: usize,
+    /// The ids and names of the other healthy voters when this process first observed the cluster.
+    pub planned_survivors: Vec<(MemberId, String)>,
     /// A note for the plan. `compare_files` sets it if the member may have writes that it could not check.
     pub(crate) comparison_note: Option<&'static str>,
     /// The target's files before the run. `compare_files` sets it if they may differ from the cluster's data.
@@ -104,7 +106,12 @@ impl TargetState {
         target: Target,
         node: NodeView,
     ) -> Self {
+        let planned_survivors = Candidate::new(ClusterView::new(&observation), target.clone())
+            .survivors()
+            .map(|member| (member.id(), member.label().to_owned()))
+            .collect();
         Self {
+            planned_survivors,
             foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
             ca_verifier: cluster.ca_verifier(),
             unreplicated_writes: 0,

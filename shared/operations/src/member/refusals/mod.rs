@@ -7,6 +7,7 @@
 pub(crate) mod certificate;
 mod consent;
 mod node;
+mod survivors;
 mod target;
 
 pub use diagnosis::model::{Refusal, RefusalId};
@@ -20,6 +21,7 @@ pub fn check(state: &TargetState, options: &Options) -> Vec<Refusal> {
     let candidate = state.candidate(options);
     let mut all_refusals: Vec<_> = [
         target::check(state, &candidate),
+        survivors::check(state, options),
         consent::check_unreplicated_writes(state),
         node::check_other_run(state, options),
         node::check_version(state, &candidate),
@@ -74,6 +76,7 @@ pub(crate) fn check_removal(
     is_reached: bool,
 ) -> Vec<Refusal> {
     all_refusals.extend(node::check_other_run(state, options));
+    all_refusals.extend(survivors::check(state, options));
     if is_reached && state.process_state() != ProcessState::Absent {
         all_refusals.extend(target::check(state, &state.candidate(options)));
     }

@@ -179,6 +179,7 @@ pub fn state(members: Vec<MemberObservation>) -> TargetState {
         },
         foreign_lock: None,
         unreplicated_writes: 0,
+        planned_survivors: Vec::new(),
         comparison_note: None,
         file_summary: None,
         ca_verifier: None,
