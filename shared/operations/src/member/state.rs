@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use base::error::ShownError;
 use engine::journal::Run;
-use engine::{Cluster, Options, target};
+use engine::{Cluster, Options, StepId, target};
 use node::view::{LockHolder, NodeView, RuntimeState};
 use node::{MemberManager, fatal_line};
 
@@ -38,6 +38,8 @@ pub struct TargetState {
     pub unreplicated_writes: usize,
     /// The ids and names of the other healthy voters when this process first observed the cluster.
     pub planned_survivors: Vec<(MemberId, String)>,
+    /// Whether a resumed run found its member unlisted, although it had not begun to remove it.
+    pub was_removed_by_others: bool,
     /// A note for the plan. `compare_files` sets it if the member may have writes that it could not check.
     pub(crate) comparison_note: Option<&'static str>,
     /// The target's files before the run. `compare_files` sets it if they may differ from the cluster's data.
@@ -112,6 +114,7 @@ impl TargetState {
             .collect();
         Self {
             planned_survivors,
+            was_removed_by_others: false,
             foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
             ca_verifier: cluster.ca_verifier(),
             unreplicated_writes: 0,
@@ -126,6 +129,11 @@ impl TargetState {
 
     /// Adopts `run` as this process's own, so that its lock in etcd no longer counts as foreign.
     pub(crate) fn continue_run(&mut self, run: &Run) {
+        let is_unlisted = run
+            .old_id
+            .is_some_and(|id| self.view().member(id).is_none());
+        self.was_removed_by_others =
+            is_unlisted && run.furthest.is_some_and(|step| step < StepId::Remove);
         self.unfinished_run = Some(UnfinishedRun::from_run(run));
         self.foreign_lock.take_if(|holder| holder.run == run.run);
     }

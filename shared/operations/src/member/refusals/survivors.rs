@@ -14,16 +14,23 @@ pub(super) fn check(state: &TargetState, options: &Options) -> Option<Refusal> {
     let planned = state.planned_survivors.iter();
     let gone = planned.filter(|(id, _)| view.member(*id).is_none());
     let names = Vec::from_iter(gone.map(|(_, name)| name.as_str()));
-    if names.is_empty() || !state.observation.has_current_list() {
+    let change = if !state.observation.has_current_list() {
         return None;
-    }
-    let sentence = format!(
-        "the member list has changed since the plan, and no longer has {}",
-        names.join(", ")
-    );
-    let remedy = "Somebody removed a member, restored one or used --force-new-cluster. Check the cluster first.";
-    Some(
-        Refusal::new(RefusalId::ListsDiffer, sentence, remedy)
-            .with_commands([options.health_command()]),
-    )
+    } else if !names.is_empty() {
+        format!("no longer has {}", names.join(", "))
+    } else if state.was_removed_by_others && view.quorum.voters == 1 {
+        // A resumed run does not know which voters its first plan relied on.
+        "now has only one voter".to_owned()
+    } else {
+        return None;
+    };
+    let sentence = format!("the member list has changed since the plan, and {change}");
+    let remedy = "Somebody removed a member, restored one or used --force-new-cluster. Do not resume this run. \
+                  Abandon it if it is unfinished, and check the cluster.";
+    let abandon = state
+        .unfinished_run
+        .iter()
+        .map(|it| options.abandon_command(&it.run));
+    let commands = abandon.chain([options.health_command()]);
+    Some(Refusal::new(RefusalId::ListsDiffer, sentence, remedy).with_commands(commands))
 }

@@ -46,6 +46,15 @@ fn a_crash_looping_member_is_not_refused() {
 }
 
 #[test]
+fn a_planned_survivor_must_still_be_listed() {
+    let mut state = crash_loop_state();
+    state.planned_survivors = vec![(id(1), "listed".to_owned())];
+    assert_eq!(refusal_ids(&state), []);
+    state.planned_survivors.push((id(9), "gone".to_owned()));
+    assert_eq!(refusal_ids(&state), [RefusalId::ListsDiffer]);
+}
+
+#[test]
 fn each_state_is_refused_for_its_own_reason() {
     let ids_after = |change: &dyn Fn(&mut TargetState)| {
         let mut state = crash_loop_state();
