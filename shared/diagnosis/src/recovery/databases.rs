@@ -239,6 +239,27 @@ mod tests {
     }
 
     #[test]
+    fn an_election_during_the_stop_is_not_newer_data() {
+        for (kind, is_ahead) in [(EntryKind::Generic, false), (EntryKind::Write, true)] {
+            let (source_log, mut longer_log) = (log(true), log(true));
+            longer_log.add_entry(
+                17,
+                LogEntry {
+                    term: 3,
+                    checksum: 0,
+                    kind,
+                },
+            );
+            let mut survey = survey(member(&longer_log, 16, 13), member(&source_log, 16, 15));
+            survey.requested_source = Some(1);
+            let evidence = survey.evidence();
+            let log = evidence.candidates[0].log.unwrap();
+            assert!(log.is_complete && !evidence.candidates[0].has_sound_files);
+            assert_eq!(evidence.candidates[0].is_log_in_source, !is_ahead);
+        }
+    }
+
+    #[test]
     fn a_common_snapshot_needs_evidence() {
         let log = log(true);
         let unverified =
