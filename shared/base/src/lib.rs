@@ -9,5 +9,6 @@ pub mod shell;
 pub mod stamp;
 pub mod stop_flag;
 pub mod terminal;
+pub mod url;
 pub mod wrap;
 pub mod yaml;

@@ -76,26 +76,13 @@ pub(crate) fn hide_user_info(text: &str) -> String {
         out.push_str(before);
         out.push_str("://");
         rest = after;
-        if let Some(user) = user_and_password(after) {
+        if let Some(user) = base::url::login(after).filter(|login| login.contains(':')) {
             out.push_str("[removed]");
             rest = after.strip_prefix(user).unwrap_or_default();
         }
     }
     out.push_str(rest);
     out
-}
-
-/// Returns the `user:password` at the start of the text that follows a URL's scheme.
-fn user_and_password(text: &str) -> Option<&str> {
-    // A password can contain commas, apostrophes and parentheses, so they do not end the URL.
-    let before_next_url = text.split("://").next()?;
-    let url = (before_next_url.split(|c: char| c.is_whitespace() || c == '"')).next()?;
-    let authority = url.split('/').next()?;
-    let (_, after_colon) = authority.rsplit_once(':')?;
-    // A slash starts the path only after a host or a port. Otherwise it is part of the password.
-    let has_host = authority.contains('@') || after_colon.parse::<u16>().is_ok();
-    let (user, _) = if has_host { authority } else { url }.rsplit_once('@')?;
-    user.contains(':').then_some(user)
 }
 
 /// Removes the value after `password=`, `"secret":` and the like.

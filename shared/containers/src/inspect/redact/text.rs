@@ -221,30 +221,13 @@ fn mask_urls(text: &str) -> String {
     while let Some((before, after_scheme)) = rest.split_once("://") {
         out.extend([before, "://"]);
         rest = after_scheme;
-        if let Some(login) = url_login(after_scheme) {
+        if let Some(login) = base::url::login(after_scheme) {
             out.push_str(&mask_login(login));
             rest = after_scheme.get(login.len()..).unwrap_or_default();
         }
     }
     out.push_str(rest);
     out
-}
-
-/// Returns the part of a URL between `://` and `@`. Allows an unescaped slash in the password.
-fn url_login(after_scheme: &str) -> Option<&str> {
-    // Stop at the next URL, to keep the scan linear.
-    let url = after_scheme.split("://").next()?;
-    let ends_url = |c: char| c.is_whitespace() || "'\"<>".contains(c);
-    let url = url.split(ends_url).next()?;
-    let authority = url.split(['/', '?', '#']).next()?;
-    if let Some((login, _)) = authority.rsplit_once('@') {
-        return Some(login);
-    }
-    // The text before the first slash is either `host:port` or the start of `user:pass/word@host`.
-    let (_, port) = authority.split_once(':')?;
-    let is_host = authority.starts_with('[') || port.bytes().all(|b| b.is_ascii_digit());
-    let (login, _) = url.split_once('@')?;
-    (!is_host).then_some(login)
 }
 
 /// A user name of at least this length is treated as a token, as in `https://ghp_…@github.com`.
@@ -380,6 +363,7 @@ mod tests {
             ),
             ("run --user 1000:1000", "run --user 1000:1000"),
             ("curl --user=me:123", "curl --user=me:REDACTED"),
+            ("http://me:a'b<c@h", "http://me:REDACTED@h"),
             ("http://me:123@h", "http://me:REDACTED@h"),
             (
                 "quay.io/etcd:v3@sha256:ab nginx:1@sha256:ab",
