@@ -8,7 +8,7 @@ use base::error::{Kind, ShownError};
 use base::human::human_time;
 use cli::output::Style;
 use cli::system::{may_prompt, shutdown_signal};
-use diagnosis::model::RefusalId;
+use diagnosis::model::{Refusal, RefusalId};
 
 use crate::changes;
 use crate::interrupt::read_line;
@@ -111,7 +111,7 @@ pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8,
 /// Prints the plan's refusals, and returns whether any of them blocks the operation.
 fn report_refusals(operation: &impl Operation, plan: &Plan) -> bool {
     output::print_refusals(operation.context().printer, &plan.summary.refusals);
-    if plan.is_refused() {
+    if plan.is_refused() && !advises_abandoning(operation.context(), &plan.summary.refusals) {
         suggest_resume(operation, /* is_too_late */ false);
     }
     plan.is_refused()
@@ -175,15 +175,18 @@ async fn interruptible<O: Operation, T>(
 /// Prints why a run stopped and how to continue, and returns the exit code.
 fn report_halt(operation: &impl Operation, halt: Halt) -> u8 {
     let context = operation.context();
-    let is_lock_lost = matches!(halt.failure, Failure::LockLost(_));
+    let has_own_advice = match &halt.failure {
+        Failure::LockLost(_) => true,
+        Failure::Refused(refusals) => advises_abandoning(context, refusals),
+        _ => false,
+    };
     let was_step_refused = matches!(halt.failure, Failure::Refused(_)) && halt.step.is_some();
     let is_too_late = rules_out_rollback(&halt.failure);
     let code = halt.print(context);
     if was_step_refused {
         changes::print_before_refusal(context);
     }
-    if !is_lock_lost {
-        // The error about a lost lock has its own advice.
+    if !has_own_advice {
         suggest_resume(operation, is_too_late);
     }
     code
@@ -221,6 +224,12 @@ fn rules_out_rollback(failure: &Failure) -> bool {
     matches!(failure, Failure::Refused(all) if all.iter().any(|it| it.id == RefusalId::TooLate))
 }
 
+/// Whether a refusal tells the user to abandon this run, which the advice to resume it would contradict.
+fn advises_abandoning(context: &Context, refusals: &[Refusal]) -> bool {
+    let abandon = context.options.abandon_command(&context.run().run);
+    refusals.iter().any(|it| it.commands.contains(&abandon))
+}
+
 /// Prints how to resume an unfinished run and, unless it `is_too_late`, how to roll it back.
 fn suggest_resume(operation: &impl Operation, is_too_late: bool) {
     let context = operation.context();
@@ -241,8 +250,6 @@ fn suggest_resume(operation: &impl Operation, is_too_late: bool) {
 
 #[cfg(test)]
 mod tests {
-    use diagnosis::model::Refusal;
-
     use super::*;
 
     #[test]
