@@ -105,7 +105,6 @@ fn refusal_for_first_cause(
         member.label(),
         cause.description
     );
-    // Without a quorum, a member that has no data could form an empty cluster if it were started.
     let must_stay_stopped =
         view.repair_precaution(member).is_some() || view.unsafe_start(member).is_some();
     let unchecked = member

@@ -256,6 +256,16 @@ fn a_process_that_the_runtime_does_not_run_is_refused() {
 }
 
 #[test]
+fn a_member_stays_stopped_if_the_members_files_differ() {
+    let observation = crashed(&["3.5.16/port-taken"]);
+    let mut view = ClusterView::new(&observation);
+    view.files_differ = true;
+    let remedy = would_fail(&view, &view.members[1]).unwrap().remedy;
+    assert!(remedy.contains("must not start, because the members hold different data"));
+    assert!(remedy.ends_with("override this refusal."), "{remedy}");
+}
+
+#[test]
 fn without_a_quorum_only_the_members_own_faults_count() {
     let ask = |mut observation: Observation| {
         isolate(member_mut(&mut observation, 1));

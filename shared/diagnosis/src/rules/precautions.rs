@@ -13,15 +13,20 @@ use crate::model::{Finding, ProcessState, Refusal, Remedy, StorageFacts, Subject
 use crate::view::{ClusterView, MemberView, labels, process_state};
 
 impl ClusterView<'_> {
-    /// Advises stopping a member without data before its node is repaired, or returns `None` if
-    /// there is no need. Without a quorum, the repair could let it start and form an empty cluster.
+    /// Advises stopping a member before its node is repaired, or returns `None` if there is no need. The
+    /// repair could let it start, and then form an empty cluster or mix its data with the other members'.
     pub(crate) fn repair_precaution(&self, member: &MemberView<'_>) -> Option<Remedy> {
         let process = member.observed.process.as_ref()?;
         let is_joining = member.listed().is_some_and(|entry| !entry.is_started());
-        let could_form_cluster = member.has_no_data() && !member.observed.answered() && !is_joining;
-        if self.may_start_members() || !could_form_cluster {
+        let danger = if member.observed.answered() {
             return None;
-        }
+        } else if member.has_no_data() && !is_joining && !self.may_start_members() {
+            "has no data, and could form an empty cluster if it starts"
+        } else if self.files_differ {
+            "must not start, because the members hold different data"
+        } else {
+            return None;
+        };
         let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
         // There is no stop command for a pod, because the kubelet would start it again.
         let stop = self.commands().stop_command(process);
@@ -30,10 +35,7 @@ impl ClusterView<'_> {
             Some(_) if is_stopped => "Leave it stopped.",
             Some(_) => "Stop it before you change anything else, and leave it stopped.",
         };
-        let text = format!(
-            "Member {} has no data, and could form an empty cluster if it starts. {action} ",
-            member.label()
-        );
+        let text = format!("Member {} {danger}. {action} ", member.label());
         Some(Remedy::new(text, if is_stopped { None } else { stop }))
     }
 

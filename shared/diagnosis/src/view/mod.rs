@@ -49,6 +49,8 @@ pub struct ClusterView<'a> {
     /// The members with their health, in an order that does not depend on the observation's.
     pub members: Vec<MemberView<'a>>,
     pub quorum: QuorumFacts,
+    /// Set by a caller that has read the members' files and found that they hold different data.
+    pub files_differ: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -80,6 +82,7 @@ impl<'a> ClusterView<'a> {
             observation,
             members,
             quorum,
+            files_differ: false,
         };
         if view.quorum.tolerance > 0 {
             // Two followers that cannot reach each other count as one failure, because a quorum can avoid the

@@ -68,7 +68,8 @@ impl Recovery {
 
     /// Refuses if a member fails because of its node or settings, which a recovery does not change.
     pub(crate) fn check_members_can_start(&self, evidence: &Evidence) -> Result<(), Failure> {
-        let view = ClusterView::new(&self.observation);
+        let mut view = ClusterView::new(&self.observation);
+        view.files_differ = evidence.is_split();
         let mut refusals = Vec::new();
         for member in self.members.iter().filter(|member| rejoins(member)) {
             let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
@@ -83,12 +84,6 @@ impl Recovery {
             } else if !self.context.has_begun() {
                 // Once this run has stopped a member, etcd's output no longer shows why the member is down.
                 refusals.extend(would_fail(&view, observed));
-            }
-        }
-        if evidence.is_split() {
-            let warning = "The members hold different data, so stop this member before the repair, and do not start it. ";
-            for refusal in &mut refusals {
-                refusal.remedy.insert_str(0, warning);
             }
         }
         match refusals.is_empty() || self.context.options.overrides(RefusalId::WouldFail) {
