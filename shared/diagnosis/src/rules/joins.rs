@@ -6,7 +6,7 @@
 
 use base::shell::quote;
 
-use crate::model::{Choice, Finding, ProcessState};
+use crate::model::{Choice, Finding, ProcessState, Via};
 use crate::view::{ClusterView, InitialPeers, MemberView, bootstrap_ids, parse_initial_cluster};
 
 /// The ids of the log messages about wrong `--initial-*` settings. etcd logs them only if it has no raft log.
@@ -142,6 +142,10 @@ impl ClusterView<'_> {
             choices.push(Choice::new(label, command));
         }
         if choices.is_empty() {
+            // A founding member's settings name no peers, and these access methods have no list of nodes.
+            if matches!(self.observation.access.via, Via::Ssh | Via::Docker) {
+                finding.remedy.text += " If the cluster had other members, name their nodes in the access flags too, because they may hold writes that it lacks.";
+            }
             return finding;
         }
         choices.push(Choice::new(

@@ -111,13 +111,17 @@ impl<'a> ClusterView<'a> {
         }
     }
 
-    /// Whether an unlisted process was a member of this cluster, by its answer or its configuration.
+    /// Whether an unlisted process was a member of this cluster, by its answer, its log or its configuration.
     pub(crate) fn is_former_member(&self, member: &MemberView<'_>) -> bool {
         if member.listed().is_some() {
             return false;
         }
         if let Some(header) = member.observed.header() {
             return Some(header.cluster_id) == self.observation.cluster_id;
+        }
+        let logged_cluster = member.logged_cluster();
+        if logged_cluster.is_some() && logged_cluster == self.observation.cluster_id {
+            return true;
         }
         let process = member.observed.process.as_ref();
         process.is_some_and(|it| self.initial_peers(&it.config) == InitialPeers::SomeAreMembers)

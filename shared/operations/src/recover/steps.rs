@@ -18,8 +18,9 @@ use node::view::RuntimeState;
 use node::{JoinSettings, MemberDefinition};
 
 use super::Recovery;
-use super::member::Node;
+use super::member::{Member, Node};
 use super::plan::Plan;
+use super::plan::rejoins;
 use super::record::{self, RecoveredData};
 use super::restore::RESTORED_MEMBER_DIR;
 use crate::member_files::files::state_if_sound;
@@ -253,8 +254,18 @@ impl Recovery {
 
     /// The settings with which the first member starts the new cluster.
     pub(crate) fn start_settings(&self, node: &Node) -> JoinSettings {
+        // etcd ignores this list once it has data. Health reads it to find members that are no longer listed.
+        let first = self.first_member();
+        let others = self
+            .members
+            .iter()
+            .filter(|it| rejoins(it) && it.name() != first.name());
+        let entries = [first]
+            .into_iter()
+            .chain(others)
+            .map(Member::initial_cluster_entries);
         JoinSettings {
-            initial_cluster: self.first_member().initial_cluster_entries(),
+            initial_cluster: Vec::from_iter(entries).join(","),
             removed: node.view.forbidden_flags.clone(),
         }
     }
