@@ -5,7 +5,7 @@
 use std::rc::Rc;
 
 use diagnosis::blockers::would_fail;
-use diagnosis::view::{InitialPeers, Responder};
+use diagnosis::view::{ClusterView, InitialPeers, Responder};
 use engine::Context;
 use engine::target::ResolvedTarget;
 use node::MemberManager;
@@ -16,7 +16,7 @@ use crate::member_files::divergence::{DivergedFileSummary, compare_logs, read_fi
 
 impl TargetState {
     /// Looks for writes that only this member has, before its data is set aside. The refusals read the
-    /// results from `file_summary` and `unreplicated_writes`.
+    /// results from `file_summary`, `unreplicated_writes` and `may_be_forced_out`.
     pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {
         // Skip files whose owner is unknown. A resumed run compared the files before it began.
         let (Some(identity), None) = (self.node.data.identity, &self.unfinished_run) else {
@@ -46,10 +46,16 @@ impl TargetState {
             });
         }
         if !is_separate && (is_removed || may_have_rejoined || has_logged_writes) {
-            let node = Rc::clone(node);
-            let logs = compare_logs(context, observation, &resolved, identity.member, node).await;
+            let id = identity.member;
+            let logs = compare_logs(context, observation, &resolved, id, Rc::clone(node)).await;
             let logs = logs.unwrap_or_default();
             self.unreplicated_writes = logs.own_writes;
+            if is_removed && !logs.shows_removal {
+                let summary = read_file_summary(context, observation, &resolved, Rc::clone(node));
+                self.may_be_forced_out = summary
+                    .await
+                    .is_some_and(|it| may_be_forced_out(&it, &ClusterView::new(observation)));
+            }
             // If the member has wrong data, the difference can stem from any past write, so the compared WALs
             // must cover the whole history. Otherwise a voter's WAL only has to cover the member's.
             is_compared &= logs.covers_history || (logs.covers_log && !may_have_rejoined);
@@ -82,4 +88,13 @@ impl TargetState {
         let is_kept_down = is_silent && (has_unexplained_crashes || cannot_start || must_not_start);
         self.data_matches_entry() && (is_stopped || is_kept_down || may_have_run_alone)
     }
+}
+
+/// Whether an unlisted member with these `files` may have lost writes to `--force-new-cluster`. That flag
+/// removes every member but one, so two former peers that are still listed rule it out.
+fn may_be_forced_out(files: &DivergedFileSummary, view: &ClusterView<'_>) -> bool {
+    let peers = files.members.iter();
+    let still_listed = peers.filter(|it| view.member(it.id).is_some()).count();
+    let has_data = files.writes != Some(0) || files.revision > Some(1);
+    has_data && !files.members.is_empty() && still_listed < 2
 }

@@ -36,6 +36,8 @@ pub struct TargetState {
     pub foreign_lock: Option<LockHolder>,
     /// How many writes only this member has, according to the WALs. Set by `compare_files`.
     pub unreplicated_writes: usize,
+    /// Whether `--force-new-cluster` may have removed this member, and no WAL shows what that discarded.
+    pub may_be_forced_out: bool,
     /// The ids and names of the other healthy voters when this process first observed the cluster.
     pub planned_survivors: Vec<(MemberId, String)>,
     /// Whether a resumed run found its member unlisted, although it had not begun to remove it.
@@ -118,6 +120,7 @@ impl TargetState {
             foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
             ca_verifier: cluster.ca_verifier(),
             unreplicated_writes: 0,
+            may_be_forced_out: false,
             comparison_note: None,
             file_summary: None,
             unfinished_run: None,

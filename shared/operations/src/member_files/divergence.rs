@@ -10,7 +10,7 @@ use diagnosis::recovery::{count_unreplicated_writes, logged_members};
 use diagnosis::view::ClusterView;
 use engine::Context;
 use engine::target::ResolvedTarget;
-use etcd_files::{EntryKind, WalHistory};
+use etcd_files::{ChangeKind, EntryKind, WalHistory};
 use node::{DataPaths, MemberManager};
 
 use super::files::{CopyDirectory, MemberFiles, NodeCheck, read_history, to_listed_member};
@@ -87,6 +87,8 @@ pub struct LogComparison {
     pub covers_log: bool,
     /// Whether the member's WAL and a voter's WAL both begin with the cluster's first entry.
     pub covers_history: bool,
+    /// Whether any WAL that was read records the member's removal, forced or not.
+    pub shows_removal: bool,
 }
 
 /// Counts the writes that only the member `id` has, because it ran alone or another member started with
@@ -103,7 +105,10 @@ pub async fn compare_logs(
     let machine = nodes::open_request(context, observation, resolved).discovered_node();
     let machine = machine.and_then(|node| node.machine.ok());
     let target_log = read_log(context, ReachedNode { manager, machine }, &copies).await?;
-    let mut result = LogComparison::default();
+    let mut result = LogComparison {
+        shows_removal: records_removal(&target_log, id),
+        ..LogComparison::default()
+    };
     let view = ClusterView::new(observation);
     // Read the WAL of every healthy voter. If one of them ran `--force-new-cluster`, its WAL may be the only
     // one that records the removal of `id`.
@@ -118,11 +123,19 @@ pub async fn compare_logs(
         {
             let count = count_unreplicated_writes(&target_log, &log, id);
             result.own_writes = result.own_writes.max(count);
+            result.shows_removal |= records_removal(&log, id);
             result.covers_log |= log.offset() <= target_log.offset();
             result.covers_history |= log.offset() == 0 && target_log.offset() == 0;
         }
     }
     Some(result)
+}
+
+fn records_removal(log: &WalHistory, id: MemberId) -> bool {
+    let mut changes = log.member_changes().iter();
+    changes.any(|it| {
+        it.member_id == id.0 && matches!(it.kind, ChangeKind::Remove | ChangeKind::ForcedRemove)
+    })
 }
 
 async fn read_log(

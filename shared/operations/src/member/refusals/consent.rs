@@ -16,6 +16,10 @@ use crate::member_files::divergence::DivergedFileSummary;
 /// Refuses if the member's files hold writes that the cluster may lack.
 pub(super) fn check_unreplicated_writes(state: &TargetState) -> Option<Refusal> {
     let sentence = match state.unreplicated_writes {
+        0 if state.may_be_forced_out => format!(
+            "`--force-new-cluster` may have removed {}, and it is unknown whether the running cluster has all of its writes, because no log that was read records the removal",
+            state.target.name
+        ),
         0 => describe_data_cluster_may_lack(state)?,
         count => format!(
             "the log of {} has at least {} that the running cluster's log lacks, so a member was wiped, restored or started with `--force-new-cluster`",
@@ -23,8 +27,14 @@ pub(super) fn check_unreplicated_writes(state: &TargetState) -> Option<Refusal> 
             pluralize(count as u64, "write")
         ),
     };
-    let remedy =
-        "Clients may have been told that those writes succeeded. Choose which data to keep.";
+    let remedy = match state.may_be_forced_out {
+        true => {
+            "To compare the logs, name every node with `--ssh` or `--docker-host`. If you already did, choose which data to keep."
+        }
+        false => {
+            "Clients may have been told that those writes succeeded. Choose which data to keep."
+        }
+    };
     Some(Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
 }
 

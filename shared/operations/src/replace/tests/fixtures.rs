@@ -179,6 +179,7 @@ pub fn state(members: Vec<MemberObservation>) -> TargetState {
         },
         foreign_lock: None,
         unreplicated_writes: 0,
+        may_be_forced_out: false,
         was_removed_by_others: false,
         planned_survivors: Vec::new(),
         comparison_note: None,

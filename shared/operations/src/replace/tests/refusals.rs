@@ -55,6 +55,15 @@ fn a_planned_survivor_must_still_be_listed() {
 }
 
 #[test]
+fn a_run_is_not_resumed_if_others_have_left_only_one_voter() {
+    let mut state = crash_loop_state();
+    state.was_removed_by_others = true;
+    assert_eq!(refusal_ids(&state), []);
+    state.observation.members.truncate(1);
+    assert!(refusal_ids(&state).contains(&RefusalId::ListsDiffer));
+}
+
+#[test]
 fn each_state_is_refused_for_its_own_reason() {
     let ids_after = |change: &dyn Fn(&mut TargetState)| {
         let mut state = crash_loop_state();
