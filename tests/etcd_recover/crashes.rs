@@ -173,7 +173,8 @@ pub fn first_member_lost_before_the_snapshot() {
 }
 
 /// Somebody repairs a second member after the plan was made.
-pub fn quorum_returns_before_the_stop() {
+#[test]
+fn quorum_returns_before_the_stop() {
     let outage = Outage::new();
     let keys = outage.crash(&[1, 2]);
     let database = outage.lab.node(1).data_dir().join("member/snap/db");

@@ -254,3 +254,27 @@ pub fn moved_member() {
     assert_eq!(report["left_out"], json!([]));
     outage.assert_recovered(&[0, 1, 2], &keys);
 }
+
+/// A member that lacks a write is forced. The others keep that write even if its log cannot be read.
+pub fn forced_out() {
+    let mut outage = Outage::new();
+    outage.kill(&[1]);
+    outage.lab.wait_led(1).unwrap();
+    let etcdctl = outage.lab.etcdctl_on([outage.lab.node(2)]);
+    etcdctl.args(["put", "late", "x"]).ok().unwrap();
+    outage.kill(&[0, 2]);
+    crate::random_mistakes::force(&outage, 1);
+    outage.start(&[1]);
+    until("the forced member", PATIENCE, || {
+        let put = outage.lab.etcdctl_on([outage.lab.node(1)]);
+        let result = put.args(["put", "other", "x"]).ok();
+        result.map_err(|error| error.to_string())
+    })
+    .unwrap();
+
+    let replace = ["node", "etcd-n3", "--yes"];
+    outage.user.expect(&replace, 3, "has at least 1 write");
+    outage.user.access.drain(..4);
+    let unknown = "`--force-new-cluster` may have removed etcd-n3";
+    outage.user.expect(&replace, 3, unknown);
+}

@@ -394,7 +394,7 @@ fn commands_of(advice: &Value) -> impl Iterator<Item = &str> {
 
 /// Runs etcd once with `--force-new-cluster` on a stopped member's data, without a network.
 /// Returns the keys that it then has.
-fn force(outage: &Outage, node: usize) -> Keys {
+pub fn force(outage: &Outage, node: usize) -> Keys {
     let (binaries, directory) = (outage.lab.binaries(), tempfile::tempdir().unwrap());
     let mut etcd = Command::new("unshare");
     etcd.arg("--net").arg(&binaries.etcd).args([

@@ -154,7 +154,8 @@ impl Units {
     }
 }
 
-pub fn one_node_then_different_backups() {
+#[test]
+fn one_node_then_different_backups() {
     let units = Units::up("restored-one");
     let user = &units.user;
     units.back_up(0);

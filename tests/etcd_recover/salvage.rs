@@ -96,7 +96,8 @@ fn crash_with_purged_log(outage: &Outage) -> Keys {
 }
 
 /// etcd 3.4.23 in Docker, with no binary but those of its image.
-pub fn corrupt_single_member() {
+#[test]
+fn corrupt_single_member() {
     let outage = single_member();
     let keys = crash_with_purged_log(&outage);
     let multiref = Fault::named("multiref").unwrap();

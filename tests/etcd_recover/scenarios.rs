@@ -10,7 +10,8 @@ use crate::operator::{NO_LOSS, REPLACE, etcdutl, step};
 use crate::outage::{Keys, Outage, missing};
 
 /// The only sound database is that of an isolated leader, whose log is longer but stale.
-pub fn stale_leader() {
+#[test]
+fn stale_leader() {
     let outage = Outage::new();
     let (lab, leader) = (&outage.lab, outage.lab.leader().unwrap());
     let others = [(leader + 1) % 3, (leader + 2) % 3];
@@ -67,6 +68,11 @@ pub fn stale_leader() {
     );
     assert_eq!(outage.user.recover(&[])["loss"]["kind"], "none");
     outage.assert_recovered(&[leader, others[0]], &keys);
+    // Health finds a member that is no longer listed through its peers' settings.
+    for (node, peer) in [(leader, others[0]), (others[0], leader)] {
+        let settings = lab.node(node).docker(["inspect", "etcd"]).ok().unwrap();
+        assert!(settings.contains(&format!("{}=https://", outage.name(peer))));
+    }
     assert_eq!(
         lab.etcdctl_on([lab.node(leader)])
             .args(["get", "stale"])
@@ -108,7 +114,8 @@ fn recover_without(outage: &Outage, gone: &[usize]) -> Keys {
     keys
 }
 
-pub fn two_of_three_gone_and_back() {
+#[test]
+fn two_of_three_gone_and_back() {
     let outage = Outage::new();
     let keys = recover_without(&outage, &[1, 2]);
     for returned in [1, 2] {
