@@ -34,13 +34,12 @@ impl<'a> ClusterView<'a> {
             || self.runs_separate_cluster(member)
             || self.reason_to_join(member).is_some();
         if !belongs_to_cluster {
-            return finding
-                .with_remedy(
+            return finding.with_remedy(
                 "Do not replace it yet: its settings and its log do not show that it belonged to this \
                  cluster. If you know that it did, run the `node` command of etcd-replace with its name \
                  and `--dry-run`, which checks its files. If it belongs to another cluster, select that \
                  one with `--endpoints`.",
-);
+            );
         }
         // An unreachable member may still be working, with two exceptions. If its node's kubelet depends on
         // it, the member's failure explains why the node is unreachable. If it logs another cluster id, it is
