@@ -272,6 +272,18 @@ pub fn forced_out() {
     })
     .unwrap();
 
+    // Only the settings of n2 name n3.
+    let peers = [0, 1].map(|at| format!("{}={}", outage.name(at), outage.lab.node(at).peer_url()));
+    outage
+        .lab
+        .run_etcd_with(0, &[("initial-cluster", &peers.join(","))])
+        .unwrap();
+    outage.kill(&[0]);
+    let ssh = format!("--ssh=root@{}", outage.lab.node(0).address);
+    let report = Operator::new(vec![ssh], outage.lab.ssh().wrapper_folder).health();
+    let advice = lab::advised(&report, "node");
+    assert!(advice.iter().any(|it| it.contains("etcd-n3")), "{report:#}");
+
     let replace = ["node", "etcd-n3", "--yes"];
     outage.user.expect(&replace, 3, "has at least 1 write");
     outage.user.access.drain(..4);

@@ -71,11 +71,14 @@ impl SshDiscovery<'_> {
         let port_probe = PortProbe::default();
         let mut visits = self.visit_all(targets, &port_probe).await;
         if known_nodes.is_empty() {
-            let targets = self.unvisited_targets(&visits).await;
-            let targets = targets.map_err(invalid_destination_error)?;
-            for mut visit in self.visit_all(targets, &port_probe).await {
-                visit.node.is_from_member_list = true;
-                visits.push(visit);
+            let peers = self.peers(&visits).await;
+            let has_member_list = peers.iter().any(|(name, _)| !name.is_empty());
+            self.visit_peers(peers, &mut visits, &port_probe).await?;
+            // A member's settings may name only those that joined before it, so follow its peers' too.
+            if !has_member_list {
+                let endpoints = configured_endpoints(&visits).into_iter();
+                let peers = endpoints.map(|it| (String::new(), it.host)).collect();
+                self.visit_peers(peers, &mut visits, &port_probe).await?;
             }
         }
         // Two destinations can lead to one machine.
@@ -90,6 +93,21 @@ impl SshDiscovery<'_> {
         }
         self.settings.nodes.set(nodes_of(&visits));
         Ok(visits)
+    }
+
+    async fn visit_peers(
+        &self,
+        peers: Vec<(String, String)>,
+        visits: &mut Vec<NodeVisit>,
+        port_probe: &PortProbe,
+    ) -> Result<(), ShownError> {
+        let targets = self.unvisited_targets(peers, visits);
+        let targets = targets.map_err(invalid_destination_error)?;
+        for mut visit in self.visit_all(targets, port_probe).await {
+            visit.node.is_from_member_list = true;
+            visits.push(visit);
+        }
+        Ok(())
     }
 
     async fn visit_all(&self, targets: Vec<SshTarget>, port_probe: &PortProbe) -> Vec<NodeVisit> {
@@ -188,11 +206,14 @@ impl SshDiscovery<'_> {
 
     /// Returns the members' nodes that have not been visited. Each uses its `--ssh` pattern, or
     /// else the user and port of the first reached node.
-    async fn unvisited_targets(&self, visits: &[NodeVisit]) -> Result<Vec<SshTarget>, String> {
+    fn unvisited_targets(
+        &self,
+        mut peers: Vec<(String, String)>,
+        visits: &[NodeVisit],
+    ) -> Result<Vec<SshTarget>, String> {
         let Some(first) = visits.iter().find(|visit| visit.survey.is_some()) else {
             return Ok(Vec::new());
         };
-        let mut peers = self.peers(visits, first).await;
         // If the user's ssh configuration knows one node by name, it knows the others by name too.
         let uses_names = peers
             .iter()
@@ -226,10 +247,12 @@ impl SshDiscovery<'_> {
     }
 
     /// Returns the members' names and peer addresses. An unknown name is empty. Asks the configured
-    /// endpoints, and then those in the database of `first`, the first node that was reached.
-    async fn peers(&self, visits: &[NodeVisit], first: &NodeVisit) -> Vec<(String, String)> {
-        let surveys = visits.iter().filter_map(|visit| visit.survey.as_ref());
-        let configured: BTreeSet<Endpoint> = surveys.flat_map(|s| s.endpoints.clone()).collect();
+    /// endpoints, and then those in the database of the first node that was reached.
+    async fn peers(&self, visits: &[NodeVisit]) -> Vec<(String, String)> {
+        let Some(first) = visits.iter().find(|visit| visit.survey.is_some()) else {
+            return Vec::new();
+        };
+        let configured = configured_endpoints(visits);
         let mut members = self.member_list(visits, &configured).await;
         if members.is_empty() {
             let stored = timeout(self.settings.command_timeout, peers_from_database(first)).await;
@@ -296,6 +319,11 @@ impl SshDiscovery<'_> {
         }
         list.ok().map(|(_, members)| members)
     }
+}
+
+fn configured_endpoints(visits: &[NodeVisit]) -> BTreeSet<Endpoint> {
+    let surveys = visits.iter().filter_map(|visit| visit.survey.as_ref());
+    surveys.flat_map(|it| it.endpoints.clone()).collect()
 }
 
 /// Chooses the certificates for all members. Those that the user gave override those of the nodes.
