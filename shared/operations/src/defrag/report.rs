@@ -68,7 +68,7 @@ impl Defrag {
                 .into();
         }
         // A NOSPACE alarm leads to a compaction first, which may free more and shorten the pause.
-        let gain_prefix = if self.had_alarm { "at least " } else { "" };
+        let gain_prefix = if self.had_alarm { "about " } else { "" };
         let pause_prefix = if self.had_alarm { "up to" } else { "about" };
         let seconds = member.expected_defrag_pause().as_secs();
         let pause = match self.find_selected(member) {
