@@ -59,7 +59,7 @@ signatures:
     rank: 10
     origin: data
     title: "a database page has an invalid type"
-    cause: "page {page} of member/snap/db has the invalid type {type}: it was zeroed or overwritten"
+    cause: "a page of member/snap/db has an invalid type: it was zeroed or overwritten"
     meaning: >-
       A page that the tree needs is neither branch nor leaf: it was zeroed or overwritten, as
       happens when a write is lost or torn by a power failure.
