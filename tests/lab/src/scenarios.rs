@@ -40,16 +40,21 @@ impl Scenarios {
     /// When too many have failed.
     pub fn run<T>(&mut self, name: &str, scenario: impl FnOnce() -> T) -> Option<T> {
         let begun = Instant::now();
-        let came = catch_unwind(AssertUnwindSafe(scenario)).ok();
-        let word = if came.is_some() { "passed" } else { "FAILED" };
+        let result = catch_unwind(AssertUnwindSafe(scenario));
+        let word = if result.is_ok() { "passed" } else { "FAILED" };
         println!("{word} after {} s: {name}", begun.elapsed().as_secs());
-        if came.is_some() {
-            self.passed += 1;
-        } else {
-            self.failed.push(name.to_owned());
-            assert!(self.failed.len() < ENOUGH, "{}", self.summary());
+        match &result {
+            Ok(_) => self.passed += 1,
+            Err(panic) => {
+                // The summary repeats the cause, because CI may keep only the end of the output.
+                let formatted = panic.downcast_ref::<String>().map(String::as_str);
+                let cause = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
+                let cause = cause.unwrap_or("no message");
+                self.failed.push(format!("{name} ({cause})"));
+                assert!(self.failed.len() < ENOUGH, "{}", self.summary());
+            }
         }
-        came
+        result.ok()
     }
 
     /// Fails when one of them did.
@@ -85,7 +90,10 @@ mod tests {
             None
         );
         assert_eq!(scenarios.run("good again", || 2), Some(2));
-        assert_eq!(scenarios.summary(), "2 scenarios passed, 1 failed: bad");
+        assert_eq!(
+            scenarios.summary(),
+            "2 scenarios passed, 1 failed: bad (on purpose)"
+        );
         assert!(catch_unwind(|| scenarios.end()).is_err());
     }
 }
