@@ -144,9 +144,12 @@ impl<'v, 'a> Latency<'v, 'a> {
         let figures = [
             self.fsync
                 .map(|syncs| format!("mean fsync {}", format_duration(syncs.mean()))),
-            self.read_delays()
+            // `read_delays` would be zero for a member that stalled on both kinds of read.
+            self.reads
+                .iter()
+                .map(|read| read.linearizable_seconds)
                 .reduce(f64::max)
-                .map(|delay| format!("slowest read {}", format_duration(delay))),
+                .map(|seconds| format!("slowest read {}", format_duration(seconds))),
             self.node
                 .and_then(|node| node.cpu_wait_share)
                 .map(|share| format!("CPU wait {}", format_percent(share))),

@@ -11,10 +11,11 @@ use etcd_logs::sanitize;
 use super::disk;
 use crate::model::{DiskWriter, Finding, NodeLoad, Severity};
 use crate::rules::latency::{
-    ELECTIONS_METRIC, Latency, format_duration, format_percent, format_throughput, logged_within,
+    ELECTIONS_METRIC, Latency, SLOW_FSYNC_SECONDS, format_duration, format_percent,
+    format_throughput, logged_within,
 };
 use crate::rules::past_slowness::CURRENT_LINE_SECONDS;
-use crate::rules::{ClusterView, Rule, rank};
+use crate::rules::{ClusterView, MemberView, Rule, rank};
 
 pub(super) const CPU_LIMIT: Rule = Rule {
     id: "cpu-limit",
@@ -66,6 +67,7 @@ pub(super) const EXPENSIVE: Rule = Rule {
 };
 
 const MIB: f64 = 1_048_576.0;
+const LACK_OF_CPU: &str = "a lack of CPU";
 
 /// Finds a cause that must lie in this member, and cannot come from waiting for a slow peer. A CPU limit and
 /// paging also lengthen the syncs that etcd measures, so they are checked before the disk is blamed.
@@ -175,7 +177,13 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     }
     let write_time_share = timing.seconds / latency.seconds;
     let lacks_cpu = node.is_some_and(|node| cpu_explains_writes(node, write_time_share));
-    if lacks_cpu && let Some(starved) = cpu_starvation(latency) {
+    let faster_peer = faster_peer_with_same_cpu_wait(view, latency).filter(|_| lacks_cpu);
+    if lacks_cpu
+        && faster_peer.is_none()
+        && let Some(mut starved) = cpu_starvation(latency)
+    {
+        starved.cause += "; that can explain its slow writes, but a slow disk is not ruled out";
+        starved.remedy.text += " Then check again, because the disk may be slow too.";
         // Expensive requests may be what uses up the CPU, so they take precedence.
         return expensive_requests(view, latency).or(Some(starved));
     }
@@ -188,6 +196,12 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     let device = node.and_then(|node| node.device.as_ref());
     if are_syncs_slow && let Some(device) = device {
         cause += &format!(" to {}", sanitize(&device.name));
+    }
+    if let Some(peer) = faster_peer {
+        cause += &format!(
+            "; it also waits for a CPU, but so does {}, whose syncs are fast",
+            peer.label()
+        );
     }
     cause += &describe_other_causes(latency);
     let finding = rule
@@ -216,6 +230,10 @@ fn disk_contention(latency: &Latency<'_, '_>) -> Option<Finding> {
 /// appended to a finding's cause, so each clause starts with "; ".
 fn describe_other_causes(latency: &Latency<'_, '_>) -> String {
     let mut checks = node_checks(latency).to_vec();
+    // A lack of CPU that is too small to explain the writes can still delay the member.
+    if cpu_starvation(latency).is_some() {
+        checks.retain(|(cause, _)| *cause != LACK_OF_CPU);
+    }
     if let Some(writer) = latency.node.and_then(heavy_writer).map(describe_writer) {
         return format!("; {writer}, possibly to the same disk") + &describe_exclusions(&checks);
     }
@@ -232,6 +250,27 @@ fn describe_other_causes(latency: &Latency<'_, '_>) -> String {
 ///   explain less than half of a write's duration.
 fn cpu_explains_writes(node: &NodeLoad, write_time_share: f64) -> bool {
     node.cpu_wait_share >= Some((write_time_share * 3.0).max(1.0)) || node.steal_share >= Some(0.5)
+}
+
+/// Returns a member that lacks CPU time about as much as this one, but syncs five times as fast. It shows
+/// that the lack of CPU is not what makes this member's syncs slow.
+fn faster_peer_with_same_cpu_wait<'v, 'a>(
+    view: &'v ClusterView<'a>,
+    latency: &Latency<'_, '_>,
+) -> Option<&'v MemberView<'a>> {
+    let (node, syncs) = (latency.node?, latency.slow_fsync()?);
+    // Stolen time is not part of the CPU wait, so the waits could not be compared.
+    if node.steal_share >= Some(0.2) {
+        return None;
+    }
+    let min_wait = node.cpu_wait_share? * 0.75;
+    let max_sync_seconds = (syncs.mean() / 5.0).min(SLOW_FSYNC_SECONDS);
+    let mut peers = view.members.iter().filter_map(Latency::from_member);
+    let peer = peers.find(|peer| {
+        peer.node.and_then(|it| it.cpu_wait_share) >= Some(min_wait)
+            && peer.fsync.is_some_and(|it| it.mean() < max_sync_seconds)
+    })?;
+    Some(peer.member)
 }
 
 /// Returns another program that writes far more than etcd. The kernel does not say to which disk a process
@@ -293,7 +332,7 @@ pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3
     let has = |is_read: fn(&NodeLoad) -> bool| latency.node.is_some_and(is_read);
     [
         ("a CPU limit", has(|node| node.cpu_limits.is_some())),
-        ("a lack of CPU", has(|node| node.cpu_wait_share.is_some())),
+        (LACK_OF_CPU, has(|node| node.cpu_wait_share.is_some())),
         ("paging", has(|node| node.major_faults_per_second.is_some())),
     ]
 }

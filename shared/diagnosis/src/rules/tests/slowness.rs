@@ -5,7 +5,7 @@
 
 use crate::model::{
     Finding, LinkResult, Measurement, Metrics, NodeLoad, Observation, Probe, ProbeErrorKind,
-    Severity, Via,
+    ReadTimes, Severity, Via,
 };
 use crate::rules::{ClusterView, measurement_triggers, recheck};
 use crate::testing::*;
@@ -122,12 +122,39 @@ fn node_load_is_reported_only_if_etcd_is_slow() {
         assert_eq!(top_finding_id(with_node("slow-sync", change)), id);
         assert_eq!(warnings(with_node("busy", change)), []);
     };
-    check("cpu-starved", |it| it.cpu_wait_share = Some(4.0));
+    check("disk-slow", |it| it.cpu_wait_share = Some(4.0));
     check("cpu-starved", |it| it.steal_share = Some(0.7));
     check("memory-paging", |it| {
         (it.major_faults_per_second, it.memory_pressure_share) = (Some(300.0), Some(0.4))
     });
     check("disk-slow", |it| it.io_pressure_share = Some(1.0));
+}
+
+#[test]
+fn the_cpu_is_blamed_for_slow_syncs_only_if_the_fast_members_wait_less() {
+    for (peer_wait, id, cause) in [
+        (0.3, "cpu-starved", "a slow disk is not ruled out"),
+        (4.0, "disk-slow", "whose syncs are fast"),
+    ] {
+        let mut observation = recorded("slow-sync");
+        for member in &mut observation.members {
+            let node = member.measurement.as_mut().unwrap().node.as_mut().unwrap();
+            node.cpu_wait_share = Some(if member.label == "n3" { 4.0 } else { peer_wait });
+        }
+        let found = &warnings(observation)[0];
+        assert!(found.id == id && found.cause.contains(cause), "{found:#?}");
+        assert!(!found.cause.contains("a lack of CPU"), "{found:#?}");
+    }
+}
+
+#[test]
+fn a_stall_of_both_kinds_of_read_is_shown_as_a_slow_read() {
+    let stall = ReadTimes {
+        linearizable_seconds: 4.0,
+        serializable_seconds: 4.0,
+    };
+    let found = warnings(edited("slow-leader", |it| it.reads = vec![stall]));
+    assert!(found[0].evidence[0].text.contains("slowest read 4.0 s"));
 }
 
 #[test]
