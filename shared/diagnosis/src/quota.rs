@@ -90,7 +90,7 @@ impl MemberView<'_> {
     }
 
     /// Whether the database would still fill 90% of its quota if only `live_share` (0 to 1) of it were kept.
-    fn stays_full(&self, live_share: f64) -> bool {
+    pub fn stays_full(&self, live_share: f64) -> bool {
         let quota = self.known_quota_bytes();
         quota.is_some_and(|quota| self.bytes_in_use() as f64 * live_share >= quota as f64 * 0.9)
     }

@@ -134,6 +134,16 @@ impl Defrag {
                  `etcdutl defrag`."
             ));
         }
+        if self.had_alarm
+            && self.quota.members.is_empty()
+            && let Some(names) = selected_names(&|member| member.stays_full(1.0))
+        {
+            notes.push(format!(
+                "The data in use on {names} fills 90% of the quota or more. GAIN omits the history \
+                 that the compaction discards. If that frees too little, the alarm stays, and the run \
+                 says how to raise the quota."
+            ));
+        }
         if has_nothing_to_do {
             notes.extend(view.remaining_size_warning());
         }
