@@ -174,8 +174,13 @@ impl Evidence {
     /// Refuses a source that is missing, is ambiguous, or loses data without the user's consent.
     fn missing_or_lossy_source(&self, accepts_data_loss: bool) -> Option<Refusal> {
         let Some(source) = self.source() else {
-            let name = self.requested_source.map(|at| &self.candidates[at].name);
-            let (sentence, remedy) = match name {
+            let requested = self.requested_source.map(|at| &self.candidates[at]);
+            let is_unread = requested.is_some_and(|member| !member.presence.is_reached());
+            let (sentence, remedy) = match requested.map(|member| &member.name) {
+                Some(name) if is_unread => (
+                    format!("the files of {name} were not read, because its node was not reached"),
+                    "make its node reachable with `--ssh` or `--docker-host`, or omit `--source`",
+                ),
                 Some(name) if self.snapshot.is_some() => (
                     format!("the log of {name} does not continue the snapshot"),
                     "omit `--source` to restore the snapshot alone",

@@ -242,6 +242,14 @@ fn no_flag_allows_recovering_a_running_intact_majority() {
 }
 
 #[test]
+fn an_unreachable_source_is_not_called_damaged() {
+    let mut evidence = cluster([member(2, 50, Some(40)), member(2, 50, None), unreachable()]);
+    evidence.requested_source = Some(2);
+    let refusal = evidence.blocker(false).unwrap();
+    assert!(refusal.sentence.contains("c were not read"), "{refusal:?}");
+}
+
+#[test]
 fn files_of_two_clusters_and_an_unattributed_corrupt_alarm_are_refused() {
     let mut evidence = cluster([member(2, 50, Some(40)), member(2, 50, None)]);
     evidence.databases_disagree = true;

@@ -16,6 +16,9 @@ use crate::view::{ClusterView, MemberView, Target, labels, process_state};
 /// server, which uses only its own node's etcd member (`ControlPlaneKubeletLocalMode`).
 const KUBELET_LOCAL_MODE: Version = Version::new(1, 33, 0);
 
+/// Begins the advice for a member whose replacement has a blocker.
+const NOT_YET: &str = "Do not replace it yet";
+
 pub(super) const SSH_USER_HINT: &str = "To log in as another user, write USER@{address}.";
 
 impl<'a> ClusterView<'a> {
@@ -124,7 +127,7 @@ impl<'a> ClusterView<'a> {
              out of your access flags.",
             [self.with_node_access(member, &remove)],
         );
-        finding.with_alternative("Add it to the cluster again.", retire)
+        with_alternative_to_joining(finding, "Add it to the cluster again.", retire)
     }
 
     /// Adds how to remove the member if its machine may be gone. Only the operator can know that.
@@ -289,13 +292,23 @@ impl<'a> ClusterView<'a> {
     }
 }
 
+/// Offers `other` beside the advice to add a machine. If that is blocked, `label` would describe commands
+/// that only remove the blocker, so another label is used.
+pub(super) fn with_alternative_to_joining(finding: Finding, label: &str, other: Choice) -> Finding {
+    let label = match finding.remedy.text.starts_with(NOT_YET) {
+        true => "If it should be a member, correct this first, and then check again.",
+        false => label,
+    };
+    finding.with_alternative(label, other)
+}
+
 fn explain_blocker(finding: Finding, blocker: Refusal) -> Finding {
     let (id, sentence, remedy) = (blocker.id, &blocker.sentence, &blocker.remedy);
     // The finding about the quorum says what to do.
     if id == RefusalId::QuorumLost {
-        return finding.with_remedy(format!("Do not replace it yet: {sentence}."));
+        return finding.with_remedy(format!("{NOT_YET}: {sentence}."));
     }
-    let text = format!("Do not replace it yet: {sentence} ({id}). {remedy}");
+    let text = format!("{NOT_YET}: {sentence} ({id}). {remedy}");
     finding.with_remedy(text).with_commands(blocker.commands)
 }
 

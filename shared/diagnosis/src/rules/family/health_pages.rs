@@ -57,6 +57,12 @@ fn check_page(member: &MemberView<'_>, rule: &Rule, probe: &Probe<HttpHealth>) -
     } else {
         &page.reason
     };
-    let finding = rule.finding(member.subject(), format!("etcd reports: {reason}"));
+    let mut finding = rule.finding(member.subject(), format!("etcd reports: {reason}"));
+    if page.reason.is_empty() {
+        finding = finding.with_remedy(
+            "Follow any other finding first. The page can fail during an election or a short stall, \
+             so check again with `--sample 30s`.",
+        );
+    }
     Some(finding.with_evidence(&page.url, format!("{} {reason}", page.status_code)))
 }

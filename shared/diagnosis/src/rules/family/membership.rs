@@ -10,6 +10,7 @@ use crate::model::{
     Choice, Distribution, Finding, KubernetesObservation, ListSource, ListedMember, MemberId,
     NodeObservation, Probe, ProbeErrorKind, ProcessState, Severity, Subject, Via,
 };
+use crate::rules::advice::with_alternative_to_joining;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::{format_member_list, group_labels_by, host, is_loopback, labels};
 
@@ -202,12 +203,11 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let text =
                 "The `node` command sets any old data aside, and adds the machine as a new member.";
             let leave_out = Choice::new(
-                "If it should not be a member, leave it out of your access flags.",
+                "If it should not be a member, keep its etcd stopped, and remove any access flag that names it.",
                 [],
             );
-            finding = view
-                .advise_replacement(finding.with_remedy(text), member)
-                .with_alternative("Add it to the cluster.", leave_out);
+            finding = view.advise_replacement(finding.with_remedy(text), member);
+            finding = with_alternative_to_joining(finding, "Add it to the cluster.", leave_out);
         } else if !aliases.is_empty() {
             finding.cause += &format!("; it may be another address of {aliases}");
         } else if hangs || may_be_original_cluster {
