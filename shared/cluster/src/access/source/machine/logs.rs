@@ -5,11 +5,14 @@
 use std::time::Duration;
 
 use diagnosis::model::LogTail;
+use etcd_logs::MemberState;
 use jiff::Timestamp;
 use machine::Machine;
 
 /// Enough for several runs of a crash loop.
 const TAIL_BYTES: u64 = 256 << 10;
+/// A run with a longer log has finished starting, so the run before it need not be read.
+const STARTUP_LINES: usize = 200;
 /// On a failing disk, journalctl may never finish.
 const JOURNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -55,6 +58,32 @@ pub async fn pod_logs(machine: &dyn Machine) -> Vec<PodLog> {
     }
     let last_write = |logs: &Vec<PodLog>| logs.iter().map(|log| log.modified).max();
     pods.into_iter().max_by_key(last_write).unwrap_or_default()
+}
+
+/// Reads the end of a pod's newest log. A crash-looping etcd that has just restarted has not logged its
+/// error yet, so the log of the run that crashed is then included.
+pub(super) async fn pod_tail(machine: &dyn Machine, logs: &[PodLog]) -> Option<LogTail> {
+    let (newest, older) = logs.split_last()?;
+    let tail = file_tail(machine, &newest.path).await?;
+    if let Some(previous) = older.last().filter(|it| it.restarts + 1 == newest.restarts)
+        && tail.lines.len() < STARTUP_LINES
+        && !shows_crash(&tail)
+        && let Some(mut both) = file_tail(machine, &previous.path).await
+    {
+        both.lines.extend_from_slice(&tail.lines);
+        if shows_crash(&both) {
+            return Some(both);
+        }
+    }
+    Some(tail)
+}
+
+/// Whether the log ends with a crash, or with a restart after one that has no result yet.
+fn shows_crash(tail: &LogTail) -> bool {
+    etcd_logs::catalogue().is_ok_and(|catalogue| {
+        let scan = catalogue.scan(tail.lines.iter().map(String::as_str));
+        scan.is_ok_and(|scan| catalogue.diagnose(&scan).state == MemberState::Crashed)
+    })
 }
 
 /// Reads the last lines of a file, in the format that the container runtime wrote.

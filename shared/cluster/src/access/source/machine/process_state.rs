@@ -17,7 +17,7 @@ use machine::Machine;
 use machine::systemd::{GUARD_DROP_IN, RancherServer, Unit};
 use serde_json::{Value, json};
 
-use super::logs::{PodLog, file_tail, journal_tail, pod_logs};
+use super::logs::{PodLog, file_tail, journal_tail, pod_logs, pod_tail};
 use super::process::{RunningServer, running_servers};
 use crate::access::nodes::Installation;
 use crate::access::source::docker::container::{may_be_etcd, process_from_inspect};
@@ -64,7 +64,9 @@ pub async fn processes(
         return vec![service];
     }
     if is_static_pod && let Some(log) = pod_logs.last() {
-        return vec![observe_static_pod(machine, installation, log, &running, service).await];
+        let tail = pod_tail(machine, &pod_logs).await;
+        let pod = new_process(machine, &log.pod, &installation.config, tail);
+        return vec![as_static_pod(pod, log, &running, service)];
     }
 
     if !running.is_empty() {
@@ -87,21 +89,19 @@ pub async fn processes(
     Vec::from_iter(observe_from_journal(machine, installation).await)
 }
 
-/// Observes a static pod through the log of its latest container.
-async fn observe_static_pod(
-    machine: &dyn Machine,
-    installation: &Installation,
+/// Adds the state of a static pod to `process`. `log` is that of the pod's latest container.
+fn as_static_pod(
+    process: ProcessObservation,
     log: &PodLog,
     running: &[RunningServer],
     service: Option<ProcessObservation>,
 ) -> ProcessObservation {
-    let tail = file_tail(machine, &log.path).await;
     let mut pod = ProcessObservation {
         kind: ProcessKind::Pod,
         state: ProcessState::Restarting,
         state_text: "Not running; the kubelet restarts it".to_owned(),
         restart_count: Some(log.restarts),
-        ..new_process(machine, &log.pod, &installation.config, tail)
+        ..process
     };
     if let Some(server) = running.first() {
         set_live_state(&mut pod, server);

@@ -174,6 +174,20 @@ async fn a_crashing_static_pod_is_reported_with_its_own_newest_log() {
 }
 
 #[tokio::test]
+async fn a_crash_is_reported_until_the_next_start_has_a_result() {
+    let recorded = include_str!("../../../../../../tests/fixtures/logs/3.5.16/multiref.log");
+    let (start, _) = recorded.split_once("panic: freepages").unwrap();
+    let ready = r#"{"level":"info","ts":"2026-11-22T11:00:00Z","caller":"embed/serve.go:1","msg":"ready to serve client requests"}"#;
+    let serving = format!("{start}{ready}\n");
+    let previous = POD_LOG.0.replace("12.log", "11.log");
+    for (newest, expected) in [("", true), (start, true), (&serving, false)] {
+        let pod = only_process(&[MANIFEST, (&previous, recorded), (POD_LOG.0, newest)]).await;
+        let text = pod.log.value().unwrap().lines.concat();
+        assert_eq!(text.contains("panic: freepages"), expected, "{newest}");
+    }
+}
+
+#[tokio::test]
 async fn a_removed_pod_does_not_hide_the_logs_of_the_current_one() {
     let (machine, root) = node(&[POD_LOG]);
     let removed = root
