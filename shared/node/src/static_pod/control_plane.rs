@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use etcd_api::{Dialer, Endpoint, EtcdError, HttpConnection, Stream, StreamFactory};
+use jiff::Timestamp;
 use machine::{Machine, Socket, cri};
 use net::{Pem, TlsMaterial};
 use serde_json::Value;
@@ -27,6 +28,9 @@ use super::pod_watch::node_readiness;
 const ETCD_GRACE: Duration = Duration::from_secs(30);
 const RESTART_TIMEOUT: Duration = Duration::from_secs(100);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// A kubelet renews its lease every 10 seconds by default.
+const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(15);
+const NODE_LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
 const API_SERVER: &str = "kube-apiserver";
 
 pub struct ControlPlane<'a> {
@@ -120,6 +124,11 @@ impl ControlPlane<'_> {
             }
         };
         get("/readyz").await?;
+        // A node stays Ready for up to a minute after its kubelet's last heartbeat, and can still become
+        // NotReady after its API server has returned.
+        let lease = format!("{NODE_LEASES}/{}", self.node);
+        let read_renewal = async || renewal_time(&get(&lease).await.ok()?);
+        wait_for_heartbeat(MAX_HEARTBEAT_AGE, read_renewal).await?;
         let node = get(&format!("/api/v1/nodes/{}", self.node)).await?;
         node_readiness(&serde_json::from_str(&node).map_err(|error| error.to_string())?)
     }
@@ -151,6 +160,31 @@ impl ControlPlane<'_> {
     }
 }
 
+fn renewal_time(lease: &str) -> Option<Timestamp> {
+    let lease: Value = serde_json::from_str(lease).ok()?;
+    lease["spec"]["renewTime"].as_str()?.parse().ok()
+}
+
+/// Waits until the kubelet's lease is recent. A renewal also counts, because the node's clock may differ
+/// from this machine's. Without a readable lease, the node's status is the only evidence.
+async fn wait_for_heartbeat(
+    max_age: Duration,
+    mut read_renewal: impl AsyncFnMut() -> Option<Timestamp>,
+) -> Result<(), String> {
+    let is_old = |time: &Timestamp| Timestamp::now().duration_since(*time).unsigned_abs() > max_age;
+    let Some(last) = read_renewal().await.filter(is_old) else {
+        return Ok(());
+    };
+    let began = tokio::time::Instant::now();
+    while began.elapsed() < max_age {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        if read_renewal().await.is_some_and(|time| time != last) {
+            return Ok(());
+        }
+    }
+    Err(format!("its kubelet has sent no heartbeat since {last:.0}"))
+}
+
 /// The labels that the kubelet gives to a container of a static pod.
 pub fn container_labels<'a>(pod: &'a str, container: &'a str) -> [(&'a str, &'a str); 3] {
     [
@@ -169,5 +203,31 @@ impl StreamFactory for MachineStreams {
         let socket = Socket::Tcp(&endpoint.host, endpoint.port);
         let stream = self.0.connect(socket).await;
         stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_old_lease_counts_only_once_it_is_renewed() {
+        let old = renewal_time(r#"{"spec":{"renewTime":"2020-01-01T00:00:00.123456Z"}}"#).unwrap();
+        assert_eq!(
+            wait_for_heartbeat(Duration::from_secs(1), async || Some(old))
+                .await
+                .unwrap_err(),
+            "its kubelet has sent no heartbeat since 2020-01-01T00:00:00Z"
+        );
+        for times in [
+            vec![Timestamp::now()],
+            vec![old, old, old + Duration::from_secs(10)],
+        ] {
+            let mut times = times.into_iter();
+            assert_eq!(
+                wait_for_heartbeat(MAX_HEARTBEAT_AGE, async || times.next()).await,
+                Ok(())
+            );
+        }
     }
 }
