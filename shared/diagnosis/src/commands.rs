@@ -302,14 +302,14 @@ impl Commands<'_> {
     /// Returns an etcdctl command for this member. It runs in the member's container if possible, and
     /// locally otherwise.
     pub(crate) fn etcdctl_command(&self, member: &MemberObservation, arguments: &str) -> String {
-        self.etcdctl_with_exec_options(member, "", arguments)
+        self.etcdctl_as(member, /* docker_user */ None, arguments)
     }
 
-    /// Like `etcdctl_command`. `options` apply only to `docker exec`, and must be empty or end in a space.
-    fn etcdctl_with_exec_options(
+    /// Like `etcdctl_command`. If the command uses `docker exec`, it runs as `docker_user`.
+    fn etcdctl_as(
         &self,
         member: &MemberObservation,
-        options: &str,
+        docker_user: Option<&str>,
         arguments: &str,
     ) -> String {
         // With `--user`, etcdctl prompts for the password, so it needs a terminal.
@@ -329,7 +329,8 @@ impl Commands<'_> {
                 settings += &optional_setting("--env ETCDCTL_ENDPOINTS", endpoint.as_deref());
                 settings += &optional_setting("--env ETCDCTL_USER", user);
                 let name = quote(&process.name);
-                let exec = format!("exec {tty_flags}{options}{settings}{name} etcdctl {arguments}");
+                let run_as = docker_user.map_or_else(String::new, |uid| format!("--user {uid} "));
+                let exec = format!("exec {tty_flags}{run_as}{settings}{name} etcdctl {arguments}");
                 self.docker_command(process, &exec)
             }
             Some(process) if self.ssh_host(process).is_some() => {
@@ -405,10 +406,10 @@ impl Commands<'_> {
         }
         match self.exec_target(member) {
             Some(process) if !self.has_flag("--cert") => {
-                let remote_path = quote(&format!("{}/{file}", writable_directory(process)));
+                let remote_path = quote(&writable_path(process, &file));
                 // Save as root, because etcd's user may only be able to write to its data.
                 let save = format!("snapshot save {remote_path}");
-                commands.push(self.etcdctl_with_exec_options(member, "--user 0 ", &save));
+                commands.push(self.etcdctl_as(member, /* docker_user */ Some("0"), &save));
                 commands.extend(self.fetch_commands(member, process, &remote_path, &output));
             }
             _ => commands.push(self.local_etcdctl(member, &format!("snapshot save {output}"))),
@@ -429,10 +430,10 @@ impl Commands<'_> {
         if process.kind == ProcessKind::DockerContainer && self.ssh_host(process).is_some() {
             let file = format!("{}:{remote_path}", process.name);
             let read = self.docker_command(process, &format!("cp {file} -"));
-            let empty = self.docker_command(process, &format!("cp $(mktemp) {file}"));
+            let truncate = self.docker_command(process, &format!("cp $(mktemp) {file}"));
             return vec![
                 format!("(umask 077; {read} | tar -xOf - > {output})"),
-                empty,
+                truncate,
             ];
         }
         if process.kind == ProcessKind::DockerContainer {
@@ -518,16 +519,16 @@ fn ssh(destination: &str, command: &str) -> String {
     }
 }
 
-/// Where etcdctl can save a snapshot, without a trailing slash. In Docker, it is the container's
-/// root (""). Otherwise it is the data directory, which a pod shares with its node.
-fn writable_directory(process: &ProcessObservation) -> &str {
+/// The path at which etcdctl can save `file`. In Docker, it is in the container's root directory.
+/// Otherwise it is in the data directory, which a pod shares with its node.
+fn writable_path(process: &ProcessObservation, file: &str) -> String {
     if process.kind == ProcessKind::DockerContainer {
-        return "";
+        return format!("/{file}");
     }
     let config = process.config.config_file.as_deref().map(Path::new);
     let config_directory = config.and_then(Path::parent).and_then(Path::to_str);
     let folder = process.config.get("data-dir").or(config_directory);
-    folder.unwrap_or_default().trim_end_matches('/')
+    folder.unwrap_or_default().trim_end_matches('/').to_owned() + "/" + file
 }
 
 fn optional_setting(name: &str, value: Option<&str>) -> String {

@@ -24,7 +24,7 @@ const SUGGESTED_MIN_BYTES: u64 = 32 * MIB;
 pub const DISK_MARGIN_BYTES: u64 = 128_000_000;
 /// A compaction counts as recent if it is at most this many revisions old. The number can be small, because
 /// only deletions add revisions during a NOSPACE alarm, for example when a lease expires.
-const FEW_REVISIONS: i64 = 100;
+const RECENT_COMPACTION_REVISIONS: i64 = 100;
 
 /// Parses a size such as `4GiB`, `4Gi`, `1.5GB` or `4096`. As in Kubernetes, only units with `i` are binary.
 pub fn parse_size(text: &str) -> Option<u64> {
@@ -83,10 +83,10 @@ impl MemberView<'_> {
     fn was_just_compacted(&self) -> bool {
         let from_hash_kv = self.observed.hash_kv.value().map(|it| it.compact_revision);
         let compacted = from_hash_kv.or_else(|| self.gauge("etcd_debugging_mvcc_compact_revision"));
-        let both = compacted.zip(self.observed.status.value());
-        both.is_some_and(|(compacted, status)| {
-            compacted > 0 && status.header.revision - compacted <= FEW_REVISIONS
-        })
+        let (Some(compacted), Some(status)) = (compacted, self.observed.status.value()) else {
+            return false;
+        };
+        compacted > 0 && status.header.revision - compacted <= RECENT_COMPACTION_REVISIONS
     }
 
     /// Whether the database would still fill 90% of its quota if only `live_share` (0 to 1) of it were kept.
@@ -256,12 +256,12 @@ impl ClusterView<'_> {
     fn suggested_quota(&self) -> u64 {
         let quotas = || self.voters().filter_map(MemberView::quota_bytes);
         let sizes = self.voters().map(MemberView::database_bytes);
-        let used = sizes.max().unwrap_or(0);
+        let largest = sizes.max().unwrap_or(0);
         let mut bytes = quotas().min().unwrap_or(DEFAULT_BYTES).saturating_mul(2);
-        while bytes / 3 * 2 < used {
+        while bytes / 3 * 2 < largest {
             bytes = bytes.saturating_mul(2);
         }
-        let limit = SUGGESTED_MAX_BYTES.max((used + used / 4).next_multiple_of(GIB));
+        let limit = SUGGESTED_MAX_BYTES.max((largest + largest / 4).next_multiple_of(GIB));
         let bytes = bytes.clamp(SUGGESTED_MIN_BYTES, limit);
         // No member's quota may be lowered.
         quotas().fold(bytes.next_multiple_of(MIB), u64::max)

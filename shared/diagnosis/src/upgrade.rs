@@ -293,7 +293,9 @@ impl UpgradeReport {
     /// Returns true if `version` has the target's minor version or the one before it. Otherwise adds a
     /// blocker.
     fn check_minor(&mut self, target: UpgradeTarget, version: Version, subject: &str) -> bool {
-        if target.version.skips_a_minor_from(version) {
+        let skips_minor = target.version.skips_a_minor_from(version);
+        let is_downgrade = version.minor_pair() > target.version.minor_pair();
+        if skips_minor {
             self.add_blocker(item(
                 "skips-minor",
                 format!("{subject} cannot be upgraded directly to {target}"),
@@ -303,16 +305,14 @@ impl UpgradeReport {
                     version.minor.saturating_add(1)
                 ),
             ));
-        } else if version.minor_pair() > target.version.minor_pair() {
+        } else if is_downgrade {
             self.add_blocker(item(
                 "downgrade",
                 format!("{subject} is newer than {target}"),
                 "This would be a downgrade. Follow etcd's downgrade guide instead.",
             ));
-        } else {
-            return true;
         }
-        false
+        !skips_minor && !is_downgrade
     }
 
     /// Blocks on v2 requests in the WAL and, for 3.6, on v2 keys or differing member lists.

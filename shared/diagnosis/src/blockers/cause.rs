@@ -107,12 +107,12 @@ fn refusal_for_first_cause(
     );
     let must_stay_stopped =
         view.repair_precaution(member).is_some() || view.unsafe_start(member).is_some();
-    let unchecked = member
+    let files_warning = member
         .unchecked_start_warning()
         .filter(|_| view.is_down_despite_quorum(member) && !must_stay_stopped);
     let next_step = if must_stay_stopped {
         "Do not start it afterwards. If only the old error in its log remains, override this refusal."
-    } else if unchecked.is_some() {
+    } else if files_warning.is_some() {
         "Otherwise, make sure that the member is started, and check it again."
     } else if view.doubtful_data_warning(member).is_some() {
         "Start it after the repair only if no member was wiped, restored or forced. Otherwise, override this refusal, because its log keeps the error until it starts."
@@ -122,7 +122,7 @@ fn refusal_for_first_cause(
     let remedy = format!(
         "{}{} {next_step}",
         cause.remedy,
-        unchecked.unwrap_or_default()
+        files_warning.unwrap_or_default()
     );
     let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
         .with_commands([view.commands().health_command()]);
@@ -245,7 +245,7 @@ fn listens_elsewhere(
     process: &ProcessObservation,
 ) -> bool {
     // A refused connection proves nothing while etcd is still starting, or after it has exited.
-    let has_had_time = process.started_at.is_some_and(|started| {
+    let should_listen_by_now = process.started_at.is_some_and(|started| {
         view.now().duration_since(started).as_secs() > LISTENS_WITHIN_SECONDS
     });
     let log_state = member.log().map(|log| log.diagnosis.state);
@@ -256,7 +256,7 @@ fn listens_elsewhere(
     // RKE2 and k3s keep running while their etcd does not.
     let distribution = view.observation.distribution();
     let is_rke2_or_k3s = distribution.is_some_and(Distribution::joins_automatically);
-    if !has_had_time || may_have_exited || is_rke2_or_k3s {
+    if !should_listen_by_now || may_have_exited || is_rke2_or_k3s {
         return false;
     }
     let refused = member.no_response_error(&[ProbeErrorKind::Refused]);

@@ -210,14 +210,12 @@ pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
     let removes_any = candidate.removes.is_some() || candidate.also_removed().next().is_some();
     let may_remove_learner =
         removes_any && Some(id_of_current_members) != candidate.view.observation.cluster_id;
-    let defect_in = |version| match PANICS_AFTER_REMOVAL.fixed_in(version) {
-        Some(fixed) => Some((RefusalId::Etcd350, version, fixed)),
-        None if may_remove_learner => Some((
-            RefusalId::UnsafeRemoval,
-            version,
-            PANICS_AFTER_LEARNER_REMOVAL.fixed_in(version)?,
-        )),
-        None => None,
+    let defect_in = |version| {
+        if let Some(fixed) = PANICS_AFTER_REMOVAL.fixed_in(version) {
+            return Some((RefusalId::Etcd350, version, fixed));
+        }
+        let fixed = PANICS_AFTER_LEARNER_REMOVAL.fixed_in(version)?;
+        may_remove_learner.then_some((RefusalId::UnsafeRemoval, version, fixed))
     };
     let (id, version, fixed) = candidate.survivor_versions().filter_map(defect_in).min()?;
     let sentence = format!(

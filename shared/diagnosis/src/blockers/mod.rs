@@ -13,6 +13,8 @@ mod cluster;
 mod membership;
 mod promotion;
 pub(crate) mod quorum;
+#[cfg(test)]
+mod quorum_tests;
 mod removal;
 #[cfg(test)]
 mod removal_tests;

@@ -231,16 +231,16 @@ fn single_member(candidate: &Candidate<'_>) -> Option<Refusal> {
 /// Refuses if too few healthy voters would remain. The target is stopped while it is still listed, so the
 /// survivors must be a quorum of all voters. This also covers etcd's own, weaker check of a removal.
 fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let others = candidate.other_voters().count();
+    let other_voters = candidate.other_voters().count();
     let needed = if candidate.will_add_member() {
         candidate.view.quorum.quorum
     } else {
         // The target's new entry is already listed, so only the other voters count.
-        quorum_size(others)
+        quorum_size(other_voters)
     };
     let healthy = candidate.survivors().count();
     // `single_member` reports a sole voter, and `no_quorum_refusal` a quorum that is missing now.
-    if healthy >= needed || others == 0 || !candidate.view.quorum_holds() {
+    if healthy >= needed || other_voters == 0 || !candidate.view.quorum_holds() {
         return None;
     }
     let remedy = match labels(candidate.unhealthy_voters()).as_str() {

@@ -32,7 +32,7 @@ impl<'a> ClusterView<'a> {
         {
             return Remedy::new(format!("{text} {}", remedy.text), remedy.commands);
         }
-        if let Some(obstacle) = moves
+        if let Some(step) = moves
             .iter()
             .find_map(|(member, change)| self.manual_step(member, change))
         {
@@ -41,8 +41,7 @@ impl<'a> ClusterView<'a> {
                 true => self.commands().health_command(),
                 false => self.commands().over_ssh("kubectl etcd-health"),
             };
-            let text =
-                format!("{text} To keep the new address, {obstacle} Then run the check again.");
+            let text = format!("{text} To keep the new address, {step} Then run the check again.");
             return Remedy::new(text, [next_check]);
         }
         if has_new_address {

@@ -213,14 +213,14 @@ impl Evidence {
         if ahead.is_empty() {
             return None;
         }
-        let keep = self.advice_to_keep_newer_data();
+        let advice = self.advice_to_keep_newer_data();
         let negation = match self.is_split() {
             true => "is not known to",
             false => "does not",
         };
         let names = ahead.join(", ");
         let sentence = format!("there is data on {names} that the source {negation} contain");
-        let remedy = format!("{keep}. To recover without that data, add `--accept-data-loss`");
+        let remedy = format!("{advice}. To recover without that data, add `--accept-data-loss`");
         Some(Refusal::new(RefusalId::NewerDataExists, sentence, remedy))
     }
 

@@ -40,8 +40,9 @@ impl Survey<'_> {
             return lineages;
         }
         // Terms of different histories cannot be compared, so choose the reference by revision.
-        let largest = with_log.max_by_key(|(member, _)| self.members[*member].estimated_revision());
-        self.lineages_relative_to(largest.map(|(member, _)| member))
+        let by_revision =
+            with_log.max_by_key(|(member, _)| self.members[*member].estimated_revision());
+        self.lineages_relative_to(by_revision.map(|(member, _)| member))
     }
 
     /// Classifies every member, starting with only `reference` accepted as `Same`. A member is
@@ -148,14 +149,12 @@ pub fn count_unreplicated_writes(
         .count()
 }
 
-/// Counts the writes in `ours` that `cluster` lacks. Ignores indexes before the first entry of `cluster`.
-fn count_writes_outside(ours: &WalHistory, cluster: &WalHistory) -> usize {
-    let comparable = ours
-        .entries()
-        .filter(|(index, _)| *index > cluster.offset());
+/// Counts the writes in `ours` that `other` lacks. Ignores indexes before the first entry of `other`.
+fn count_writes_outside(ours: &WalHistory, other: &WalHistory) -> usize {
+    let comparable = ours.entries().filter(|(index, _)| *index > other.offset());
     comparable
         .filter(|(index, entry)| {
-            entry.kind == EntryKind::Write && cluster.entry(*index) != Some(*entry)
+            entry.kind == EntryKind::Write && other.entry(*index) != Some(*entry)
         })
         .count()
 }

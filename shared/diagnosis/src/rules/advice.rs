@@ -16,7 +16,7 @@ use crate::view::{ClusterView, MemberView, Target, labels, process_state};
 /// server, which uses only its own node's etcd member (`ControlPlaneKubeletLocalMode`).
 const KUBELET_LOCAL_MODE: Version = Version::new(1, 33, 0);
 
-/// Begins the advice for a member whose replacement has a blocker.
+/// Begins the advice against a replacement. `with_alternative_to_joining` tests for this prefix.
 const NOT_YET: &str = "Do not replace it yet";
 
 pub(super) const SSH_USER_HINT: &str = "To log in as another user, write USER@{address}.";
@@ -28,21 +28,13 @@ impl<'a> ClusterView<'a> {
         mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        // `is_former_member` can miss a removed member that founded the cluster, because its settings may
-        // name no peers. `is_related` recognises that member, because the peers' settings name it.
-        let is_removed_peer = member.has_logged_removal() && self.is_related(member);
-        let belongs_to_cluster = member.listed().is_some()
-            || is_removed_peer
-            || self.is_former_member(member)
-            || self.runs_separate_cluster(member)
-            || self.reason_to_join(member).is_some();
-        if !belongs_to_cluster {
-            return finding.with_remedy(
-                "Do not replace it yet: its settings and its log do not show that it belonged to this \
+        if !self.belongs_to_cluster(member) {
+            return finding.with_remedy(format!(
+                "{NOT_YET}: its settings and its log do not show that it belonged to this \
                  cluster. If you know that it did, run the `node` command of etcd-replace with its name \
                  and `--dry-run`, which checks its files. If it belongs to another cluster, select that \
-                 one with `--endpoints`.",
-            );
+                 one with `--endpoints`."
+            ));
         }
         // An unreachable member may still be working, with two exceptions. If its node's kubelet depends on
         // it, the member's failure explains why the node is unreachable. If it logs another cluster id, it is
@@ -52,14 +44,13 @@ impl<'a> ClusterView<'a> {
             && !self.kubelet_depends_on(member)
             && !self.logs_another_cluster(member);
         if may_be_running {
-            return finding.with_remedy(
-                "Do not replace it yet: it is unreachable and may still be running. Check its \
-                 node first.",
-            );
+            return finding.with_remedy(format!(
+                "{NOT_YET}: it is unreachable and may still be running. Check its node first."
+            ));
         }
         let candidate = self.candidate(member);
-        let mut commands = vec![self.replace_command(member, &[])];
-        if let Some(blocker) = first_blocker(&candidate) {
+        let mut commands = vec![self.replace_command(member, /* also_remove */ &[])];
+        if let Some(blocker) = blocker_against_advice(&candidate) {
             let Some(joint) = self.joint_replacement(&candidate) else {
                 return explain_blocker(finding, blocker);
             };
@@ -73,6 +64,8 @@ impl<'a> ClusterView<'a> {
                 .with_commands(procedure.commands);
         }
         let mut finding = finding.with_commands(commands);
+        // Two kinds of blocker can remain: those that `blocker_against_advice` skips, such as a request for
+        // consent, and those that a joint replacement avoids.
         let blockers = candidate.blockers();
         let blocked_by = |id| blockers.iter().find(|blocker| blocker.id == id);
         // The member's data may be what the operator wants to keep: a restored backup, or newer writes.
@@ -98,6 +91,19 @@ impl<'a> ClusterView<'a> {
         self.offer_retirement(finding, member)
     }
 
+    /// Whether the etcd is a member of this cluster, was one, or may join it.
+    fn belongs_to_cluster(&self, member: &MemberView<'_>) -> bool {
+        if member.listed().is_some() {
+            return true;
+        }
+        // `is_former_member` can miss a removed member that founded the cluster, because its settings may
+        // name no peers. `is_related` recognises that member, because the peers' settings name it.
+        let is_removed_peer = member.has_logged_removal() && self.is_related(member);
+        let has_left =
+            is_removed_peer || self.is_former_member(member) || self.runs_separate_cluster(member);
+        has_left || self.reason_to_join(member).is_some()
+    }
+
     /// Offers to join a stopped, unlisted member, or to recover from its data. Both commands compare
     /// the files, and ask for consent before they lose a write.
     pub(super) fn advise_choice_of_data(
@@ -106,7 +112,9 @@ impl<'a> ClusterView<'a> {
         member: &MemberView<'_>,
     ) -> Finding {
         let candidate = self.candidate(member);
-        if first_blocker(&candidate).is_some() || candidate.distribution_procedure().is_some() {
+        if blocker_against_advice(&candidate).is_some()
+            || candidate.distribution_procedure().is_some()
+        {
             return finding;
         }
         let finding = finding.with_command(self.replace_command(member, &[]));
@@ -214,14 +222,14 @@ impl<'a> ClusterView<'a> {
         broken.push(member);
         // A member that still has its data comes first, so that `--also-remove` names only the others.
         broken.sort_by_key(|m| (m.has_lost_its_data(), m.label()));
-        let (first, rest) = broken.split_first()?;
-        let mut candidate = self.candidate(first);
+        let (target, rest) = broken.split_first()?;
+        let mut candidate = self.candidate(target);
         candidate.also_remove = rest.iter().map(|m| m.cli_name()).collect();
         let has_own_blocker = |m: &&MemberView<'_>| self.candidate(m).has_target_blocker();
-        if first_blocker(&candidate).is_some() || rest.iter().any(has_own_blocker) {
+        if blocker_against_advice(&candidate).is_some() || rest.iter().any(has_own_blocker) {
             return None;
         }
-        let mut commands = vec![self.replace_command(first, &candidate.also_remove)];
+        let mut commands = vec![self.replace_command(target, &candidate.also_remove)];
         commands.extend(rest.iter().map(|m| self.replace_command(m, &[])));
         let text = format!(
             "Replace {} in this order. This etcd version cannot add a member while another is \
@@ -313,15 +321,15 @@ fn explain_blocker(finding: Finding, blocker: Refusal) -> Finding {
 }
 
 /// The first blocker that rules out advising a replacement. Skips those that only ask the user for consent.
-fn first_blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn blocker_against_advice(candidate: &Candidate<'_>) -> Option<Refusal> {
     // `--watch` requests no hashes. A replacement will, so their absence must not block the advice.
-    let has_hashes = candidate.view.observation.hash_revision.is_some();
+    let were_hashes_requested = candidate.view.observation.hash_revision.is_some();
     // If the majority may have lost its data, even the blockers that only ask for consent count.
     let may_hold_only_copy = candidate
         .member()
         .is_some_and(|m| candidate.view.majority_data_loss_evidence(m).is_some());
     candidate.blockers().into_iter().find(|it| match it.id {
-        RefusalId::HashUnknown => has_hashes,
+        RefusalId::HashUnknown => were_hashes_requested,
         id if id.asks_for_consent() => may_hold_only_copy,
         _ => true,
     })

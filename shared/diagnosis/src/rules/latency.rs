@@ -53,7 +53,7 @@ impl<'v, 'a> Latency<'v, 'a> {
             node: measurement.node.as_ref(),
             metrics,
             seconds,
-            fsync: metrics.and_then(|it| timing(it, FSYNC_METRIC, "")),
+            fsync: metrics.and_then(|it| timing(it, FSYNC_METRIC, /* labels */ "")),
             reads: &measurement.reads,
             read_seconds: measurement.seconds,
         })

@@ -168,7 +168,7 @@ fn has_delayed_answer(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
         return true;
     }
     let observed = member.observed;
-    let Some(local_ms) = observed.serializable_read.took_ms() else {
+    let Some(serializable_ms) = observed.serializable_read.took_ms() else {
         return false;
     };
     let times = [
@@ -180,8 +180,8 @@ fn has_delayed_answer(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
         .responding_members()
         .filter_map(|other| other.observed.serializable_read.took_ms());
     let mut quorum_times = times.into_iter().flatten();
-    quorum_times.any(|quorum_ms| quorum_ms - local_ms >= SLOW_SECONDS * 1000.0)
-        || others.any(|other_ms| local_ms - other_ms >= 250.0)
+    quorum_times.any(|quorum_ms| quorum_ms - serializable_ms >= SLOW_SECONDS * 1000.0)
+        || others.any(|other_ms| serializable_ms - other_ms >= 250.0)
 }
 
 fn has_slow_metrics(view: &ClusterView<'_>) -> bool {

@@ -267,11 +267,11 @@ fn already_rejects_data(member: &MemberView<'_>, finding: &Finding) -> bool {
     let is_replace_plugin = |command: &String| command.starts_with("kubectl etcd-replace ");
     // Also check the command that the log signature advises. If a replacement is blocked, the finding omits
     // that command, although the member still needs other data.
-    let logged = member
+    let signature_command = member
         .log()
         .and_then(|log| log.diagnosis.cause.as_ref()?.command.as_ref());
     finding.id == DATA_OF_OTHER_MEMBER.id
-        || logged.is_some_and(is_replacement)
+        || signature_command.is_some_and(is_replacement)
         || finding.remedy.all_commands().any(is_replace_plugin)
 }
 

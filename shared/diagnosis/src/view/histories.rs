@@ -233,10 +233,12 @@ impl<'a> ClusterView<'a> {
     /// not answer, and its listed peer URL is a loopback URL although its flags give another. A restore
     /// writes a loopback URL by default, and no peer can join through it.
     fn is_restored_alone(&self, member: &MemberView<'_>) -> bool {
-        let is_local = |urls: &[String]| hosts(urls).iter().all(|host| is_loopback(host));
+        let are_loopback = |urls: &[String]| hosts(urls).iter().all(|host| is_loopback(host));
         lists_only_itself(member.observed)
-            && member.listed().is_some_and(|it| is_local(&it.peer_urls))
-            && !is_local(&member.target().peer_urls)
+            && member
+                .listed()
+                .is_some_and(|it| are_loopback(&it.peer_urls))
+            && !are_loopback(&member.target().peer_urls)
             && self.silent_related_members().next().is_some()
     }
 

@@ -52,48 +52,6 @@ mod tests {
     use crate::view::Target;
 
     #[test]
-    fn a_voter_without_its_files_is_replaced_before_the_others() {
-        let mut observation = cluster(3);
-        let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
-        process.host.get_or_insert_default().displaced_database = Some("/db (deleted)".to_owned());
-        let view = ClusterView::new(&observation);
-        assert_eq!(view.quorum.tolerance, 0);
-        for target in [1, 2] {
-            let entry = view.member(id(target)).unwrap().listed();
-            let blockers = Candidate::new(view.clone(), Target::new(entry, None)).blockers();
-            assert_eq!(
-                blockers
-                    .iter()
-                    .any(|it| it.id == RefusalId::QuorumWouldBeLost),
-                target == 1
-            );
-        }
-    }
-
-    #[test]
-    fn a_voter_that_is_about_to_exit_is_replaced_before_another_displaced_one() {
-        let mut observation = cluster(3);
-        for number in [1, 2] {
-            let process = member_mut(&mut observation, number)
-                .process
-                .as_mut()
-                .unwrap();
-            let host = process.host.get_or_insert_default();
-            host.displaced_database = Some("/old/db".to_owned());
-            host.data_directory_missing = number == 2;
-        }
-        let view = ClusterView::new(&observation);
-        let is_refused = [1, 2, 3].map(|target| {
-            let entry = view.member(id(target)).unwrap().listed();
-            let blockers = Candidate::new(view.clone(), Target::new(entry, None)).blockers();
-            blockers
-                .iter()
-                .any(|it| it.id == RefusalId::QuorumWouldBeLost)
-        });
-        assert_eq!(is_refused, [true, false, true]);
-    }
-
-    #[test]
     fn followers_need_a_connection_in_one_direction() {
         for (series, is_broken) in [
             (vec![], false),

@@ -253,11 +253,11 @@ impl<'a> MemberView<'a> {
                 listed.id.to_string()
             };
         }
-        let process = observed.process.as_ref().and_then(|p| p.config.get("name"));
+        let name_flag = observed.process.as_ref().and_then(|p| p.config.get("name"));
         let node = observed.node.as_ref().map(|n| n.name.as_str());
         let peer_url = self.listed().and_then(|l| l.peer_urls.first());
         let address = peer_url.and_then(|url| host(url));
-        let name = process.or(node).or(address);
+        let name = name_flag.or(node).or(address);
         name.unwrap_or(&observed.label).to_owned()
     }
 

@@ -135,10 +135,10 @@ fn sudo(words: &[&str]) -> String {
     format!("sudo {}", join(words.iter().copied()))
 }
 
-/// The steps that reset the cluster on the member named `best`, and join the other `members`. `servers` are
-/// the members whose settings could be read. `None` if `best` is not among them.
-pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<Vec<String>> {
-    let reset_server = *servers.iter().find(|server| server.name == best)?;
+/// The steps that reset the cluster on the member named `source`, and join the other `members`. `servers` are
+/// the members whose settings could be read. `None` if `source` is not among them.
+pub fn steps(source: &str, members: &[Candidate], servers: &[&Server]) -> Option<Vec<String>> {
+    let reset_server = *servers.iter().find(|server| server.name == source)?;
     let url = reset_server.url.clone();
     let unread = members.iter().map(|member| member.name.as_str());
     let unread = unread.filter(|name| servers.iter().all(|server| server.name != *name));
@@ -157,7 +157,7 @@ pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<V
     // A server whose `server` setting cannot be overridden joins last, because the server that the setting
     // names must be back first.
     let mut others = servers.to_vec();
-    others.retain(|server| server.name != best);
+    others.retain(|server| server.name != source);
     others.sort_by_key(|server| server.fixed_server.is_some());
     let mut recovered = vec![reset_server];
     for server in others {

@@ -13,7 +13,7 @@ use super::reading::{Reading, survey};
 use crate::recovery::{BaseData, Evidence, Lineage, Loss, Role, Source, choices};
 
 /// In this incident, a removed voter helped to commit entries that follow its removal.
-const RARE_SEED: u64 = 96_336;
+const REMOVED_VOTER_SEED: u64 = 96_336;
 /// In this one, the writes of a forced member lie beyond the damage in its log.
 const DAMAGED_LOG_SEED: u64 = 4300;
 /// In these, the source's log is damaged, or two logs share entries after a different past.
@@ -28,7 +28,7 @@ struct Incident {
 fn incidents(mistakes: std::ops::RangeInclusive<u8>) -> impl Iterator<Item = Incident> {
     let seeds = std::env::var("RECOVERY_SEEDS").map_or(4000, |count| count.parse().unwrap());
     (0..seeds)
-        .chain([RARE_SEED, DAMAGED_LOG_SEED])
+        .chain([REMOVED_VOTER_SEED, DAMAGED_LOG_SEED])
         .chain(CHOICE_SEEDS)
         .map(move |seed| {
             let mut world = World::new(seed);
@@ -50,7 +50,7 @@ fn incidents(mistakes: std::ops::RangeInclusive<u8>) -> impl Iterator<Item = Inc
 
 impl Incident {
     /// The evidence without `--source`, and with each member as the source.
-    fn choices(&self) -> impl Iterator<Item = Evidence> {
+    fn outcomes(&self) -> impl Iterator<Item = Evidence> {
         let members = (0..self.readings.len()).map(Some);
         std::iter::once(None).chain(members).map(|requested| {
             let mut survey = survey(&self.readings);
@@ -86,12 +86,9 @@ impl Incident {
         let mut others = self.world.disks.iter().flatten();
         let continues_original = differences.all(|(index, _)| index <= history.offset())
             && others.any(|other| {
-                !contradicts(other, original)
-                    && disk
-                        .log
-                        .iter()
-                        .skip(history.offset() as usize)
-                        .any(|entry| entry.id != 0 && other.log.contains(entry))
+                let mut in_wal = disk.log.iter().skip(history.offset() as usize);
+                let shares_request = in_wal.any(|it| it.id != 0 && other.log.contains(it));
+                !contradicts(other, original) && shares_request
             });
         contradicts(disk, original) && !continues_original
     }
@@ -101,7 +98,7 @@ impl Incident {
     fn has_hidden_mistake(&self) -> bool {
         let mut unread = self.readings.iter().filter(|reading| {
             let is_empty = reading.presence.is_reached() && reading.disk.is_none();
-            !is_empty && !reading.log.iter().any(|log| log.1.has_all_entries())
+            !is_empty && !reading.has_whole_log()
         });
         self.world.is_witness_erased
             || unread.any(|reading| self.world.witnesses.contains(&reading.node))
@@ -113,19 +110,13 @@ impl Incident {
     fn lost(&self, kept: &BTreeSet<Write>) -> Vec<Write> {
         let writes = |disk: &Disk| disk.writes(0, disk.end()).collect::<Vec<_>>();
         let stored: BTreeSet<_> = self.world.disks.iter().flatten().flat_map(writes).collect();
-        let readable = self
-            .readings
-            .iter()
-            .filter(|reading| reading.log.iter().any(|log| log.1.has_all_entries()));
+        let readable = self.readings.iter().filter(|it| it.has_whole_log());
         let readable = readable.filter_map(|reading| reading.disk.as_ref());
         let read: BTreeSet<_> = readable.flat_map(writes).collect();
-        let known = self
-            .world
-            .acknowledged
-            .iter()
-            .filter(|(write, is_separate)| {
-                read.contains(write) || stored.contains(write) && !**is_separate
-            });
+        let acknowledged = self.world.acknowledged.iter();
+        let known = acknowledged.filter(|(write, had_altered_leader)| {
+            read.contains(write) || stored.contains(write) && !**had_altered_leader
+        });
         let known = known.map(|(write, _)| *write);
         known.filter(|write| !kept.contains(write)).collect()
     }
@@ -163,7 +154,7 @@ fn contradicts(disk: &Disk, original: &[Entry]) -> bool {
 fn nothing_is_called_complete_that_lacks_an_acknowledged_write() {
     let (mut claims, mut failures) = (0, Vec::new());
     for incident in incidents(0..=2).filter(|incident| !incident.has_hidden_mistake()) {
-        for evidence in incident.choices() {
+        for evidence in incident.outcomes() {
             let source = evidence.source();
             if let Some(source) = source.filter(|source| evidence.loss(*source, None) == Loss::None)
             {
@@ -213,7 +204,7 @@ fn a_member_of_another_history_is_never_intact() {
                 !contradicts(disk, original) && history.commit().index >= original.len() as u64
             })
         });
-        for evidence in incident.choices().filter(|_| is_read) {
+        for evidence in incident.outcomes().filter(|_| is_read) {
             for (reading, member) in incident.readings.iter().zip(&evidence.candidates) {
                 if incident.is_of_another_history(reading, original) {
                     cases += 1;
@@ -244,12 +235,9 @@ fn elections_lag_and_membership_changes_are_not_taken_for_another_history() {
         let members = evidence.candidates.iter().zip(&incident.readings);
         let may_be_wiped = members.clone().any(|(member, reading)| {
             member.presence.is_reached() && member.history == Lineage::Unverified
-                || reading
-                    .log
-                    .iter()
-                    .any(|log| log.0.first_vote_without_data().is_some())
+                || matches!(&reading.log, Some((wal, _)) if wal.first_vote_without_data().is_some())
         });
-        let term = |reading: &Reading| reading.log.as_ref().map(|log| log.0.end().term);
+        let term = |reading: &Reading| reading.log.as_ref().map(|(wal, _)| wal.end().term);
         let latest = incident.readings.iter().filter_map(term).max();
         for (member, reading) in members {
             let is_in_doubt = may_be_wiped && term(reading) < latest;
@@ -266,12 +254,8 @@ fn a_node_is_left_out_if_a_log_shows_that_a_quorum_removed_it() {
     let (mut still_listed, mut failures) = (0, Vec::new());
     for incident in incidents(0..=1) {
         let evidence = survey(&incident.readings).evidence();
-        let entries = incident
-            .world
-            .disks
-            .iter()
-            .flatten()
-            .flat_map(|disk| &disk.log);
+        let disks = incident.world.disks.iter().flatten();
+        let entries = disks.flat_map(|disk| &disk.log);
         for (reading, member) in incident.readings.iter().zip(&evidence.candidates) {
             let changes = Vec::from_iter(entries.clone().filter_map(|entry| match entry.action {
                 Action::Change(kind, peer) if peer.node == reading.node => Some((kind, peer.id)),
@@ -283,11 +267,8 @@ fn a_node_is_left_out_if_a_log_shows_that_a_quorum_removed_it() {
                 changes.filter(move |it| it.position.index <= log.commit().index)
             });
             let mut removals = committed.filter(|it| it.kind == ChangeKind::Remove);
-            let owner = reading
-                .log
-                .as_ref()
-                .and(reading.disk.as_ref())
-                .map(|disk| disk.id);
+            let disk_with_log = reading.disk.as_ref().filter(|_| reading.log.is_some());
+            let owner = disk_with_log.map(|disk| disk.id);
             let must_stay_out = removals.any(|it| Some(it.member_id) == owner)
                 && changes.iter().all(|(_, id)| Some(*id) == owner);
             let may_stay_out = changes.iter().any(|(kind, _)| *kind == ChangeKind::Remove);
@@ -309,7 +290,7 @@ fn a_choice_that_loses_no_write_keeps_those_of_every_other_choice() {
         if !survey(&incident.readings).evidence().needs_choice() {
             continue;
         }
-        let outcomes = Vec::from_iter(incident.choices().skip(1));
+        let outcomes = Vec::from_iter(incident.outcomes().skip(1));
         let offered = choices(&outcomes, str::to_owned);
         let kept = Vec::from_iter(offered.iter().map(|choice| {
             let mut members = outcomes[0].candidates.iter();
@@ -342,12 +323,8 @@ fn the_newest_database_is_suspected_if_it_has_more_revisions_than_entries() {
             .collect();
         verified.sort_unstable();
         if let [(_, source), .., (_, newest)] = verified[..] {
-            survey.members[newest]
-                .database
-                .as_mut()
-                .unwrap()
-                .state
-                .revision += 1000;
+            let database = survey.members[newest].database.as_mut().unwrap();
+            database.state.revision += 1000;
             assert!(survey.evidence().databases_disagree, "{incident}");
             survey.requested_source = Some(source);
             assert!(

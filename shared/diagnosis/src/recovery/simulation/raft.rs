@@ -81,7 +81,7 @@ impl World {
             let leaders = self.leaders.keys().copied();
             let leaders: Vec<_> = leaders.filter(|l| self.connected.contains(l)).collect();
             match (self.rng.u8(..100), self.rng.choice(leaders)) {
-                (0..4, _) => self.split(),
+                (0..4, _) => self.partition_network(),
                 (4..8, _) | (_, None) => self.elect(node),
                 (8..30, Some(leader)) => self.propose(leader, Action::Write),
                 (30..33, Some(leader)) => self.change_members(leader),
@@ -94,7 +94,7 @@ impl World {
         }
     }
 
-    fn split(&mut self) {
+    fn partition_network(&mut self) {
         self.connected = (0..NODES).filter(|_| self.rng.u8(..4) > 0).collect();
     }
 
@@ -176,49 +176,49 @@ impl World {
         }
     }
 
-    fn replicate(&mut self, leader: usize, follower: usize, limit: u64) {
+    fn replicate(&mut self, leader: usize, follower: usize, max_entries: u64) {
         if leader == follower || !self.can_talk(leader, follower) {
             return;
         }
-        let own = self.disk(leader).clone();
+        let sender = self.disk(leader).clone();
         let disk = self.disks[follower].as_mut().unwrap();
-        if disk.term > own.term {
+        if disk.term > sender.term {
             self.leaders.remove(&leader);
             return;
         }
-        let shared = disk.end().min(own.end());
-        let mut at = (1..=shared)
-            .rfind(|index| disk.term_at(*index) == own.term_at(*index))
+        let shorter_end = disk.end().min(sender.end());
+        let mut matched = (1..=shorter_end)
+            .rfind(|index| disk.term_at(*index) == sender.term_at(*index))
             .unwrap_or(0);
         // etcd panics if it would lose committed entries, or lacks some that it has confirmed.
-        if at < disk.commit || self.leaders[&leader].get(&disk.id) > Some(&disk.end()) {
+        if matched < disk.commit || self.leaders[&leader].get(&disk.id) > Some(&disk.end()) {
             return;
         }
-        if disk.log[..at as usize] != own.log[..at as usize] {
+        if disk.log[..matched as usize] != sender.log[..matched as usize] {
             self.witnesses.insert(follower);
         }
-        if disk.term < own.term {
-            (disk.term, disk.vote) = (own.term, 0);
+        if disk.term < sender.term {
+            (disk.term, disk.vote) = (sender.term, 0);
             disk.save_state();
         }
-        if at < own.compacted {
+        if matched < sender.compacted {
             self.is_witness_erased |=
                 self.witnesses.contains(&follower) && disk.term_at(disk.end()) > 1;
-            at = own.compacted;
-            disk.log = own.log[..at as usize].to_vec();
-            (disk.restored, disk.commit) = (own.restored.clone(), at);
-            disk.save_snapshot(at);
+            matched = sender.compacted;
+            disk.log = sender.log[..matched as usize].to_vec();
+            (disk.restored, disk.commit) = (sender.restored.clone(), matched);
+            disk.save_snapshot(matched);
         }
-        let end = own.end().min(at.saturating_add(limit));
-        if at < end {
-            disk.log.truncate(at as usize);
+        let end = sender.end().min(matched.saturating_add(max_entries));
+        if matched < end {
+            disk.log.truncate(matched as usize);
         }
-        for entry in &own.log[at as usize..end as usize] {
+        for entry in &sender.log[matched as usize..end as usize] {
             disk.append(*entry);
         }
-        disk.commit = disk.commit.max(own.commit.min(end));
+        disk.commit = disk.commit.max(sender.commit.min(end));
         // A new commit index alone is not synced.
-        if at < end {
+        if matched < end {
             disk.save_state();
         }
         let id = disk.id;
@@ -314,7 +314,7 @@ impl World {
         self.is_witness_erased |= victims.iter().any(|node| self.witnesses.contains(node));
         self.altered.extend(&victims);
         self.leaders.clear();
-        self.split();
+        self.partition_network();
         if self.rng.bool() {
             self.connected = victims;
         }

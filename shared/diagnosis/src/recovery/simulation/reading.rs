@@ -22,6 +22,12 @@ pub struct Reading {
     pub is_database_sound: bool,
 }
 
+impl Reading {
+    pub fn has_whole_log(&self) -> bool {
+        self.log.iter().any(|(_, ending)| ending.has_all_entries())
+    }
+}
+
 impl World {
     pub fn fail(&mut self) -> Vec<Reading> {
         let nodes = self.configured.clone().into_iter();

@@ -67,6 +67,7 @@ pub(super) const EXPENSIVE: Rule = Rule {
 };
 
 const MIB: f64 = 1_048_576.0;
+const HIGH_STEAL_SHARE: f64 = 0.2;
 const LACK_OF_CPU: &str = "a lack of CPU";
 
 /// Finds a cause that must lie in this member, and cannot come from waiting for a slow peer. A CPU limit and
@@ -137,7 +138,7 @@ pub(super) fn cpu_starvation(latency: &Latency<'_, '_>) -> Option<Finding> {
         return None;
     }
     let mut cause = match (node.steal_share, node.cpu_wait_share) {
-        (Some(steal @ 0.2..), _) => format!(
+        (Some(steal), _) if steal >= HIGH_STEAL_SHARE => format!(
             "the hypervisor withheld {} of the node's CPU time",
             format_percent(steal)
         ),
@@ -260,7 +261,7 @@ fn faster_peer_with_same_cpu_wait<'v, 'a>(
 ) -> Option<&'v MemberView<'a>> {
     let (node, syncs) = (latency.node?, latency.slow_fsync()?);
     // Stolen time is not part of the CPU wait, so the waits could not be compared.
-    if node.steal_share >= Some(0.2) {
+    if node.steal_share >= Some(HIGH_STEAL_SHARE) {
         return None;
     }
     let min_wait = node.cpu_wait_share? * 0.75;

@@ -137,9 +137,9 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         .map(|located| located.location.rsplit('/').next().unwrap_or_default())
         .collect();
     let locations = base_names.join(", ");
-    let day = earliest_expiry.strftime("%Y-%m-%d %H:%M UTC");
+    let expiry_time = earliest_expiry.strftime("%Y-%m-%d %H:%M UTC");
     let source = format!("certificates of {}", member.label());
-    let evidence = format!("{locations} ({day})");
+    let evidence = format!("{locations} ({expiry_time})");
     if !has_expired {
         let severity = match remaining_seconds < URGENT_DAYS * DAY_SECONDS {
             true => Severity::Degraded,
@@ -184,9 +184,9 @@ pub(crate) fn advise_renewal(view: &ClusterView<'_>, findings: &mut [Finding]) {
     for finding in findings.iter_mut().filter(|f| is_about_expiry(f)) {
         finding.remedy = renewal.clone();
         if finding.id == EXPIRED.id {
-            let first = "Expiry leaves the data intact. Restart nothing before you renew, because \
+            let warning = "Expiry leaves the data intact. Restart nothing before you renew, because \
                          open connections still work. ";
-            finding.remedy.text.insert_str(0, first);
+            finding.remedy.text.insert_str(0, warning);
         }
     }
 }

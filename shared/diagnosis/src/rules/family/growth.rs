@@ -203,23 +203,24 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
         None if compacted == 0.0 || stored_revisions >= value(now, PUTS)? * 2.0 => 0.0,
         None => return None,
     };
-    // The seconds since the last compaction, or since the start if this process has made none.
-    let age = uptime(member, now)? - uptime_at_compaction;
+    // If this process has never compacted, the time counts from its start.
+    let uncompacted_seconds = uptime(member, now)? - uptime_at_compaction;
     let process = member.observed.process.as_ref();
     let retention = process.and_then(|it| it.config.get("auto-compaction-retention"));
     let has_retention = retention.is_some_and(|it| it != "0");
     let serves_kubernetes = view.observation.distribution().is_some();
     let is_overdue = if serves_kubernetes {
-        age > HOUR / 2.0
+        uncompacted_seconds > HOUR / 2.0
     } else {
-        age > 2.0 * HOUR && value(now, USED_BYTES)? * 10.0 >= member.known_quota_bytes()? as f64
+        let is_tenth_full = value(now, USED_BYTES)? * 10.0 >= member.known_quota_bytes()? as f64;
+        uncompacted_seconds > 2.0 * HOUR && is_tenth_full
     };
     let has_long_history = stored_revisions >= 10_000.0;
     if has_retention || !is_overdue || !has_long_history {
         return None;
     }
-    let age = format_duration(age);
-    let cause = format!("nothing was compacted for at least {age}");
+    let duration = format_duration(uncompacted_seconds);
+    let cause = format!("nothing was compacted for at least {duration}");
     let evidence = format!("{stored_revisions} revisions are stored after revision {compacted}");
     let finding = NOT_COMPACTED.finding(Subject::Cluster, cause);
     Some(finding.with_member_evidence("metrics", member, evidence))

@@ -212,7 +212,7 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
 /// Warns if the founding member is the only voter, while former members still exist. Either the founder
 /// restarted without its data and formed the cluster again, or the others were removed on purpose.
 fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
-    let first_member = view.sole_bootstrap_member()?.label();
+    let founder = view.sole_bootstrap_member()?.label();
     let mut others = Vec::from_iter(&view.members);
     others.retain(|member| view.is_former_member(member) && !member.has_logged_removal());
     if others.is_empty() {
@@ -220,14 +220,14 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     }
     let names = labels(others.clone());
     let cause = format!(
-        "{first_member} may have restarted with an empty data directory; in that case the data is on \
+        "{founder} may have restarted with an empty data directory; in that case the data is on \
          {names}"
     );
     let evidence = format!("revision {}, does not list {names}", view.revision()?);
     let mut finding = SPLIT
         .finding(Subject::Cluster, cause)
         .with_title("the cluster may be split")
-        .with_evidence(format!("status of {first_member}"), evidence);
+        .with_evidence(format!("status of {founder}"), evidence);
     // While the former members are stopped, no second group serves clients.
     let has_exited = |member: &MemberView<'_>| member.process_state() == ProcessState::Exited;
     if others.into_iter().all(has_exited) {
@@ -243,15 +243,15 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
         .filter(|m| is_unlisted_and_foreign(view, m))
         .filter_map(|m| m.observed.header().map(|h| (m, h)))
         .collect();
-    let (_, first) = outsiders.first()?;
-    let cause = if first.cluster_id == cluster {
+    let (_, outsider_header) = outsiders.first()?;
+    let cause = if outsider_header.cluster_id == cluster {
         format!(
             "cluster {cluster} was split: separate groups of members accept writes under its id"
         )
     } else {
         format!(
             "this report is about cluster {cluster}, but cluster {} answers as well",
-            first.cluster_id
+            outsider_header.cluster_id
         )
     };
     let mut finding = SEVERAL_CLUSTERS.finding(Subject::Cluster, cause);

@@ -44,6 +44,11 @@ const STARTUP_SIGNATURES: &[&str] = &["db-flock", "publish", "discovery"];
 /// example. The catalogue's ranks are a separate scale from the `rank` of a finding.
 const FIRST_HARMLESS_RANK: u8 = 80;
 
+// The number added to `rank::CAUSE` orders a finding among the causes that other rules find. The highest
+// rank is shown as the cause, so the line that crashed etcd gets the largest number.
+const CRASH_RANK: u8 = rank::CAUSE + 24;
+const SLOW_DISK_RANK: u8 = rank::CAUSE + 3;
+
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
         let Some(log) = member.log() else { continue };
@@ -130,16 +135,14 @@ fn rank_as_explanation(
         && (view.waits_for_quorum(member)
             || member.process_state() == ProcessState::Exited
             || member.no_response_error(&out_of_reach).is_some());
-    // The number added to `rank::CAUSE` orders this finding among the causes that other rules find. The
-    // highest rank is shown as the cause, so the line that crashed etcd gets the largest number.
     if was_stopped || was_still_working || is_slowness_irrelevant {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, log_finding) {
-        rank::CAUSE + 3
+        SLOW_DISK_RANK
     } else if shows_no_own_fault(log_finding, member.health.is_healthy()) {
         rank::SYMPTOM
     } else if log.is_crash_cause(log_finding) {
-        rank::CAUSE + 24
+        CRASH_RANK
     } else if is_main_cause(log, log_finding) {
         rank::CAUSE + 10
     } else {
@@ -200,7 +203,7 @@ fn healthy_finding(
     };
     if id(log_finding) == "slow-fsync" && member.responds_slowly() {
         let finding = finding.with_severity(Severity::Degraded);
-        return Some(finding.with_rank(rank::CAUSE + 3));
+        return Some(finding.with_rank(SLOW_DISK_RANK));
     }
     // Stay below `rank::SYMPTOM`, because a problem of a working member explains none of its other findings.
     let rank = finding.rank.min(rank::INDEPENDENT + 5);
@@ -223,7 +226,7 @@ fn unlisted_finding(
     }
     let mut finding = to_finding(view, member, log, cause);
     finding.severity = Severity::Degraded;
-    finding.rank = rank::CAUSE + 24;
+    finding.rank = CRASH_RANK;
     Some(add_catalogue_remedy(view, member, log, cause, finding))
 }
 

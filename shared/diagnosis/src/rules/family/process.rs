@@ -20,7 +20,7 @@ pub(crate) const FAMILY: Family = Family {
 /// This many restarts suggest a crash loop. cozystack's etcd-operator replaces a member at the same count.
 const MANY_RESTARTS: u64 = 5;
 /// Restarts are ignored once the process has run for this long.
-const SETTLED_SECONDS: i64 = 3600;
+const RECENT_RESTART_SECONDS: i64 = 3600;
 
 const PAUSED: Rule = Rule {
     id: "process-paused",
@@ -370,7 +370,7 @@ fn state_text(process: &ProcessObservation) -> String {
     text
 }
 
-/// Reports an OOM kill, unless the member is healthy and has run for `SETTLED_SECONDS` since.
+/// Reports an OOM kill, unless the member is healthy and has run for `RECENT_RESTART_SECONDS` since.
 fn out_of_memory(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -432,8 +432,9 @@ fn previous_run_seconds(process: &ProcessObservation) -> Option<i64> {
 
 fn restarted_lately(view: &ClusterView<'_>, process: &ProcessObservation) -> bool {
     let started = process.started_at.or(process.finished_at);
-    started
-        .is_some_and(|at| view.now().as_second().saturating_sub(at.as_second()) < SETTLED_SECONDS)
+    started.is_some_and(|at| {
+        view.now().as_second().saturating_sub(at.as_second()) < RECENT_RESTART_SECONDS
+    })
 }
 
 /// Reports a process whose name suggests that it belongs to a listed member.

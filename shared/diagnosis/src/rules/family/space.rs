@@ -120,8 +120,8 @@ fn advise_defrag(
 
 /// Whether over 10 % of the file may be free. Always true before 3.4, which reports no size in use.
 pub(crate) fn may_shrink(status: &Status) -> bool {
-    let in_use = share(status.db_size_in_use_bytes, status.db_size_bytes);
-    in_use.is_none_or(|share| share < 0.9)
+    let used_share = share(status.db_size_in_use_bytes, status.db_size_bytes);
+    used_share.is_none_or(|share| share < 0.9)
 }
 
 /// Whether the default quota is assumed although the member's settings were not seen.
@@ -160,11 +160,11 @@ pub(crate) fn is_near_quota(member: &MemberView<'_>, status: &Status) -> bool {
 /// Applies the thresholds of OpenShift's etcd operator and of etcd's monitoring mixin.
 pub(crate) fn is_fragmented(status: &Status) -> bool {
     // etcd before 3.4 does not report the size in use.
-    let in_use =
+    let used_share =
         share(status.db_size_in_use_bytes, status.db_size_bytes).filter(|share| *share > 0.0);
-    in_use.is_some_and(|in_use| {
-        let meets_openshift_rule = in_use < 0.55 && status.db_size_bytes >= 100_000_000;
-        let meets_mixin_rule = in_use < 0.5 && status.db_size_in_use_bytes > 100 * MIB;
+    used_share.is_some_and(|used_share| {
+        let meets_openshift_rule = used_share < 0.55 && status.db_size_bytes >= 100_000_000;
+        let meets_mixin_rule = used_share < 0.5 && status.db_size_in_use_bytes > 100 * MIB;
         meets_openshift_rule || meets_mixin_rule
     })
 }
@@ -177,13 +177,13 @@ fn fragmentation(
     if !is_fragmented(status) {
         return None;
     }
-    let in_use = share(status.db_size_in_use_bytes, status.db_size_bytes)?;
+    let used_share = share(status.db_size_in_use_bytes, status.db_size_bytes)?;
     let cause = "deleted and compacted revisions left free pages in the file";
     let evidence = format!(
         "{} of {} in use ({:.0} % free)",
         human_bytes(status.db_size_in_use_bytes),
         human_bytes(status.db_size_bytes),
-        (1.0 - in_use) * 100.0
+        (1.0 - used_share) * 100.0
     );
     let finding = FRAGMENTED
         .finding(member.subject(), cause)

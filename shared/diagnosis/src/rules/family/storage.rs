@@ -166,9 +166,9 @@ pub(super) fn full_disk_warning(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
 ) -> Option<Finding> {
-    let system = member.storage()?.file_system.as_ref()?;
-    let is_full = system.is_out_of_inodes || system.free_bytes < GROWTH_BYTES;
+    let file_system = member.storage()?.file_system.as_ref()?;
+    let is_full = file_system.is_out_of_inodes || file_system.free_bytes < GROWTH_BYTES;
     let cause = "etcd fails as soon as its database or its log must grow";
     let finding = SPACE_LOW.finding(member.subject(), cause);
-    is_full.then(|| advise_freeing_space(view, member, finding, system))
+    is_full.then(|| advise_freeing_space(view, member, finding, file_system))
 }
