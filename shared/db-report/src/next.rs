@@ -54,8 +54,7 @@ enum LogState<'a> {
     Sound,
     /// Only WAL files (segments) before the named one are damaged, and etcd needs none of their entries.
     DamagedBefore(&'a str),
-    /// The newest raft snapshot is damaged.
-    WithoutSnapshot,
+    NewestSnapshotDamaged,
     Damaged,
 }
 
@@ -69,9 +68,9 @@ impl<'a> LogState<'a> {
             return Self::Damaged;
         }
         let newest = report.raft_snapshots.last();
-        let newest = newest.and_then(|snapshot| snapshot.fault.as_ref());
-        if newest.is_some_and(|fault| is_damage(fault.severity)) {
-            return Self::WithoutSnapshot;
+        let snapshot_fault = newest.and_then(|snapshot| snapshot.fault.as_ref());
+        if snapshot_fault.is_some_and(|fault| is_damage(fault.severity)) {
+            return Self::NewestSnapshotDamaged;
         }
         let Some(damaged) = wal.filter(|wal| wal.verdict == Verdict::Damaged) else {
             return Self::Sound;
@@ -141,7 +140,7 @@ fn log_step(log: &LogState<'_>, report: &FilesReport) -> Option<String> {
         LogState::Damaged => Some(format!(
             "do not start this member, because acknowledged entries may be missing; {replace}"
         )),
-        LogState::WithoutSnapshot => Some(format!(
+        LogState::NewestSnapshotDamaged => Some(format!(
             "this member starts only if its WAL reaches back to an older raft snapshot; {replace}"
         )),
         LogState::DamagedBefore(segment) => Some(format!(
@@ -210,7 +209,7 @@ fn restore_without_checksum(database: &DbReport, file: &str) -> String {
 }
 
 /// Describes the restore with the release's own tool: etcdctl up to 3.4, and etcdutl after that.
-fn restore_instructions(database: &DbReport, file: &str) -> String {
+fn restore_instructions(database: &DbReport, arguments: &str) -> String {
     let state = database.state.as_ref();
     let version = state.and_then(|state| state.identity.cluster_version.as_deref());
     let lacks_etcdutl = |version: &str| matches!(version.get(..4), Some("3.2." | "3.3." | "3.4."));
@@ -221,6 +220,6 @@ fn restore_instructions(database: &DbReport, file: &str) -> String {
     };
     format!(
         "with {tool}{fallback_note}, adding the member's --name, --initial-cluster and \
-         --initial-advertise-peer-urls: `{tool} snapshot restore {file} --data-dir NEW`"
+         --initial-advertise-peer-urls: `{tool} snapshot restore {arguments} --data-dir NEW`"
     )
 }

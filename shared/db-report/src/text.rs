@@ -299,15 +299,11 @@ fn render_lost(out: &mut Output, lost: &LostData, database: &DbReport) {
         out.line("found only in those pages, where a salvage reads them:");
     }
     for resource in &lost.resources {
-        let names: Vec<String> = resource
-            .examples
-            .iter()
-            .take(SHOWN_EXAMPLES)
-            .map(|object| match &object.namespace {
-                Some(namespace) => format!("{namespace}/{}", object.name),
-                None => object.name.clone(),
-            })
-            .collect();
+        let examples = resource.examples.iter().take(SHOWN_EXAMPLES);
+        let names = Vec::from_iter(examples.map(|object| match &object.namespace {
+            Some(namespace) => format!("{namespace}/{}", object.name),
+            None => object.name.clone(),
+        }));
         let more = if resource.objects > names.len() as u64 {
             ", …"
         } else {
@@ -383,7 +379,6 @@ fn render_file_fault(out: &mut Output, fault: &FileFault) {
     }
 }
 
-/// A piece of a line, with its style.
 type Span<'a> = (Option<Style>, &'a str);
 
 fn verdict_span(verdict: Verdict) -> Span<'static> {
@@ -403,7 +398,6 @@ fn severity_span(severity: Severity) -> Span<'static> {
     }
 }
 
-/// The text of the report so far.
 #[derive(Default)]
 struct Output(String);
 

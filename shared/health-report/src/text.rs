@@ -15,8 +15,7 @@ use diagnosis::script::indented;
 use super::table::table;
 use super::{ReportOptions, columns};
 
-/// The prefix of a line of evidence.
-const GUTTER: &str = "   | ";
+const EVIDENCE_PREFIX: &str = "   | ";
 
 /// Renders the verdict, the members and then the findings, most severe first.
 pub fn render_text(assessment: &Assessment, options: ReportOptions) -> String {
@@ -29,11 +28,11 @@ pub fn render_text(assessment: &Assessment, options: ReportOptions) -> String {
     }
     out.push_str(&member_table(assessment, wide, headers, text_width));
     // Informational findings must not push important ones off the screen.
-    let (notable, minor): (Vec<_>, Vec<_>) = assessment
+    let (detailed, id_only): (Vec<_>, Vec<_>) = assessment
         .findings
         .iter()
         .partition(|finding| wide || finding.severity > Severity::Info);
-    for (index, group) in grouped(notable).iter().enumerate() {
+    for (index, group) in grouped(detailed).iter().enumerate() {
         let finding = group.merged();
         out.push('\n');
         out.push_str(&title(index + 1, &group.subject(), &finding, text_width));
@@ -49,8 +48,8 @@ pub fn render_text(assessment: &Assessment, options: ReportOptions) -> String {
     let Some(top) = assessment.findings.first() else {
         return out;
     };
-    if !minor.is_empty() {
-        let ids: BTreeSet<_> = minor.iter().map(|finding| finding.id.as_str()).collect();
+    if !id_only.is_empty() {
+        let ids: BTreeSet<_> = id_only.iter().map(|finding| finding.id.as_str()).collect();
         let text = format!("Informational findings: {}", Vec::from_iter(ids).join(", "));
         write_dim(&mut out, &text, text_width);
     }
@@ -220,7 +219,7 @@ fn finding_body(finding: &Finding, options: ReportOptions) -> String {
         write_labelled(&mut out, "cause", &finding.cause, text_width);
     }
     for line in evidence_lines(finding, options.evidence_limit(), text_width) {
-        let _ = writeln!(out, "{}{line}", Style::Dim.paint(GUTTER));
+        let _ = writeln!(out, "{}{line}", Style::Dim.paint(EVIDENCE_PREFIX));
     }
     let fix = with_invoked_names(&finding.remedy.text);
     write_labelled(&mut out, "fix", &fix, text_width);
@@ -233,12 +232,8 @@ fn finding_body(finding: &Finding, options: ReportOptions) -> String {
         write_commands(&mut out, /* indentation */ 5, &choice.commands);
     }
     if options.is_wide() {
-        write_labelled(
-            &mut out,
-            "related",
-            &finding.symptoms.join(", "),
-            text_width,
-        );
+        let symptoms = finding.symptoms.join(", ");
+        write_labelled(&mut out, "related", &symptoms, text_width);
         write_labelled(&mut out, "see also", &finding.reference, text_width);
     }
     out
@@ -265,7 +260,7 @@ fn evidence_lines(finding: &Finding, limit: usize, text_width: TextWidth) -> Vec
             one_line(&format!("{source}: {text}"))
         };
         // Leaves space for the indentation and the ellipsis.
-        let mut lines = text_width.wrap(&text, GUTTER.len() + 3);
+        let mut lines = text_width.wrap(&text, EVIDENCE_PREFIX.len() + 3);
         for continuation in lines.iter_mut().skip(1) {
             continuation.insert_str(0, "  ");
         }

@@ -17,8 +17,7 @@ use crate::layouts::{BundleFileKind, SEARCHED_PATHS_HINT, classify, is_about_etc
 use crate::report::Report;
 
 const MAX_FILES: usize = 1000;
-/// The number of unreadable files that the report names.
-const MAX_UNREAD: usize = 20;
+const MAX_LISTED_UNREAD_FILES: usize = 20;
 
 /// Diagnoses files, directories and archives together. `-` is standard input.
 ///
@@ -103,7 +102,7 @@ struct Collector<'a> {
     /// The files that could not be read, each with the reason.
     unread: &'a mut Vec<String>,
     etcd_file_count: usize,
-    /// An error that ends the command.
+    /// An error that ends the command, unless it is `Empty` and there are other arguments.
     error: Option<LogError>,
 }
 
@@ -148,7 +147,7 @@ impl Collector<'_> {
     }
 
     fn record_unreadable_file(&mut self, path: &str, reason: &str) {
-        if self.unread.len() < MAX_UNREAD {
+        if self.unread.len() < MAX_LISTED_UNREAD_FILES {
             self.unread
                 .push(sanitize(&format!("{}: {reason}", self.display_name(path))));
         }

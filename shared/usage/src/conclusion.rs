@@ -36,8 +36,7 @@ const DEFRAG_COMMAND: &str = "kubectl etcd-replace defrag";
 type WeightedConclusion = (u64, Conclusion);
 
 impl Report {
-    /// Sets the conclusions, largest cause first. `most_history` lists the objects with the most
-    /// history. Without `with_kubectl`, the only suggested command is [`DEFRAG_COMMAND`].
+    /// Sets the conclusions, largest first. Without `with_kubectl`, only [`DEFRAG_COMMAND`] is suggested.
     pub(crate) fn conclude(&mut self, most_history: &[Object], with_kubectl: bool) {
         let rewrites = self
             .rewritten_object(most_history)
@@ -185,10 +184,10 @@ impl Report {
                 && self.expected_history_bytes(candidate.rates) >= min_expected
         });
         let min_stored = self.notable_bytes().max(self.used_bytes() / 4);
-        let rewritten_earlier = most_history
+        let largest_history = most_history
             .first()
             .filter(|candidate| candidate.history_bytes >= Some(min_stored));
-        let object = rewritten_in_sample.or(rewritten_earlier)?;
+        let object = rewritten_in_sample.or(largest_history)?;
         let history = object.history_bytes.unwrap_or(0);
         let activity = match object.rates {
             Some(rates) => format!("is rewritten {}", describe_write_rate(rates)),
@@ -219,8 +218,9 @@ impl Report {
         let bytes = weight(&resource.total);
         let dominates_database =
             bytes >= self.notable_bytes() && resource.total.history_bytes? >= self.used_bytes() / 2;
-        // A history that does not dominate must reach a tenth of the quota and the resource's current size.
-        if !dominates_database && bytes < (self.quota() / 10).max(resource.total.current_bytes?) {
+        let is_large =
+            dominates_database || bytes >= (self.quota() / 10).max(resource.total.current_bytes?);
+        if !is_large {
             return None;
         }
         let (usage, namespace) = dominant_namespace(resource, &weight);

@@ -61,8 +61,8 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
         unread_bytes: file_bytes.saturating_sub(2 * page_bytes),
     };
     // The records of the root bucket are the headers of etcd's buckets.
-    let mut buckets = Vec::new();
-    walker.visit_page(meta.root.root, 0, &mut |name, value, offset| {
+    let (root, mut buckets) = (meta.root.root, Vec::new());
+    walker.visit_page(root, /* depth */ 0, &mut |name, value, offset| {
         buckets.push((name.to_vec(), value.to_vec(), offset));
         Some(())
     })?;
@@ -144,7 +144,7 @@ impl TreeWalker<'_> {
                 visit,
             )
             .ok_or_else(|| damaged_page_error(page)),
-            root => self.visit_page(root, 0, visit),
+            root => self.visit_page(root, /* depth */ 0, visit),
         }
     }
 

@@ -142,7 +142,7 @@ impl Pager {
     fn following_range(&mut self, start: Vec<u8>) -> Page {
         self.pages_back = self.pages_back.saturating_mul(2);
         let earlier = self.page_first_keys.iter().nth_back(self.pages_back - 1);
-        let end = earlier.and_then(|key| extrapolate_end(key, &start, 1));
+        let end = earlier.and_then(|key| extrapolate_end(key, &start, /* factor */ 1));
         let limit = self.limits.keys;
         Page { start, end, limit }
     }

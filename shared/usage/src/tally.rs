@@ -41,8 +41,7 @@ pub enum Change {
 pub struct Tally {
     /// The API servers' key prefixes, such as `/registry/`, which are learned from the keys.
     pub(crate) roots: KeyRoots,
-    /// The position in `resources` of each key prefix.
-    index: BTreeMap<Vec<u8>, usize>,
+    index_by_prefix: BTreeMap<Vec<u8>, usize>,
     resources: Vec<ResourceSums>,
     namespace_count: usize,
     largest: Ranking,
@@ -54,6 +53,7 @@ pub struct Tally {
 
 #[derive(Default)]
 struct ResourceSums {
+    /// Empty for "(other keys)".
     prefix: String,
     kubernetes_name: Option<String>,
     total: Sums,
@@ -168,11 +168,12 @@ impl Tally {
 
     /// Applies `update` to the sums of a key's resource and of its namespace.
     fn update_sums(&mut self, parts: &KeyParts<'_>, update: &mut dyn FnMut(&mut Sums)) {
-        let existing_index = self.index.get(parts.prefix).copied();
+        let existing_index = self.index_by_prefix.get(parts.prefix).copied();
         let is_over_limit = existing_index.is_none() && self.resources.len() >= MAX_RESOURCES;
         let index = existing_index.unwrap_or_else(|| {
             let prefix = if is_over_limit { &[][..] } else { parts.prefix };
-            *self.index.entry(prefix.to_vec()).or_insert_with(|| {
+            let entry = self.index_by_prefix.entry(prefix.to_vec());
+            *entry.or_insert_with(|| {
                 self.resources.push(ResourceSums {
                     prefix: lossy_string(prefix),
                     kubernetes_name: parts.resource().filter(|_| !is_over_limit),

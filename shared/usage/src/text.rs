@@ -245,19 +245,19 @@ impl Screen<'_> {
 /// Returns a row for each namespace with over a fifth of the resource's size, and one for the rest. A row is
 /// the text of the resource column, and a group whose `name` fills the namespace column.
 fn resource_rows(resource: &Resource) -> Vec<(String, KeyGroupUsage)> {
-    let (total, all) = (&resource.total, &resource.namespaces);
-    let large_count = all
+    let (total, namespaces) = (&resource.total, &resource.namespaces);
+    let large_count = namespaces
         .iter()
         .take_while(|it| it.total_bytes() > total.total_bytes() / 5)
         .count();
     // A single remaining namespace is shown by name, because "(1 more)" would also take a row.
-    let shown_count = if all.len() == large_count + 1 {
-        all.len()
+    let shown_count = if namespaces.len() == large_count + 1 {
+        namespaces.len()
     } else {
         large_count
     };
     let (mut rows, mut rest) = (Vec::new(), total.clone());
-    for group in &all[..shown_count] {
+    for group in &namespaces[..shown_count] {
         let subtract = |all: Option<u64>, part: Option<u64>| Some(all? - part?);
         rest = KeyGroupUsage {
             objects: rest.objects - group.objects,
@@ -277,7 +277,7 @@ fn resource_rows(resource: &Resource) -> Vec<(String, KeyGroupUsage)> {
             ),
         });
     }
-    rest.name = match all.len() - shown_count {
+    rest.name = match namespaces.len() - shown_count {
         count if count == 0 || !resource.is_kubernetes => String::new(),
         count if shown_count == 0 => format!("(all {count})"),
         count => format!("({count} more)"),

@@ -26,10 +26,10 @@ pub struct Catalogue {
 /// A pattern (an entry of `texts`) that may match a line, because the prefilter found its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Candidate {
-    /// The indexes of a signature and of one of its texts.
-    Signature(usize, usize),
-    /// The indexes of an event and of one of its texts.
-    Event(usize, usize),
+    /// `index` is the position in the catalogue, and `text_index` the position in `texts`.
+    Signature { index: usize, text_index: usize },
+    /// The fields are as in `Signature`.
+    Event { index: usize, text_index: usize },
     /// One of `PARSE_TRIGGERS`, which only cause the line to be parsed.
     ParseTrigger,
 }
@@ -90,10 +90,8 @@ impl Catalogue {
     #[cfg(test)]
     pub(crate) fn without(&self, id: &str) -> Result<Self, CatalogueError> {
         let mut groups = self.groups.clone();
-        for signature in groups
-            .iter_mut()
-            .flat_map(|(_, group)| &mut group.signatures)
-        {
+        let signatures = groups.iter_mut().flat_map(|(_, it)| &mut it.signatures);
+        for signature in signatures {
             if signature.id == id {
                 signature.texts.clear();
             }
@@ -115,15 +113,15 @@ impl Catalogue {
 
         let mut key_candidates = Vec::new();
         let mut keys = Vec::new();
-        for (signature_index, signature) in signatures.iter().enumerate() {
+        for (index, signature) in signatures.iter().enumerate() {
             for (text_index, text) in signature.texts.iter().enumerate() {
-                key_candidates.push(Candidate::Signature(signature_index, text_index));
+                key_candidates.push(Candidate::Signature { index, text_index });
                 keys.push(text.pattern.prefilter_key());
             }
         }
-        for (event_index, event) in events.iter().enumerate() {
+        for (index, event) in events.iter().enumerate() {
             for (text_index, text) in event.texts.iter().enumerate() {
-                key_candidates.push(Candidate::Event(event_index, text_index));
+                key_candidates.push(Candidate::Event { index, text_index });
                 keys.push(text.pattern.prefilter_key());
             }
         }

@@ -107,8 +107,7 @@ pub struct MessagePattern {
     )]
     pub pattern: Pattern,
     pub kind: TextKind,
-    /// The releases whose source code contains the message. The pattern is still tried on logs of any
-    /// release.
+    /// The releases whose source code contains the message. The pattern is still tried on every log.
     #[serde(rename = "in")]
     pub versions: Option<VersionRange>,
     /// The pattern must match the entire message or field, apart from a leading `panic: ` or `Error: `.
@@ -162,14 +161,13 @@ pub struct Signature {
     #[serde(default)]
     pub persists: bool,
     /// Fewer occurrences than this are a minor finding.
-    #[serde(default = "one")]
-    pub at_least: u32,
+    #[serde(default = "one", rename = "at_least")]
+    pub min_count: u32,
     /// While the problem lasts, etcd logs it at least this often.
     pub repeats_seconds: Option<u32>,
     /// Signatures that are the cause of this one if they occur in the same run of the process.
     #[serde(default)]
     pub explained_by: Vec<String>,
-    /// The events that resolve the problem.
     #[serde(default = "ready", rename = "over_when")]
     pub resolved_by: Vec<ResolvingEvent>,
     /// Issues such as `etcd#10722`, source files and documents.

@@ -75,18 +75,14 @@ impl Catalogue {
                 blames_peer |= signature.origin == Origin::Connection && !hit.peers.is_empty();
                 blame_remote(finding, hit);
             }
-            // A severe finding counts as damage unless it is an echo. The cause, at position 0, counts even
-            // then.
-            let is_cause_or_independent = position == 0 || !signature.echo;
-            is_damaged |= finding.severity > Severity::Warning && is_cause_or_independent;
+            let is_cause = position == 0;
+            is_damaged |= finding.severity > Severity::Warning && (is_cause || !signature.echo);
         }
-        // The verdict was chosen before the loop lowered any severity. Lower it too if nothing severe is
-        // left.
+        // The verdict was chosen before the loop lowered any severity. Lower it if nothing severe is left.
         if !is_damaged {
             diagnosis.verdict = diagnosis.verdict.min(Verdict::Warning);
         }
-        // Report each recurring unrecognized error as a finding, and drop any note that quotes the same
-        // error.
+        // Report each recurring unrecognized error as a finding, and drop any note that quotes it.
         for finding in scan.unknown_errors.iter().map(unrecognized_error_finding) {
             let error = &finding.last.text;
             diagnosis.notes.retain(|note| !note.text.contains(error));

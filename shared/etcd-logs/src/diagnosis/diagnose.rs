@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::finding::{has_mostly_waited, signature_finding, unrecognized_exit_finding};
 use super::notes::notes;
 use super::rank::{
-    CONSEQUENCE_RANKS, FIRST_HARMLESS_RANK, FIRST_SLOWNESS_RANK, is_symptom_of, root_cause,
+    can_cause_exit, can_end_without_intervention, is_primary_fault, is_symptom_of, root_cause,
 };
 use super::state;
 use super::types::{DiagnosedWindow, Finding, LogDiagnosis, Verdict};
@@ -67,8 +67,8 @@ impl Catalogue {
             |hit: &Hit| dismiss_health_checks && is_rejected_health_check(hit, scan);
         let mut hits = Triage::default();
         for (signature, hit) in self.with_signatures(&scan.hits) {
-            let is_resolved = hit.over && !is_leader_flapping(signature, hit, scan);
-            if is_resolved || has_stopped_repeating(signature, hit, scan) {
+            let stays_resolved = hit.is_resolved && !is_leader_flapping(signature, hit, scan);
+            if stays_resolved || has_stopped_repeating(signature, hit, scan) {
                 hits.resolved.push((signature, hit));
             } else if is_health_check(hit)
                 || (is_minor(signature, hit, scan) && !is_stall_before_exit(hit, scan))
@@ -119,7 +119,7 @@ impl Catalogue {
             .filter(|(signature, _)| !is_cause(signature))
             .partition(|(signature, hit)| is_symptom(signature, hit, cause_signature, scan));
 
-        let mut verdict = state::verdict(scan).max(verdict(cause.as_ref(), current));
+        let mut verdict = state::verdict(scan).max(severity_verdict(cause.as_ref(), current));
         // A wiped or force-started member can work and still have other data than its peers.
         if scan.identity.was_wiped() || scan.identity.has_discarded_entries {
             verdict = verdict.max(Verdict::Unknown);
@@ -209,25 +209,24 @@ fn choose_cause<'d>(current: &[SignatureHit<'d>], scan: &Scan) -> Option<&'d Sig
         let candidates = current.iter().filter(|(s, hit)| keep(s, hit));
         root_cause(&Vec::from_iter(candidates.map(|(s, _)| *s)), &all)
     };
-    cause_among(&|s, _| is_in_exit_lines(s, scan) && !s.echo)
-        // etcd often fails in an unrelated place after a write error.
-        .or_else(|| cause_among(&|s, _| matches!(s.id.as_str(), "disk-full" | "disk-ro")))
-        .or_else(|| {
-            cause_among(&|s, hit| may_explain(s, failure) && is_shortly_before(hit, failure, scan))
-        })
-        .or_else(|| cause_among(&|s, _| is_in_exit_lines(s, scan)))
-}
-
-/// Whether an earlier problem may explain an exit whose own lines show no cause.
-fn may_explain(problem: &Signature, exit: &Failure) -> bool {
-    // systemd does not know why a process exited, so its report gives no reason. Exit lines that match
-    // signatures (`ids`) give none either: the caller found no cause among them, so they are only symptoms.
-    let gives_no_reason = exit.reporter == ExitReporter::Supervisor || !exit.ids.is_empty();
+    if let Some(cause) = cause_among(&|s, _| is_in_exit_lines(s, scan) && !s.echo) {
+        return Some(cause);
+    }
+    // An unrecognized error may itself be the reason. systemd's report is not: it does not know the reason.
+    let is_unrecognized_error =
+        failure.ids.is_empty() && failure.reporter != ExitReporter::Supervisor;
     // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
-    let blames_etcd = exit.reporter == ExitReporter::Host && exit.evidence.text.contains("etcd");
-    let ranks_as_cause = problem.rank < *CONSEQUENCE_RANKS.start();
-    let is_harmful = problem.rank < FIRST_HARMLESS_RANK;
-    is_harmful && !problem.echo && (gives_no_reason || (blames_etcd && ranks_as_cause))
+    let host_blames_etcd =
+        failure.reporter == ExitReporter::Host && failure.evidence.text.contains("etcd");
+    let explains_exit = |problem: &Signature, hit: &Hit| {
+        can_cause_exit(problem)
+            && is_shortly_before(hit, failure, scan)
+            && (!is_unrecognized_error || (host_blames_etcd && is_primary_fault(problem)))
+    };
+    // etcd often fails in an unrelated place after a write error.
+    cause_among(&|s, _| matches!(s.id.as_str(), "disk-full" | "disk-ro"))
+        .or_else(|| cause_among(&explains_exit))
+        .or_else(|| cause_among(&|s, _| is_in_exit_lines(s, scan)))
 }
 
 fn is_in_exit_lines(signature: &Signature, scan: &Scan) -> bool {
@@ -265,7 +264,7 @@ fn is_leader_flapping(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     if signature.id != "raft-lostleader" {
         return false;
     }
-    let min_leader_losses = signature.at_least as usize;
+    let min_leader_losses = signature.min_count as usize;
     let (Some(end), Some(last)) = (scan.stats.last_time, hit.recent.last()) else {
         return false;
     };
@@ -280,13 +279,13 @@ fn is_leader_flapping(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
 /// far more slow requests only waited for raft, because the reads then cannot explain the slowness.
 fn is_minor(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     signature.severity == Severity::Info
-        || hit.count < u64::from(signature.at_least)
+        || hit.count < u64::from(signature.min_count)
         || (signature.id == "expensive-read" && has_mostly_waited(scan))
         || is_stale(signature, hit, scan)
 }
 
 fn is_stale(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
-    signature.rank >= FIRST_SLOWNESS_RANK && is_older_than(STALE_AFTER, hit.last.time, scan)
+    can_end_without_intervention(signature) && is_older_than(STALE_AFTER, hit.last.time, scan)
 }
 
 /// Whether `time` is known to be more than `age` before the end of the log.
@@ -301,7 +300,7 @@ fn took_at_least_a_second(hit: &Hit) -> bool {
     matches!(took.as_bytes(), [.., b'0'..=b'9', b's'])
 }
 
-fn verdict(cause: Option<&Finding>, current: &[SignatureHit<'_>]) -> Verdict {
+fn severity_verdict(cause: Option<&Finding>, current: &[SignatureHit<'_>]) -> Verdict {
     // A signature that is usually a symptom (`echo`) affects the verdict only if it was chosen as the cause.
     let independent = current.iter().filter(|(signature, _)| !signature.echo);
     let severities = independent.map(|(signature, _)| signature.severity);

@@ -56,10 +56,9 @@ pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -
     }
 }
 
-/// Counts the lines that match the signature `id`, unless a later event resolved the problem (`over`).
 fn unresolved_count(scan: &Scan, id: &str) -> u64 {
-    let unresolved = scan.hits.iter().filter(|hit| hit.id == id && !hit.over);
-    unresolved.map(|hit| hit.count).sum()
+    let hits = scan.hits.iter().filter(|it| it.id == id && !it.is_resolved);
+    hits.map(|hit| hit.count).sum()
 }
 
 /// Whether slow requests that only waited for raft outnumber expensive reads by more than ten to one. The

@@ -8,14 +8,26 @@
 use crate::catalogue::Signature;
 
 /// The ranks of messages about a failed peer, and of the symptoms of a lost quorum.
-pub(super) const CONSEQUENCE_RANKS: std::ops::RangeInclusive<u8> = 50..=59;
+const CONSEQUENCE_RANKS: std::ops::RangeInclusive<u8> = 50..=59;
 /// The ranks of the TLS signatures. One wrong certificate matches several of them.
 const TLS_RANKS: std::ops::RangeInclusive<u8> = 40..=44;
-/// The first rank of slowness and housekeeping, which end without intervention.
-pub(super) const FIRST_SLOWNESS_RANK: u8 = 55;
+/// The first rank of slowness and housekeeping.
+const FIRST_SLOWNESS_RANK: u8 = 55;
+/// The first rank of refused requests and housekeeping.
+const FIRST_HARMLESS_RANK: u8 = 70;
 
-/// The first rank of refused requests and housekeeping, which never make a process exit.
-pub(super) const FIRST_HARMLESS_RANK: u8 = 70;
+/// Whether the problem ranks before failed peers and slowness, as damaged files and TLS errors do.
+pub(super) fn is_primary_fault(signature: &Signature) -> bool {
+    signature.rank < *CONSEQUENCE_RANKS.start()
+}
+
+pub(super) fn can_end_without_intervention(signature: &Signature) -> bool {
+    signature.rank >= FIRST_SLOWNESS_RANK
+}
+
+pub(super) fn can_cause_exit(signature: &Signature) -> bool {
+    signature.rank < FIRST_HARMLESS_RANK && !signature.echo
+}
 
 /// Whether `other` is a symptom of `cause` when one etcd process logs both.
 pub(super) fn is_symptom_of(other: &Signature, cause: &Signature) -> bool {

@@ -68,10 +68,10 @@ pub(super) fn notes(signature: &Signature) -> Vec<String> {
             "This is usually a symptom of another problem, often on another member.".to_owned(),
         );
     }
-    if signature.at_least > 1 {
+    if signature.min_count > 1 {
         notes.push(format!(
             "Fewer than {} occurrences are reported as a minor finding.",
-            signature.at_least
+            signature.min_count
         ));
     }
     if !signature.explained_by.is_empty() {

@@ -13,15 +13,13 @@ use thiserror::Error;
 
 use crate::line::truncate;
 
-/// The longest text that a gap can match.
 const MAX_GAP_BYTES: usize = 16 * 1024;
 
 /// How much of a message or field is searched.
 pub(crate) const MAX_SEARCHED_BYTES: usize = 256 * 1024;
 /// Positions tried per pattern and text. Without a bound, backtracking could take cubic time.
 const MAX_ATTEMPTS: usize = 256;
-/// The least length of [`Pattern::prefilter_key`].
-const MIN_KEY_BYTES: usize = 4;
+const MIN_PREFILTER_KEY_BYTES: usize = 4;
 
 /// The type of text that a gap matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +94,7 @@ impl FromStr for Pattern {
             pieces.push(Piece::Literal(rest.to_owned()));
         }
         // `any` and `word` gaps end at the next literal, so another gap cannot follow them.
-        let has_adjacent_gaps = pieces.windows(2).any(|pair| match pair {
+        let has_unbounded_gap = pieces.windows(2).any(|pair| match pair {
             [Piece::Gap { gap, .. }, Piece::Gap { .. }] => matches!(gap, Gap::Any | Gap::Word),
             _ => false,
         });
@@ -106,7 +104,7 @@ impl FromStr for Pattern {
             first_literal,
             pieces,
         };
-        if has_adjacent_gaps || pattern.prefilter_key().len() < MIN_KEY_BYTES {
+        if has_unbounded_gap || pattern.prefilter_key().len() < MIN_PREFILTER_KEY_BYTES {
             return Err(PatternError::Unsearchable(text.to_owned()));
         }
         Ok(pattern)

@@ -33,7 +33,6 @@ const LABEL_FIELDS: &[&str] = &[
     "container",
 ];
 
-/// The bytes kept of the name of a pod, host, container or program.
 const MAX_NAME_BYTES: usize = 256;
 
 #[derive(Clone, Debug, Default)]

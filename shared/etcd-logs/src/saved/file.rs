@@ -42,7 +42,7 @@ pub(super) fn read_file<'c>(
             catalogue,
             template,
             timelines: Vec::new(),
-            current: 0,
+            timeline_index: 0,
             line_number: 0,
             prefix_words: 0,
             joiner: SplitLineJoiner::default(),
@@ -241,7 +241,7 @@ struct Router<'c> {
     template: Scanner<'c>,
     timelines: Vec<Timeline<'c>>,
     /// The timeline of the previous line.
-    current: usize,
+    timeline_index: usize,
     line_number: u64,
     /// The number of words in the previous record's prefix, such as a time and a host.
     prefix_words: usize,
@@ -315,7 +315,7 @@ impl Router<'_> {
         if is_record {
             self.prefix_words = line.prefix_words;
         }
-        let current = self.timelines.get(self.current);
+        let current = self.timelines.get(self.timeline_index);
         let is_same_timeline = current.is_some_and(|timeline| match &*line.label {
             // Unlabelled plain text, such as a stack trace, stays with the previous record.
             "" => timeline.label.is_empty() || !is_record,
@@ -327,7 +327,7 @@ impl Router<'_> {
         if is_record && has_lost_line_break(&line.text, candidates) {
             return self.route_each_record(line);
         }
-        self.timelines[self.current].push(&Line {
+        self.timelines[self.timeline_index].push(&Line {
             number: self.line_number,
             text: &line.text,
             meta: &line.meta,
@@ -344,7 +344,7 @@ impl Router<'_> {
             let (text, following) = rest.split_at(end);
             rest = following;
             meta.header = header;
-            self.timelines[self.current].push(&Line {
+            self.timelines[self.timeline_index].push(&Line {
                 number: self.line_number,
                 text: text.trim_end(),
                 meta: &meta,
@@ -356,8 +356,8 @@ impl Router<'_> {
 
     fn select_timeline(&mut self, label: &str) -> Result<(), LogError> {
         let existing_index = self.timelines.iter().position(|it| it.label == label);
-        self.current = existing_index.unwrap_or(self.timelines.len());
-        if self.current == MAX_MEMBERS {
+        self.timeline_index = existing_index.unwrap_or(self.timelines.len());
+        if self.timeline_index == MAX_MEMBERS {
             return Err(LogError::TooManyMembers);
         }
         if existing_index.is_none() {

@@ -94,16 +94,16 @@ impl JsonExport {
                 '"' => {
                     let Some((string, after)) = split_string(rest) else {
                         // The string was cut off. Keep its start, and end the document.
-                        self.read_scalar(rest, "\"", sink)?;
+                        self.read_scalar(rest, /* quote */ "\"", sink)?;
                         return self.close(sink);
                     };
-                    self.read_scalar(string, "\"", sink)?;
+                    self.read_scalar(string, /* quote */ "\"", sink)?;
                     rest = after;
                 }
                 _ => {
                     let word;
                     (word, rest) = text.split_at(text.find([',', '}', ']']).unwrap_or(text.len()));
-                    self.read_scalar(word, "", sink)?;
+                    self.read_scalar(word, /* quote */ "", sink)?;
                 }
             }
             text = rest;

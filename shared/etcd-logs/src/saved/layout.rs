@@ -37,7 +37,7 @@ impl Layout {
         }
         // Among the widest records, count those that continue on the next line and those that look cut off.
         let (mut full_width_lines, mut continued, mut incomplete) = (0, 0, 0);
-        let mut message_prefixes = Vec::new();
+        let mut non_json_prefixes = Vec::new();
         for (index, line) in lines.iter().enumerate() {
             if width(line) < widest || !starts_record(line) {
                 continue;
@@ -53,17 +53,16 @@ impl Layout {
                 incomplete += usize::from(ends_abruptly(&record.message));
                 // Repeats of one message start alike once their numbers and IDs are removed.
                 let words = record.message.chars().filter(|c| !c.is_ascii_hexdigit());
-                message_prefixes.push(words.take(12).collect::<String>());
+                non_json_prefixes.push(words.take(12).collect::<String>());
             }
         }
-        message_prefixes.sort_unstable();
-        message_prefixes.dedup();
+        non_json_prefixes.sort_unstable();
+        non_json_prefixes.dedup();
         // Three different messages rarely have the same width unless a terminal limited it. Repeats of one
         // message have the same width anyway, so they count once.
-        let has_width_limit = incomplete > 0 || message_prefixes.len() > 2;
+        let has_width_limit = incomplete > 0 || non_json_prefixes.len() > 2;
         let are_most_continued = continued * 2 > full_width_lines;
-        // Only records that are not JSON add to `message_prefixes`.
-        let has_wrapped_non_json = continued > 1 && !message_prefixes.is_empty();
+        let has_wrapped_non_json = continued > 1 && !non_json_prefixes.is_empty();
         if are_most_continued && (has_width_limit || has_wrapped_non_json) {
             Self::Wrapped(widest)
         } else if has_width_limit {
@@ -108,15 +107,15 @@ pub(super) fn find_next_record(text: &str, may_have_panic: bool) -> Option<usize
     // search begins after the first record's own `{` or `|`.
     let skipped = BEFORE_BAR + 1;
     let rest = text.as_bytes().get(skipped..)?;
-    let record = memchr::memchr2_iter(b'{', b'|', rest).find_map(|offset| {
+    let record_start = memchr::memchr2_iter(b'{', b'|', rest).find_map(|offset| {
         let start = skipped + offset - if rest[offset] == b'|' { BEFORE_BAR } else { 0 };
         Header::parse(text.get(start..)?).map(|_| start)
     });
     if !may_have_panic {
-        return record;
+        return record_start;
     }
     // A Go panic can also follow the first record without a line break.
-    let first_record = &text[..record.unwrap_or(text.len())];
+    let first_record = &text[..record_start.unwrap_or(text.len())];
     let marker = if first_record.starts_with('{') {
         "} panic: "
     } else {
@@ -125,7 +124,7 @@ pub(super) fn find_next_record(text: &str, may_have_panic: bool) -> Option<usize
     first_record
         .find(marker)
         .map(|offset| offset + marker.len() - "panic: ".len())
-        .or(record)
+        .or(record_start)
 }
 
 /// Whether a line has a log header or a collector's time, so that it cannot continue the previous line.

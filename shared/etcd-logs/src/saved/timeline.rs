@@ -42,7 +42,7 @@ pub(super) struct Timeline<'c> {
     last_scanned_seconds: [i64; ETCD_CLOCKS],
     current: Scanner<'c>,
     /// In a newest-first log, the segment that follows the batch in time.
-    newer: Option<Segment<'c>>,
+    newer_segment: Option<Segment<'c>>,
     finished: Vec<Segment<'c>>,
 }
 
@@ -57,7 +57,7 @@ impl<'c> Timeline<'c> {
             last_buffered_times: Default::default(),
             last_scanned_seconds: [i64::MIN; ETCD_CLOCKS],
             current,
-            newer: None,
+            newer_segment: None,
             finished: Vec::new(),
         }
     }
@@ -81,7 +81,7 @@ impl<'c> Timeline<'c> {
             self.scan_batch();
         }
         self.end_segment();
-        self.finished.extend(self.newer);
+        self.finished.extend(self.newer_segment);
         join_by_member(self.finished)
     }
 
@@ -115,7 +115,7 @@ impl<'c> Timeline<'c> {
     }
 
     /// Scans the buffered lines, oldest first. A batch that had to be reversed is older than the
-    /// previous batch, so it is scanned separately and `self.newer` is then appended to it.
+    /// previous batch, so it is scanned separately and `self.newer_segment` is then appended to it.
     fn scan_batch(&mut self) {
         let mut batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
@@ -125,7 +125,7 @@ impl<'c> Timeline<'c> {
             batch.reverse();
             self.end_segment();
         }
-        let batch_start = self.finished.len();
+        let oldest_index = self.finished.len();
         for buffered in &batch {
             self.scan(&Line {
                 number: buffered.number,
@@ -138,7 +138,7 @@ impl<'c> Timeline<'c> {
             return;
         }
         self.end_segment();
-        if let Some(newer) = self.newer.take() {
+        if let Some(newer) = self.newer_segment.take() {
             if let Some(last) = self.finished.last_mut()
                 && last.is_same_member(&newer)
                 && !last.scanner.overlaps(&newer.scanner)
@@ -148,8 +148,9 @@ impl<'c> Timeline<'c> {
                 self.finished.push(newer);
             }
         }
-        // Keep this batch's oldest segment in `newer`, so that it can be appended to the next, older batch.
-        self.newer = (batch_start < self.finished.len()).then(|| self.finished.remove(batch_start));
+        // Keep this batch's oldest segment, so that it can be appended to the next, older batch.
+        let has_segment = oldest_index < self.finished.len();
+        self.newer_segment = has_segment.then(|| self.finished.remove(oldest_index));
         // Reset to the smallest newest-first trend, so that one oldest-first batch can change the direction.
         self.time_trend = -1;
     }

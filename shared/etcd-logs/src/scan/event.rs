@@ -2,8 +2,8 @@
 
 //! Applies events, such as a start or an election, to the scanner's current run.
 //!
-//! A run lasts from one start of the process to its exit. `Candidate::Event` holds two catalogue indexes:
-//! an event that a line may show, and one of that event's texts (message patterns).
+//! A run lasts from one start of the process to its exit. An event's texts are its message patterns, and a
+//! candidate is a pattern that may match a line.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use super::join::JITTER_SECONDS;
 use super::matches::{captured_values, matches_record};
 use super::raft::{leading_member_id, parse_term};
-use super::run::Run;
+use super::run::{PeerScope, Resolution, Run};
 use super::scanner::{OtherMember, Scanner};
 use super::tally::Tally;
 use super::types::{ExitReporter, Line};
@@ -26,10 +26,10 @@ impl Scanner<'_> {
     /// compactions (`Consistent`). After the first, they matter only if there is a problem to resolve.
     #[inline]
     pub(super) fn can_skip(&self, candidate: Candidate) -> bool {
-        let Candidate::Event(event, _) = candidate else {
+        let Candidate::Event { index, .. } = candidate else {
             return false;
         };
-        let event = self.catalogue.event(event);
+        let event = self.catalogue.event(index);
         event.is_some_and(|event| event.event == EventKind::Consistent)
             && self.run.active.by_index.is_empty()
             && self.run.resolution(ResolvingEvent::Consistent).is_some()
@@ -38,7 +38,7 @@ impl Scanner<'_> {
     /// If the candidates include a startup message, returns its position in the order that etcd logs them.
     pub(crate) fn startup_order(&self, candidates: &[Candidate]) -> Option<u8> {
         let orders = candidates.iter().filter_map(|candidate| match *candidate {
-            Candidate::Event(event, _) => self.catalogue.event(event)?.startup_order(),
+            Candidate::Event { index, .. } => self.catalogue.event(index)?.startup_order(),
             _ => None,
         });
         orders.min()
@@ -61,8 +61,8 @@ impl Scanner<'_> {
         }
         let current_name = self.identity.name.as_ref()?;
         for candidate in line.candidates {
-            if let Candidate::Event(event_index, text_index) = *candidate
-                && let Some(event) = self.catalogue.event(event_index)
+            if let Candidate::Event { index, text_index } = *candidate
+                && let Some(event) = self.catalogue.event(index)
                 && matches!(event.event, EventKind::Start | EventKind::Identity)
                 && let Some(text) = event.texts.get(text_index)
                 && let Some(name) = captured_values(std::slice::from_ref(text), record).get("name")
@@ -74,8 +74,9 @@ impl Scanner<'_> {
         None
     }
 
-    /// Applies an event to the current run if `record` contains its text. Returns whether the line counts as
-    /// matched. An event that only hints at the platform or at a leader is recorded, but returns false.
+    /// Applies an event to the current run if `record` contains its text. Returns whether the event explains
+    /// the line, which then counts as recognized and never as an unknown error. A hint at the platform or at
+    /// a leader is recorded, but does not explain its line.
     pub(super) fn apply_event(
         &mut self,
         event_index: usize,
@@ -174,18 +175,18 @@ impl Scanner<'_> {
                 self.record_failure(line_number, record, &[], ExitReporter::Supervisor)
             }
             EventKind::PeerActive | EventKind::PeerRemoved => {
-                let peer = match values.get("peer") {
+                let peers = match values.get("peer") {
                     Some(peer) => {
                         self.run.mark_peer_connected(peer, time);
-                        Some(peer.as_str())
+                        PeerScope::One(peer.clone())
                     }
                     // The ID was cut off. Resolve all peers' problems: etcd will repeat any that remain.
-                    None if record.truncated => None,
-                    // The empty ID resolves only problems that name no peer.
-                    None => Some(""),
+                    None if record.truncated => PeerScope::All,
+                    None => PeerScope::UNNAMED,
                 };
-                self.run
-                    .resolve(catalogue, ResolvingEvent::Peer, peer, time);
+                let event = ResolvingEvent::Peer;
+                let resolution = Resolution { event, peers, time };
+                self.run.apply_resolution(catalogue, &resolution);
             }
             EventKind::Disarmed => self.resolve(ResolvingEvent::Disarm),
             // Ignore k3s and RKE2, which use `--force-new-cluster` on a temporary copy at every start.
@@ -210,7 +211,7 @@ impl Scanner<'_> {
         if std::mem::replace(&mut self.run.has_started_empty, true) {
             return;
         }
-        let earlier_runs = self.previous_run.iter().chain(&self.lines_before_start);
+        let earlier_runs = self.previous_run.iter().chain(&self.run_before_start);
         let mut earlier_ids = earlier_runs.flat_map(|run| &run.member_id);
         if earlier_ids.any(|it| it == id) || self.identity.member_id.as_deref() == Some(id) {
             self.identity.wiped_member_id = Some(sanitize(id));
@@ -252,9 +253,8 @@ impl Scanner<'_> {
         }
     }
 
-    /// Resolves the problems that `event` ends, whichever peer they name.
     fn resolve(&mut self, event: ResolvingEvent) {
-        self.run.resolve(self.catalogue, event, None, self.time);
+        self.run.resolve(self.catalogue, event, self.time);
     }
 
     /// Whether the line is slightly older than `time`, and was therefore logged out of order. Only
@@ -266,7 +266,7 @@ impl Scanner<'_> {
         record.header.format.is_zap() && self.time.zip(time).is_some_and(is_within_jitter)
     }
 
-    /// Records a line that shows no leader, unless it is outdated or follows a shutdown signal.
+    /// Counts a line that shows no leader as "no quorum", unless it is outdated or follows a shutdown signal.
     fn count_leaderless(&mut self, line: &Line<'_>, record: &Record<'_>) {
         // A member that shuts down gives up its leader.
         if self.run.summary.signal.is_some()
@@ -282,12 +282,11 @@ impl Scanner<'_> {
         {
             leadership.leaderless_term = leadership.leaderless_term.max(Some(term));
         }
-        // Count the line as a match of the "no quorum" signature, under that signature's first pattern.
         let active = &mut self.run.active.by_index;
-        let tally = active.entry(self.catalogue.no_quorum_index);
-        tally
-            .or_insert_with(|| Tally::new(line, self.time, self.file.clone()))
-            .add(line, self.time, 0, None);
+        let time = self.time;
+        let entry = active.entry(self.catalogue.no_quorum_index);
+        let tally = entry.or_insert_with(|| Tally::new(line, time, self.file.clone()));
+        tally.add(line, time, /* text_index */ 0, /* peer */ None);
     }
 
     /// Continues the start that is in progress, or begins a new run. `step` is the position of the message

@@ -61,7 +61,7 @@ impl Scanner<'_> {
         }
         let later_stats = mem::take(&mut later.stats);
         // If `later` contains a start, only the lines before that start continue this segment's run.
-        if let Some(rest_of_run) = later.lines_before_start.take() {
+        if let Some(rest_of_run) = later.run_before_start.take() {
             self.run.append(self.catalogue, rest_of_run, overlaps);
             self.append_new_runs(later);
         } else {
@@ -151,7 +151,7 @@ impl Scanner<'_> {
             self.restarts.remove(&previous);
             previous
         } else {
-            self.lines_before_start.take().unwrap_or_default()
+            self.run_before_start.take().unwrap_or_default()
         };
         other.run = mem::replace(&mut self.run, resumed_run);
         // The start had inherited this member's alarms, so take them back.
@@ -161,7 +161,7 @@ impl Scanner<'_> {
         self.stats.last_time = self.run.active.last_time().or(self.stats.last_time);
         other.run.summary.number = 1;
         other.stats.starts = 1;
-        other.lines_before_start = Some(Run::default());
+        other.run_before_start = Some(Run::default());
         other
     }
 }

@@ -36,12 +36,24 @@ const ALARM_EVENTS: [ResolvingEvent; 4] = [
     ResolvingEvent::Consistent,
 ];
 
+/// The peers whose problems an event resolves. Every scope includes the problems that name no peer.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum PeerScope {
+    All,
+    One(String),
+}
+
+impl PeerScope {
+    /// Only the problems that name no peer, because no peer has an empty ID.
+    pub(super) const UNNAMED: Self = Self::One(String::new());
+}
+
 /// The latest occurrence of an event that resolves problems.
 #[derive(Clone, Debug)]
 pub(super) struct Resolution {
-    event: ResolvingEvent,
-    peer: Option<String>,
-    time: Option<Timestamp>,
+    pub(super) event: ResolvingEvent,
+    pub(super) peers: PeerScope,
+    pub(super) time: Option<Timestamp>,
 }
 
 /// The scanner's state for one run of the process, from its start to its exit.
@@ -118,7 +130,7 @@ impl Run {
     /// Records that the member had a leader at `time`, and resolves the problems of having none.
     pub(super) fn mark_leader_seen(&mut self, catalogue: &Catalogue, time: Option<Timestamp>) {
         if self.leadership.is_leaderless() {
-            self.resolve(catalogue, ResolvingEvent::Leader, None, time);
+            self.resolve(catalogue, ResolvingEvent::Leader, time);
         }
         (self.leadership.has_leader, self.leadership.leader_seen_at) = (Some(true), time);
     }
@@ -136,7 +148,7 @@ impl Run {
     pub(super) fn inherit_alarms(&mut self, catalogue: &Catalogue, earlier: &mut Self) {
         for event in ALARM_EVENTS {
             if let Some(resolution) = self.resolution(event) {
-                earlier.resolve(catalogue, event, /* peer */ None, resolution.time);
+                earlier.resolve(catalogue, event, resolution.time);
             } else if let Some(resolution) = earlier.resolution(event) {
                 // Keep the event. It may end an alarm of a still older run, whose segment is joined later.
                 self.resolutions.push(resolution.clone());
@@ -198,7 +210,7 @@ impl Run {
         self.leadership.merge(later.leadership);
         if overlaps && self.leadership.last_election_succeeded() {
             let seen_at = self.leadership.leader_seen_at;
-            self.resolve(catalogue, ResolvingEvent::Leader, None, seen_at);
+            self.resolve(catalogue, ResolvingEvent::Leader, seen_at);
         }
         self.summary.last_line = later.summary.last_line;
         self.member_id = later.member_id.or(self.member_id.take());
@@ -207,15 +219,15 @@ impl Run {
     /// Applies the events of `later` to this segment's problems. If the segments overlap in time, this
     /// segment's events apply to `later` too, and no event resolves a problem that was logged after it.
     fn exchange_resolutions(&mut self, catalogue: &Catalogue, later: &mut Self, overlaps: bool) {
-        for Resolution { event, peer, time } in &self.resolutions {
-            if overlaps && time.is_some() {
-                later.resolve_until(catalogue, *event, peer.as_deref(), *time);
+        for resolution in &self.resolutions {
+            if overlaps && resolution.time.is_some() {
+                later.resolve_until(catalogue, resolution, resolution.time);
             }
         }
-        for Resolution { event, peer, time } in &later.resolutions {
-            self.record_resolution(*event, peer.as_deref(), *time);
-            let until = if overlaps { *time } else { None };
-            self.resolve_until(catalogue, *event, peer.as_deref(), until);
+        for resolution in &later.resolutions {
+            self.record_resolution(resolution);
+            let until = if overlaps { resolution.time } else { None };
+            self.resolve_until(catalogue, resolution, until);
         }
     }
 
@@ -250,43 +262,39 @@ impl Run {
         is_probe && times.is_some_and(|(since, time)| time.duration_since(*since) <= PROBE_LAG)
     }
 
-    /// Marks the problems that `event` ends as resolved. If `peer` is given, this affects only the problems
-    /// that name that peer or no peer.
+    /// Resolves the problems that `event` ends, whichever peer they name.
     pub(super) fn resolve(
         &mut self,
         catalogue: &Catalogue,
         event: ResolvingEvent,
-        peer: Option<&str>,
         time: Option<Timestamp>,
     ) {
-        self.record_resolution(event, peer, time);
-        self.resolve_until(catalogue, event, peer, /* until */ None);
+        let peers = PeerScope::All;
+        self.apply_resolution(catalogue, &Resolution { event, peers, time });
     }
 
-    fn record_resolution(
-        &mut self,
-        event: ResolvingEvent,
-        peer: Option<&str>,
-        time: Option<Timestamp>,
-    ) {
-        let is_same =
-            |known: &&mut Resolution| (known.event, known.peer.as_deref()) == (event, peer);
+    pub(super) fn apply_resolution(&mut self, catalogue: &Catalogue, resolution: &Resolution) {
+        self.record_resolution(resolution);
+        self.resolve_until(catalogue, resolution, /* until */ None);
+    }
+
+    fn record_resolution(&mut self, new: &Resolution) {
+        let is_same = |it: &&mut Resolution| it.event == new.event && it.peers == new.peers;
         if let Some(known) = self.resolutions.iter_mut().find(is_same) {
-            known.time = known.time.max(time);
+            known.time = known.time.max(new.time);
         } else if self.resolutions.len() < MAX_RESOLUTIONS {
-            let peer = peer.map(str::to_owned);
-            self.resolutions.push(Resolution { event, peer, time });
+            self.resolutions.push(new.clone());
         }
     }
 
-    /// Resolves the problems that `event` ends, except those that were logged after `until`.
+    /// Resolves the problems that `resolution` ends, except those that were logged after `until`.
     fn resolve_until(
         &mut self,
         catalogue: &Catalogue,
-        event: ResolvingEvent,
-        peer: Option<&str>,
+        resolution: &Resolution,
         until: Option<Timestamp>,
     ) {
+        let event = resolution.event;
         match event {
             ResolvingEvent::Disarm | ResolvingEvent::Datastore => {
                 self.summary.awaits_disarm = false
@@ -310,8 +318,14 @@ impl Run {
             let signature = &catalogue.signatures()[index];
             let is_ended_by_event = signature.resolved_by.contains(&event) && !signature.persists;
             let has_recurred = until.is_some() && tally.last_time() > until;
-            // `resolve_peer` changes the tally, so it comes last. It is false while other peers are affected.
-            if is_ended_by_event && !has_recurred && peer.is_none_or(|id| tally.resolve_peer(id)) {
+            if !is_ended_by_event || has_recurred {
+                continue;
+            }
+            let has_ended_for_all_peers = match &resolution.peers {
+                PeerScope::All => true,
+                PeerScope::One(id) => tally.resolve_peer(id),
+            };
+            if has_ended_for_all_peers {
                 ended.push(index);
             }
         }

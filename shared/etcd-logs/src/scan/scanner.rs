@@ -20,8 +20,7 @@ use crate::format::{Header, Record, is_source_location};
 use crate::line::{Format, Level, sanitize, truncate};
 use crate::wrapper::{Producer, SplitLineJoiner, unwrap_line};
 
-/// The number of stack frames that are kept for each panic.
-const MAX_FUNCTIONS: usize = 8;
+const MAX_FRAMES_PER_PANIC: usize = 8;
 /// This many unknown warnings about failures count as an unknown error.
 const REPEATED_WARNINGS: u64 = 5;
 /// A member without a leader starts an election at least this often, with usual timeouts.
@@ -42,7 +41,7 @@ impl Catalogue {
     /// # Errors
     /// If the lines are not an etcd log.
     pub fn scan<'l>(&self, lines: impl IntoIterator<Item = &'l str>) -> Result<Scan, LogError> {
-        let mut scanner = Scanner::new(self, None);
+        let mut scanner = Scanner::new(self, /* file */ None);
         let mut joiner = SplitLineJoiner::default();
         let (mut number, mut bytes) = (0, 0);
         for raw in lines {
@@ -86,8 +85,8 @@ pub(crate) struct Scanner<'c> {
     pub(super) file: Option<String>,
     pub(crate) stats: LogStats,
     pub(crate) identity: Identity,
-    /// The lines before the first start. They may continue a run from an earlier segment.
-    pub(super) lines_before_start: Option<Run>,
+    /// Run 0, once the first start has ended it. It may continue a run from an earlier segment.
+    pub(super) run_before_start: Option<Run>,
     /// The step (see `Run::start_step`) of the segment's first start message.
     pub(super) first_start_step: u8,
     /// The matches in the runs before the previous one.
@@ -121,11 +120,11 @@ impl<'c> Scanner<'c> {
             file,
             stats: LogStats::default(),
             identity: Identity::default(),
-            lines_before_start: None,
+            run_before_start: None,
             first_start_step: 0,
             older_runs: Tallies::default(),
             previous_run: None,
-            run: Run::new(0, 1),
+            run: Run::new(/* number */ 0, /* line */ 1),
             restarts: Restarts::default(),
             voters: Vec::new(),
             has_rancher_starts: false,
@@ -217,8 +216,8 @@ impl<'c> Scanner<'c> {
             self.add_stack_frame(line.text);
         } else {
             for candidate in line.candidates {
-                if let Candidate::Event(event, text_index) = *candidate {
-                    matched |= self.apply_event(event, text_index, line, &record);
+                if let Candidate::Event { index, text_index } = *candidate {
+                    matched |= self.apply_event(index, text_index, line, &record);
                 }
             }
             self.run.summary.last_line = line.number;
@@ -291,13 +290,13 @@ impl<'c> Scanner<'c> {
     fn record_unmatched_line(&mut self, number: u64, record: &Record<'_>, producer: Producer) {
         let level = record.header.level;
         let reports_failure = || record.field("error").is_some_and(|it| !is_disconnect(&it));
-        let is_warning = level == Some(Level::Warning) && reports_failure();
-        if is_warning || level >= Some(Level::Error) {
+        let is_failure_warning = level == Some(Level::Warning) && reports_failure();
+        if is_failure_warning || level >= Some(Level::Error) {
             let evidence = self.evidence(number, record);
             self.run.unknown_errors.add(record, &evidence);
             let run = &mut self.run.summary;
-            run.unmatched_warnings += u64::from(is_warning);
-            if !is_warning || run.unmatched_warnings >= REPEATED_WARNINGS {
+            run.unmatched_warnings += u64::from(is_failure_warning);
+            if !is_failure_warning || run.unmatched_warnings >= REPEATED_WARNINGS {
                 run.unmatched_error = Some(evidence.text);
             }
         } else if producer == Producer::Etcd && record.header.format == Format::Plain {
@@ -346,7 +345,7 @@ impl<'c> Scanner<'c> {
         if text.starts_with("goroutine ") {
             // The first goroutine is the one that crashed, so the second ends the collection.
             self.is_in_stack_trace = panic.functions.is_empty();
-        } else if !is_source_location(text) && panic.functions.len() < MAX_FUNCTIONS {
+        } else if !is_source_location(text) && panic.functions.len() < MAX_FRAMES_PER_PANIC {
             let name = match text.strip_prefix("created by ") {
                 Some(creator) => creator.split(' ').next(),
                 None => text.rsplit_once('(').map(|(name, _)| name),
@@ -358,7 +357,7 @@ impl<'c> Scanner<'c> {
     /// Stores a finished run as `previous_run`, and merges the run that it replaces into `older_runs`.
     pub(super) fn archive_run(&mut self, run: Run) {
         if run.summary.number == 0 {
-            self.lines_before_start = Some(run);
+            self.run_before_start = Some(run);
         } else {
             self.stats.crashes += u64::from(run.crashed());
             self.restarts.add(&run);
@@ -388,10 +387,10 @@ impl<'c> Scanner<'c> {
     pub(crate) fn finish(mut self) -> Scan {
         let catalogue = self.catalogue;
         self.stats.crashes += u64::from(self.run.crashed())
-            + u64::from(self.lines_before_start.as_ref().is_some_and(Run::crashed));
+            + u64::from(self.run_before_start.as_ref().is_some_and(Run::crashed));
         // With only one start, the lines before it are the end of the previous run.
         if self.stats.starts == 1 {
-            self.previous_run = self.lines_before_start.take();
+            self.previous_run = self.run_before_start.take();
         }
         self.restarts.add(&self.run);
         let crashed_run = self.take_crash_before_restart();
@@ -404,7 +403,7 @@ impl<'c> Scanner<'c> {
             None => self.restarts.current_loop(self.stats.last_time, is_serving),
         };
         let mut earlier = Tallies::default();
-        earlier.absorb_run(self.lines_before_start);
+        earlier.absorb_run(self.run_before_start);
         earlier.absorb(self.older_runs);
         earlier.absorb_run(self.previous_run);
         // Every start and every election begins without a leader, so that is not worth listing.

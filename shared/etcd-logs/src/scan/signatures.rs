@@ -27,8 +27,7 @@ const LAST_EXIT_RANK: u8 = 20;
 const IDENTITY_GROUP: char = 'E';
 /// The catalogue's group of signatures about TLS, the network and the operating system.
 const NETWORK_GROUP: char = 'I';
-/// The number of panics that are kept for each run.
-const MAX_PANICS: usize = 4;
+const MAX_PANICS_PER_RUN: usize = 4;
 /// How long after one defragmentation the NOSPACE alarm may stay active without being a problem.
 const DISARM_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
@@ -75,7 +74,7 @@ impl Scanner<'_> {
         let mut facts = LineFacts::default();
         // Try the patterns that the quick search for their literal text has selected.
         for candidate in line.candidates {
-            let Candidate::Signature(index, text_index) = *candidate else {
+            let Candidate::Signature { index, text_index } = *candidate else {
                 continue;
             };
             let signature = &self.catalogue.signatures()[index];
@@ -103,11 +102,11 @@ impl Scanner<'_> {
             }
             facts.has_problem_that_ends_etcd |=
                 signature.severity == Severity::Fatal && signature.rank <= LAST_EXIT_RANK;
-            match matches.iter_mut().find(|known| known.signature == index) {
+            match matches.iter_mut().find(|it| it.signature_index == index) {
                 Some(known) => known.is_generic &= text.is_generic,
                 None => matches.push(SignatureMatch {
-                    signature: index,
-                    text: text_index,
+                    signature_index: index,
+                    text_index,
                     is_generic: text.is_generic,
                 }),
             }
@@ -165,7 +164,7 @@ impl Scanner<'_> {
         let evidence = self.evidence(line_number, record);
         if header.format == Format::GoPanic {
             self.is_in_stack_trace = true;
-            if self.run.panics.len() < MAX_PANICS {
+            if self.run.panics.len() < MAX_PANICS_PER_RUN {
                 self.run.panics.push(PanicTrace {
                     evidence: evidence.clone(),
                     functions: Vec::new(),
@@ -191,7 +190,7 @@ impl Scanner<'_> {
         failure.panicked |= header.format == Format::GoPanic;
         failure.has_fatal_level |= header.level == Some(Level::Fatal);
         for matched in matches {
-            let id = &self.catalogue.signatures()[matched.signature].id;
+            let id = &self.catalogue.signatures()[matched.signature_index].id;
             if !failure.ids.contains(id) {
                 failure.ids.push(id.clone());
             }
@@ -210,8 +209,8 @@ impl Scanner<'_> {
             || (recorded.reporter == ExitReporter::Supervisor && recorded.ids.is_empty());
         // A failure that matched a signature says more than a line that matches none. For example, etcd
         // 3.5.30 logs "listener failed" after it learns that it was removed.
-        let explains_more = !recorded.ids.is_empty() && matches.is_empty();
-        if lacks_reason || (was_outlived && !explains_more) {
+        let recorded_explains_more = !recorded.ids.is_empty() && matches.is_empty();
+        if lacks_reason || (was_outlived && !recorded_explains_more) {
             self.run.summary.failure = None;
         }
     }
@@ -225,7 +224,7 @@ impl Scanner<'_> {
         peer: Option<&str>,
     ) {
         let all_signatures = self.catalogue.signatures();
-        let signatures = || matches.iter().map(|it| &all_signatures[it.signature]);
+        let signatures = || matches.iter().map(|it| &all_signatures[it.signature_index]);
         // etcd probes its peers periodically. A failed probe is stale, and counts as resolved, if
         // it may have run before the peer reconnected.
         let is_stale_for =
@@ -255,9 +254,9 @@ impl Scanner<'_> {
             };
             let tally = tallies
                 .by_index
-                .entry(matched.signature)
+                .entry(matched.signature_index)
                 .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
-            tally.add(line, self.time, matched.text, peer);
+            tally.add(line, self.time, matched.text_index, peer);
             if signature.group == NETWORK_GROUP
                 && let Some(host) = rejected_host(record)
             {
@@ -270,8 +269,8 @@ impl Scanner<'_> {
             {
                 tally.note_time(time);
             }
-            let indexes = matches.iter().map(|other| other.signature);
-            let others = indexes.filter(|other| *other != matched.signature);
+            let indexes = matches.iter().map(|other| other.signature_index);
+            let others = indexes.filter(|other| *other != matched.signature_index);
             tally.co_occurring.extend(others);
         }
     }

@@ -14,7 +14,6 @@ use crate::line::{hide_user_info, sanitize, truncate};
 
 /// The most peers, and the most clients, that a tally remembers.
 pub(super) const MAX_PEERS: usize = 32;
-/// How many of its latest lines' timestamps a tally remembers.
 const MAX_RECENT_TIMES: usize = 8;
 const MAX_SAMPLE_BYTES: usize = 8 * 1024;
 
@@ -81,12 +80,12 @@ impl Tally {
         }
     }
 
-    /// Counts a line that matched the signature's pattern at `pattern_index`.
+    /// Counts a line that matched the signature's pattern at `text_index`.
     pub(super) fn add(
         &mut self,
         line: &Line<'_>,
         time: Option<Timestamp>,
-        pattern_index: usize,
+        text_index: usize,
         peer: Option<&str>,
     ) {
         self.count += 1;
@@ -95,8 +94,8 @@ impl Tally {
         }
         // Keep this pattern's sample last, and overwrite it to reuse memory. `first` supplies only the file.
         let last_sample = self.latest.last();
-        if last_sample.is_none_or(|(last, _)| *last != pattern_index) {
-            self.set_latest_sample(pattern_index, self.first.clone());
+        if last_sample.is_none_or(|(last, _)| *last != text_index) {
+            self.set_latest_sample(text_index, self.first.clone());
         }
         if let Some((_, sample)) = self.latest.last_mut() {
             (sample.number, sample.time, sample.header) = (line.number, time, line.meta.header);
@@ -108,9 +107,9 @@ impl Tally {
         }
     }
 
-    fn set_latest_sample(&mut self, pattern_index: usize, sample: Sample) {
-        self.latest.retain(|(known, _)| *known != pattern_index);
-        self.latest.push((pattern_index, sample));
+    fn set_latest_sample(&mut self, text_index: usize, sample: Sample) {
+        self.latest.retain(|(known, _)| *known != text_index);
+        self.latest.push((text_index, sample));
     }
 
     pub(super) fn note_time(&mut self, time: Timestamp) {
@@ -160,8 +159,8 @@ impl Tally {
         self.count += later.count;
         self.has_lines_without_peer |= later.has_lines_without_peer;
         self.co_occurring.extend(later.co_occurring);
-        for (pattern_index, sample) in later.latest {
-            self.set_latest_sample(pattern_index, sample);
+        for (text_index, sample) in later.latest {
+            self.set_latest_sample(text_index, sample);
         }
         later.peers.iter().for_each(|peer| self.note_peer(peer));
         later.recent.iter().for_each(|time| self.note_time(*time));
@@ -195,7 +194,7 @@ impl Tally {
             peers: self.peers.into_iter().collect(),
             clients: self.clients.into_iter().collect(),
             together_with: co_occurring.map(|&it| signatures[it].id.clone()).collect(),
-            over: is_resolved,
+            is_resolved,
             recent: self.recent.into(),
         })
     }

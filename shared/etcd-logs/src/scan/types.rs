@@ -43,7 +43,8 @@ pub struct Hit {
     /// Other signatures found in the same lines.
     pub together_with: Vec<String>,
     /// A later event resolved the problem, such as an election or the return of the peer.
-    pub over: bool,
+    #[serde(rename = "over")]
+    pub is_resolved: bool,
     /// The times of the last eight occurrences, oldest first.
     pub recent: Vec<Timestamp>,
 }
@@ -60,7 +61,7 @@ impl Hit {
             peers: Vec::new(),
             clients: Vec::new(),
             together_with: Vec::new(),
-            over: false,
+            is_resolved: false,
             recent: Vec::new(),
         }
     }
@@ -232,10 +233,8 @@ pub(crate) struct Line<'l> {
 }
 
 pub(super) struct SignatureMatch {
-    /// The index of the signature in the catalogue.
-    pub(super) signature: usize,
-    /// The index of the matching pattern in the signature.
-    pub(super) text: usize,
+    pub(super) signature_index: usize,
+    pub(super) text_index: usize,
     /// Whether the matched message only introduces another error.
     pub(super) is_generic: bool,
 }
