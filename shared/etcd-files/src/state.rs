@@ -153,7 +153,7 @@ fn walk_buckets_except_key<'b>(
             *tally = bucket.walk(walker, &mut DiscardSink);
         }
         let inner = walker.nested_buckets.drain(..);
-        nested.extend(inner.map(|(name, ..)| (bucket, name)));
+        nested.extend(inner.map(|it| (bucket, it.name)));
     }
     let lease_index = buckets.iter().position(|bucket| bucket.name == "lease");
     let leases = lease_index.map_or(0, |index| tallies[index].records);
@@ -205,7 +205,7 @@ fn truncation_fault(context: &WalkContext<'_>) -> Fault {
     } else {
         Vec::new()
     };
-    Fault::new(kind, None, offset).with_messages(messages)
+    Fault::new(kind, /* page */ None, offset).with_messages(messages)
 }
 
 fn nested_bucket_fault(parent: &BucketTree, name: &[u8]) -> Fault {
@@ -219,12 +219,12 @@ fn nested_bucket_fault(parent: &BucketTree, name: &[u8]) -> Fault {
 
 fn sizes(context: &WalkContext<'_>) -> Sizes {
     // The two meta pages are in use, but no walk visits them.
-    let used = context.visited.count() + 2;
+    let used_pages = context.visited.count() + 2;
     Sizes {
         page_bytes: context.page_bytes,
         db_bytes: context.page_offset(context.high_water),
-        in_use_bytes: used.saturating_mul(context.page_bytes),
-        free_pages: context.high_water.saturating_sub(used),
+        in_use_bytes: used_pages.saturating_mul(context.page_bytes),
+        free_pages: context.high_water.saturating_sub(used_pages),
     }
 }
 

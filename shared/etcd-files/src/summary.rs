@@ -161,8 +161,7 @@ impl Ending {
 /// The WAL cannot be read, or is rewritten during the check.
 pub fn sound_history(directory: &Path) -> Result<Option<WalHistory>, DbError> {
     let read = || {
-        let start_index = None;
-        let report = check_wal(directory, start_index, &|_progress| {})?;
+        let report = check_wal(directory, /* start_index */ None, &|_progress| {})?;
         let scan = WalScan::read(directory, &report)?;
         Ok((report.verdict == Verdict::Sound).then_some(scan.history))
     };

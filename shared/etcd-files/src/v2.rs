@@ -15,7 +15,7 @@ use thiserror::Error;
 use crate::files::find_files;
 use crate::raft_snapshot::read_v2_store;
 use crate::read_ahead::ReadAheadBuffer;
-use crate::wal::{ENTRY_CONF_CHANGE, Frame, FullEntry, RecordKind, frame_at};
+use crate::wal::{self, ENTRY_CONF_CHANGE, Frame, FullEntry, RecordKind, frame_at};
 use crate::{DbError, FileSource, FilesReport, Identity};
 
 /// A store without user keys has a few hundred kilobytes.
@@ -225,10 +225,6 @@ impl FullEntry {
 }
 
 impl ConfChange {
-    const ADD_OR_PROMOTE: i32 = 0;
-    const REMOVE: i32 = 1;
-    const ADD_LEARNER: i32 = 3;
-
     /// Applies the change in entry `index` to the v2 `members`. If the v3 database has not reached that
     /// entry, the member's state is copied from `v3` instead, so that the two lists stay comparable.
     fn replay(&self, index: u64, v3: &Identity, members: &mut BTreeMap<String, bool>) {
@@ -238,12 +234,12 @@ impl ConfChange {
         // `None` means that the member is not in the list.
         let is_learner = match self.kind {
             _ if Some(index) > v3.consistent_index => is_learner_in_v3,
-            Self::REMOVE => None,
+            wal::ConfChange::REMOVE => None,
             // Skip a member that v3 lacks, because the WAL also contains additions that etcd rejected.
             _ if is_learner_in_v3.is_none() => return,
-            Self::ADD_OR_PROMOTE => Some(false),
+            wal::ConfChange::ADD_OR_PROMOTE => Some(false),
             // An existing member keeps its role.
-            Self::ADD_LEARNER => Some(members.get(&id).copied().unwrap_or(true)),
+            wal::ConfChange::ADD_LEARNER => Some(members.get(&id).copied().unwrap_or(true)),
             _ => return,
         };
         match is_learner {

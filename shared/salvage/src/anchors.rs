@@ -20,6 +20,8 @@ pub(crate) struct Anchor {
     pub entry: usize,
 }
 
+const ALL_ENTRIES: Range<usize> = 0..usize::MAX;
+
 /// What an entry can do to a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
@@ -89,7 +91,7 @@ impl<'a> Timeline<'a> {
         let mut anchors = Vec::new();
         for record in records.filter(|record| !record.revision.is_tombstone) {
             let put = Effect::Put(record.key, record.content);
-            let mut entries = self.entries_with(put, 0..usize::MAX);
+            let mut entries = self.entries_with(put, ALL_ENTRIES);
             if let (Some(entry), None) = (entries.next(), entries.next()) {
                 let revision = record.revision.main;
                 anchors.push(Anchor { revision, entry });
@@ -151,7 +153,7 @@ impl<'a> Timeline<'a> {
 
     /// Whether any entry can have stored this value for this key.
     pub fn may_put(&self, record: &Record) -> bool {
-        let is_logged = |effect| self.entries_with(effect, 0..usize::MAX).next().is_some();
+        let is_logged = |effect| self.entries_with(effect, ALL_ENTRIES).next().is_some();
         is_logged(Effect::Put(record.key, record.content))
             || is_logged(Effect::PutUnknownContent(record.key))
     }
@@ -191,8 +193,8 @@ fn longest_chain(mut anchors: Vec<Anchor>) -> Vec<Anchor> {
 
 /// Whether `a` can come before `b`, given that an entry creates at most one revision.
 fn precedes(a: Anchor, b: Anchor) -> bool {
-    let entries = b.entry.saturating_sub(a.entry) as i64;
-    (1..=entries).contains(&(b.revision - a.revision))
+    let entry_distance = b.entry.saturating_sub(a.entry) as i64;
+    (1..=entry_distance).contains(&(b.revision - a.revision))
 }
 
 /// Returns exclusive bounds for the revision that the entry at `position` may have written. `end` holds the
@@ -201,10 +203,10 @@ pub(crate) fn revision_bounds(anchors: &[Anchor], end: Anchor, position: usize) 
     let index = anchors.partition_point(|anchor| anchor.entry < position);
     let next = anchors.get(index).filter(|next| next.entry < end.entry);
     let next = next.copied().unwrap_or(end);
-    let previous = anchors[..index].last().map_or(0, |anchor| anchor.revision);
+    let previous_revision = anchors[..index].last().map_or(0, |anchor| anchor.revision);
     let distance = next.entry.saturating_sub(position) as i64;
     // Each of the `distance` entries up to `next` raised the revision by at most one.
-    let lower_bound = previous.max(next.revision - distance - 1);
+    let lower_bound = previous_revision.max(next.revision - distance - 1);
     // At distance 0, the entry wrote `next.revision` itself, so the exclusive bound is one higher.
     (lower_bound, next.revision + i64::from(distance == 0))
 }

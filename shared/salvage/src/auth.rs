@@ -102,9 +102,9 @@ fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     let mut rivals = copies
         .iter()
         .filter(|copy| copy.list.trust >= top_trust || is_same_version(copy, first));
-    let is_repeated =
+    let several_trusted_agree =
         trusted.clone().count() > 1 && trusted.clone().all(|copy| copy.agrees_with(first));
-    if is_repeated || rivals.all(|copy| copy.agrees_with(first)) {
+    if several_trusted_agree || rivals.all(|copy| copy.agrees_with(first)) {
         return Some(first.buckets.clone());
     }
     let votes = |copy| copies.iter().filter(|it| it.agrees_with(copy)).count();
@@ -145,16 +145,16 @@ fn check_against_log<'a>(
     let unchanged = unchanged_auth_range(&log.entries, entries_in_copy);
     let applied = entries_in_copy.clamp(*applied_range.start(), *applied_range.end());
     // An anchored write took effect, so its header shows the authentication revision of that time.
-    let write = anchors.iter().rfind(|a| unchanged.contains(&a.entry));
+    let anchor = anchors.iter().rfind(|a| unchanged.contains(&a.entry));
     // etcd 3.4 can commit an authentication change without updating the consistent index, so a copy can be
-    // newer than its index. The index is reliable only if no change follows it, or if a write comes before
+    // newer than its index. The index is reliable only if no change follows it, or if an anchor comes before
     // the next change.
     let no_change_follows = unchanged.end == log.entries.len();
-    let write_follows = write.is_some_and(|write| write.entry >= entries_in_copy);
-    let is_dated = consistent_index <= log.last_index() && (no_change_follows || write_follows);
+    let anchor_follows = anchor.is_some_and(|anchor| anchor.entry >= entries_in_copy);
+    let is_dated = consistent_index <= log.last_index() && (no_change_follows || anchor_follows);
     let (is_enabled, revision) = (copy.buckets.is_auth_enabled(), copy.buckets.auth_revision());
-    // Whether the revision in the header of `write` matches the copy. `None` if there is no `write`.
-    let is_confirmed = write.map(|write| match log.entries[write.entry].auth_revision {
+    // Whether the revision in the anchor's request header matches the copy. `None` without an anchor.
+    let is_confirmed = anchor.map(|anchor| match log.entries[anchor.entry].auth_revision {
         ..=REVISION_WITHOUT_USERS => !is_enabled,
         // A client's value can imitate an `Unlinked` copy, so that copy cannot prove authentication off here.
         sent => sent == revision && (is_enabled || trust > Trust::Unlinked),
@@ -252,9 +252,9 @@ pub(crate) struct AuthRequirements {
     /// The highest revision at which a database has authentication on.
     enabled_revision: Option<u64>,
     /// The revision with which the last request of a user was sent.
-    sent_revision: u64,
+    last_request_revision: u64,
     /// The highest version among each database's most trusted copies, and the path of its database.
-    newest: Option<(AuthVersion, PathBuf)>,
+    newest_version: Option<(AuthVersion, PathBuf)>,
     /// Whether the user passed `--auth-was-off`.
     user_says_off: bool,
 }
@@ -277,30 +277,30 @@ impl AuthRequirements {
         };
         let readable_until = last_readable_index(&inputs.logs, known_index);
         // The first WAL is the most advanced. Other WALs' entries beyond its end were discarded.
-        let end = inputs.logs.first().map_or(0, Log::last_index);
+        let best_log_end = inputs.logs.first().map_or(0, Log::last_index);
         let logs = inputs.logs.iter();
         let mut unapplied = logs.flat_map(|log| log.entries_after(known_index));
         let is_lost = state == AuthState::Lost
-            || (known_index < end && unapplied.any(|entry| entry.request.changes_auth()));
+            || (known_index < best_log_end && unapplied.any(|entry| entry.request.changes_auth()));
         let is_uncertain = state == AuthState::Outdated || readable_until < highest_index(inputs);
         let best_log = inputs.logs.iter().take(1);
         let mut newest_first = best_log.flat_map(|log| log.entries_after(off_at).iter().rev());
         let mut sent_revisions = newest_first.clone().map(|entry| entry.auth_revision);
         let logged_setting = newest_first.find_map(|entry| match entry.request {
             // A login proves that authentication was on, unless the result is newer than the WAL.
-            Request::Login if known_index <= end => Some(true),
+            Request::Login if known_index <= best_log_end => Some(true),
             // `auth enable` can fail, so that request counts only if the data is lost.
             Request::Auth { enables, .. } => enables.filter(|enables| !enables || is_lost),
             _ => None,
         });
         Self {
-            newest: newest_version(inputs),
+            newest_version: newest_version(inputs),
             newer_buckets,
             is_lost,
             is_uncertain,
             is_enabled_in_log: logged_setting == Some(true),
             enabled_revision: highest_enabled_revision(inputs, off_at),
-            sent_revision: sent_revisions.find(|revision| *revision > 0).unwrap_or(0),
+            last_request_revision: sent_revisions.find(|revision| *revision > 0).unwrap_or(0),
             user_says_off: was_off,
         }
     }
@@ -314,10 +314,10 @@ impl AuthRequirements {
             return Ok(());
         }
         // Refuse to discard newer data, unless both that data and the user say that authentication was off.
-        if let Some((newest, path)) = &self.newest
-            && result.is_some_and(|result| auth_version(result) < *newest)
+        if let Some((newest_version, path)) = &self.newest_version
+            && result.is_some_and(|result| auth_version(result) < *newest_version)
             && !self.is_lost
-            && (newest.is_enabled || !self.user_says_off)
+            && (newest_version.is_enabled || !self.user_says_off)
         {
             return Err(SalvageError::NewerAuthData { path: path.clone() });
         }
@@ -326,7 +326,7 @@ impl AuthRequirements {
         // `auth disable` raises the revision, but `auth enable` does not. So if two copies have the same
         // revision, the one with authentication on is newer.
         let was_on = self.is_enabled_in_log || self.enabled_revision >= Some(revision);
-        let has_newer_request = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
+        let has_newer_request = self.last_request_revision > revision.max(REVISION_WITHOUT_USERS);
         let is_current = !self.is_lost && !has_newer_request;
         let is_known_off = self.user_says_off || (is_current && !self.is_uncertain);
         if is_enabled && !is_current {
@@ -339,12 +339,12 @@ impl AuthRequirements {
     }
 }
 
-/// The highest revision at which a database has authentication on, from the raft index `since` onwards.
-fn highest_enabled_revision(inputs: &Inputs, since: u64) -> Option<u64> {
+/// The highest revision at which a database has authentication on, from the raft index `from_index` onwards.
+fn highest_enabled_revision(inputs: &Inputs, from_index: u64) -> Option<u64> {
     let copies = inputs.authoritative_databases().flat_map(|db| {
         db.bucket_lists
             .iter()
-            .filter(|list| list.trust > Trust::Unlinked && list.consistent_index >= since)
+            .filter(|list| list.trust > Trust::Unlinked && list.consistent_index >= from_index)
             .map(|list| list.small_buckets(&db.bolt))
     });
     let enabled = copies.filter(SmallBuckets::is_auth_enabled);
@@ -354,8 +354,11 @@ fn highest_enabled_revision(inputs: &Inputs, since: u64) -> Option<u64> {
 /// The highest consistent index among the databases with an intact meta page, and its small buckets.
 /// Returns `None` without a WAL, because only a WAL shows that no restore has reset a database's index.
 fn last_committed_buckets(inputs: &Inputs) -> Option<(u64, SmallBuckets)> {
+    if inputs.logs.is_empty() {
+        return None;
+    }
     let databases = inputs.comparable_databases();
-    let databases = databases.filter(|db| db.bolt.meta.is_some() && !inputs.logs.is_empty());
+    let databases = databases.filter(|db| db.bolt.meta.is_some());
     let stored = databases.filter_map(|db| {
         newest_buckets(inputs, db).filter(|_| db.bucket_lists[0].trust >= Trust::PreviousMeta)
     });

@@ -165,7 +165,7 @@ impl<'a> RecordSelector<'a> {
     /// Returns the key's record, if the key exists in the base, and any reason to review the key.
     fn select(&self, key: KeyId, guess: Guess) -> (Option<BaseRecord>, Option<ReviewReason>) {
         let newest = self.on_pages.records[key.position()];
-        let stored_put = newest.filter(|found| !found.record.revision.is_tombstone);
+        let stored_put = newest.filter(FoundRecord::is_put);
         let live_put = stored_put.filter(|found| !found.is_compacted());
         // If a complete tree still has the key, the deletion may have failed or been denied.
         let trusts_deletion = !self.inputs.is_complete || (guess.is_certain && !self.may_use_auth);
@@ -205,8 +205,8 @@ impl<'a> RecordSelector<'a> {
     /// Estimates a logged put's revision: that of the key's damaged record, or else the lowest possible.
     fn revision_of_put(&self, key: KeyId, guess: Guess, put: LoggedPut) -> i64 {
         let anchors = &self.inputs.history.timeline.anchors;
-        let (before_entry, _) = revision_bounds(anchors, self.end, put.entry);
-        let lowest = guess.min_revision.max(before_entry + 1);
+        let (lower_bound, _) = revision_bounds(anchors, self.end, put.entry);
+        let lowest = guess.min_revision.max(lower_bound + 1);
         let main = *self.on_pages.damaged_revisions.get(&key).unwrap_or(&lowest);
         main.clamp(1, self.inputs.revision)
     }
@@ -231,12 +231,11 @@ impl<'a> RecordSelector<'a> {
 
     /// Whether `entry` can have written a revision whose records may be lost.
     fn may_be_lost(&self, entry: usize) -> bool {
-        let (lower, upper) =
+        let (lower_bound, upper_bound) =
             revision_bounds(&self.inputs.history.timeline.anchors, self.end, entry);
-        let next = self
-            .lost_revisions
-            .partition_point(|range| *range.end() <= lower);
-        (self.lost_revisions.get(next)).is_some_and(|range| *range.start() < upper)
+        let lost = &self.lost_revisions;
+        let next_range = lost.get(lost.partition_point(|range| *range.end() <= lower_bound));
+        next_range.is_some_and(|range| *range.start() < upper_bound)
     }
 }
 

@@ -79,6 +79,10 @@ impl FoundRecord<'_> {
         self.evidence >= RecordEvidence::Logged
     }
 
+    pub fn is_put(&self) -> bool {
+        !self.record.revision.is_tombstone
+    }
+
     /// Whether a compaction removed the record. An unlinked leaf cannot show that for a linked record.
     pub fn is_compacted(&self) -> bool {
         self.compaction_sign == CompactionSign::InTree
@@ -122,10 +126,8 @@ impl<'a> Variant<'a> {
             .iter()
             .filter(|(_, evidence)| *evidence >= RecordEvidence::Backup)
             .map(database);
-        let voters = linking_files
-            .clone()
-            .filter(|db| !db.is_backup())
-            .map(|db| db.voter);
+        let member_files = linking_files.clone().filter(|db| !db.is_backup());
+        let voters = member_files.map(|db| db.voter);
         // A member can have several files, but votes only once.
         let is_first_vote =
             |(position, voter): &(usize, u64)| !voters.clone().take(*position).any(|v| v == *voter);
@@ -155,7 +157,7 @@ impl<'a> Variant<'a> {
         }
     }
 
-    fn is_in_any_tree(&self) -> bool {
+    fn is_linked(&self) -> bool {
         self.page_evidence >= RecordEvidence::Backup
     }
 
@@ -170,8 +172,8 @@ impl<'a> Variant<'a> {
         if !rival.has_same_key_as(self) {
             // Against a linked variant, an unlinked rival counts only if a changed byte can explain
             // the difference and the WAL does not settle it.
-            let is_credible = rival.is_in_any_tree()
-                || !self.is_in_any_tree()
+            let is_credible = rival.is_linked()
+                || !self.is_linked()
                 || (rival.resembles(self) && !self.is_logged);
             return match is_credible && !has_majority {
                 true => Dispute::Key,
@@ -180,11 +182,11 @@ impl<'a> Variant<'a> {
         }
         if has_majority {
             // A majority at a single offset still needs review, because members can lose the same page.
-            match rival.is_in_any_tree() && !self.has_several_offsets {
+            match rival.is_linked() && !self.has_several_offsets {
                 true => Dispute::UnlikelyValue,
                 false => Dispute::None,
             }
-        } else if rival.is_in_any_tree() || rival.record.flaw < self.record.flaw {
+        } else if rival.is_linked() || rival.record.flaw < self.record.flaw {
             Dispute::Value
         } else if self.has_several_offsets && !rival.has_several_offsets {
             Dispute::None
@@ -216,21 +218,21 @@ pub(crate) fn best_copies<'a>(
         let by_revision = a.revision.cmp(&b.revision);
         by_revision.then_with(|| order(a).cmp(&order(b)))
     });
-    let (mut found, mut conflicts) = (Vec::with_capacity(copies.len()), 0);
+    let (mut chosen, mut conflicts) = (Vec::with_capacity(copies.len()), 0);
     let mut variants = Vec::new();
     // Each key's lease is remembered, because its revocation can confirm a later deletion of the key.
     let mut leases = HashMap::new();
     // Unlike `==`, `is_before` treats a put and a deletion at one revision as equal.
     for same_revision in copies.chunk_by(|(a, _), (b, _)| !is_before(a.revision, b.revision)) {
         variants.clear();
-        for equal in same_revision.chunk_by(|(a, _), (b, _)| identity(a) == identity(b)) {
-            let (record, _) = equal[0];
+        for equal_copies in same_revision.chunk_by(|(a, _), (b, _)| identity(a) == identity(b)) {
+            let (record, _) = equal_copies[0];
             let lease = match record.revision.is_tombstone {
                 true => leases.get(&record.key).copied().unwrap_or(LeaseId::NONE),
                 false => LeaseId::NONE,
             };
             let is_logged = timeline.confirms(record, lease);
-            variants.push(Variant::from_copies(equal, databases, is_logged));
+            variants.push(Variant::from_copies(equal_copies, databases, is_logged));
         }
         let Some(best) = choose_variant(&variants) else {
             continue;
@@ -239,7 +241,7 @@ pub(crate) fn best_copies<'a>(
         // Files that link different keys at many revisions come from different histories.
         let mut others = variants
             .iter()
-            .filter(|v| v.is_in_any_tree() && v.record.database != record.database);
+            .filter(|v| v.is_linked() && v.record.database != record.database);
         if let Some(other) = others.find(|other| other.record.key != record.key) {
             conflicts += 1;
             if conflicts > TOLERATED_CONFLICTS {
@@ -254,29 +256,29 @@ pub(crate) fn best_copies<'a>(
                 lease => leases.insert(record.key, lease),
             };
         }
-        found.push(best);
+        chosen.push(best);
     }
-    Ok(found)
+    Ok(chosen)
 }
 
 /// Prefers a logged variant, then an intact one, then the best location, the least flaw and the most votes.
 fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
-    let best_on_pages = variants.iter().max_by_key(|v| v.page_evidence)?;
+    let best_located = variants.iter().max_by_key(|v| v.page_evidence)?;
     let eligible = variants.iter().filter(|v| {
         // The WAL overrules `Linked` or better evidence only if a changed byte can explain the difference.
         let log_can_decide =
-            || best_on_pages.page_evidence < RecordEvidence::Linked || v.resembles(best_on_pages);
+            || best_located.page_evidence < RecordEvidence::Linked || v.resembles(best_located);
         let is_same_key_in_leaf =
-            v.page_evidence > RecordEvidence::Fragment && v.has_same_key_as(best_on_pages);
-        v.is_in_any_tree()
-            || v.page_evidence == best_on_pages.page_evidence
+            v.page_evidence > RecordEvidence::Fragment && v.has_same_key_as(best_located);
+        v.is_linked()
+            || v.page_evidence == best_located.page_evidence
             || (v.is_logged && log_can_decide())
             || is_same_key_in_leaf
     });
     let best = eligible.max_by_key(|v| {
         // `Complete` only adds which keys existed, so for a value it is no better than `Linked`.
-        let on_page = v.page_evidence.min(RecordEvidence::Linked);
-        let evidence = (v.is_logged, v.is_intact, on_page, Reverse(v.record.flaw));
+        let location = v.page_evidence.min(RecordEvidence::Linked);
+        let evidence = (v.is_logged, v.is_intact, location, Reverse(v.record.flaw));
         let earliest_copy = Reverse((v.record.database, v.record.offset));
         let agreement = (v.votes, v.has_several_offsets, v.copy_count);
         (evidence, agreement, earliest_copy)
@@ -301,13 +303,11 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
         record: best.record,
         // A damaged copy in a tree still shows that the record existed, even if `best` supplies the value.
         evidence: match best.is_logged {
-            true => best_on_pages.page_evidence.max(RecordEvidence::Logged),
-            false => best_on_pages.page_evidence,
+            true => best_located.page_evidence.max(RecordEvidence::Logged),
+            false => best_located.page_evidence,
         },
         is_damaged: !best.is_intact,
-        replaces_damaged_copy: best_on_pages.is_in_any_tree()
-            && !best.is_in_any_tree()
-            && !best.is_logged,
+        replaces_damaged_copy: best_located.is_linked() && !best.is_linked() && !best.is_logged,
         dispute,
         alternative: alternative.map(|variant| variant.record),
         compaction_sign: CompactionSign::None,

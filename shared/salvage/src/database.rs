@@ -101,7 +101,7 @@ impl Database {
         let logged_records = (0..put_indexes.len()).filter(|position| put_indexes[*position] > 0);
         self.forget_pages(&self.pages_inside_values(logged_records));
         self.read_lists(evidence.log_members);
-        let roots = RootVerifier {
+        let verifier = RootVerifier {
             pages: &self.pages,
             lists: &self.bucket_lists,
             put_indexes: &put_indexes,
@@ -110,7 +110,7 @@ impl Database {
             is_sound: self.is_sound,
             has_meta: self.bolt.meta.is_some(),
         };
-        self.verified = roots.verify();
+        self.verified = verifier.verify();
         // Repeat the removal of imitated pages, now for the values of the last commit's tree.
         if self.last_commit_lists().next().is_some() {
             self.forget_pages(&self.pages_inside_values(self.verified.tree.records()));
@@ -127,9 +127,9 @@ impl Database {
                 || list_has_any_member(list, &self.bolt, evidence.log_members) == Some(true)
         });
         // Free pages can hold lists from before a restore, whose indexes are higher.
-        let end = evidence.logs.iter().map(Log::last_index).max();
+        let last_log_index = evidence.logs.iter().map(Log::last_index).max();
         self.bucket_lists.sort_by_key(|list| {
-            let is_within_logs = end.is_none_or(|end| list.consistent_index <= end);
+            let is_within_logs = last_log_index.is_none_or(|last| list.consistent_index <= last);
             Reverse((list.trust, is_within_logs, list.consistent_index))
         });
         self.has_comparable_indexes = has_comparable_indexes(self, &put_indexes, evidence.logs);

@@ -43,7 +43,7 @@ impl Salvage {
         replayed: Option<&Path>,
         snapshot: &Path,
         bump: Option<i64>,
-        watch: ProgressCallback<'_>,
+        progress: ProgressCallback<'_>,
     ) -> Result<Summary, SalvageError> {
         if self.needs_replay() && !replayed.is_some_and(is_replay_finished) {
             let path = replayed.unwrap_or(snapshot).to_owned();
@@ -68,10 +68,10 @@ impl Salvage {
             writer.write_bucket(b"key", |records| {
                 match &replayed {
                     Some(bolt) => {
-                        written = self.copy_records(bolt, records, watch)?;
+                        written = self.copy_records(bolt, records, progress)?;
                         unsure_keys = self.possibly_denied_keys(bolt)?;
                     }
-                    None => self.write_records(records, watch)?,
+                    None => self.write_records(records, progress)?,
                 }
                 let highest = self.highest_revision().max(self.last_revision(&written));
                 bumped_revision = bump.map(|bump| highest + bump);
@@ -106,10 +106,10 @@ impl Salvage {
     fn copy_records(
         &self,
         bolt: &BoltFile,
-        copy: &mut BucketWriter<'_, '_>,
-        watch: ProgressCallback<'_>,
+        output: &mut BucketWriter<'_, '_>,
+        progress: ProgressCallback<'_>,
     ) -> io::Result<ReplayedRecords> {
-        watch(Progress::PhaseStarted {
+        progress(Progress::PhaseStarted {
             part: CheckPhase::Writing,
             bytes: bolt.source.len(),
         });
@@ -122,11 +122,11 @@ impl Salvage {
                 let key_id = record.and_then(|kv| self.inputs.keys.find(kv.key));
                 written.insert(revision, key_id);
             }
-            watch(Progress::Bytes(value.len() as u64));
+            progress(Progress::Bytes(value.len() as u64));
             // `stage` can add an empty record to set etcd's revision. The result does not need it.
             match value.is_empty() {
                 true => Ok(()),
-                false => copy.put(key, value),
+                false => output.put(key, value),
             }
         })?;
         Ok(written)
@@ -180,11 +180,11 @@ impl Salvage {
             let best_log = self.inputs.logs.first();
             let term = best_log.map_or(1, |log| log.last_term());
             meta.insert(b"term".to_vec(), term.to_be_bytes().to_vec());
-            let voters = format!(
+            let conf_state = format!(
                 r#"{{"voters":{:?},"auto_leave":false}}"#,
                 self.inputs.log_member_ids
             );
-            meta.insert(b"confState".to_vec(), voters.into_bytes());
+            meta.insert(b"confState".to_vec(), conf_state.into_bytes());
         }
         if version >= MinorVersion(3, 6) {
             meta.insert(b"storageVersion".to_vec(), text);
@@ -196,7 +196,7 @@ impl Salvage {
     fn verify(&mut self, written: &ReplayedRecords) -> Summary {
         let revision = self.last_revision(written);
         let later_records = self.plan.later_records.iter();
-        let expected_records = later_records.filter(|(found, _)| found.main <= revision);
+        let expected_records = later_records.filter(|(at, _)| at.main <= revision);
         let differing: Vec<_> = expected_records
             .clone()
             .filter(|(record_revision, key)| written.get(record_revision) != Some(&Some(*key)))
@@ -218,15 +218,15 @@ impl Salvage {
             let change = i64::from(exists) - i64::from(in_base.contains(&key));
             tally.add(self.inputs.keys.name(key), change);
         }
-        let expected = self.summary();
+        let planned = self.summary();
         let case = match differing.is_empty() {
-            true => expected.case,
+            true => planned.case,
             false => SalvageCompleteness::Incomplete,
         };
         // A faulty or incomplete replay can end at the wrong revision, so use the predicted one.
         let reached = match case {
             SalvageCompleteness::Complete => revision,
-            SalvageCompleteness::Incomplete => self.plan.revision + expected.replayed_writes as i64,
+            SalvageCompleteness::Incomplete => self.plan.revision + planned.replayed_writes as i64,
         };
         let (_, omissions) = self.omissions(reached);
         Summary {
@@ -238,7 +238,7 @@ impl Salvage {
             verified_records: (expected_records.count() - differing.len()) as u64,
             differing_records: differing.len() as u64,
             resources: tally.into_resources(),
-            ..expected
+            ..planned
         }
     }
 }

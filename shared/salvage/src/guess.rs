@@ -152,7 +152,7 @@ impl Guesser<'_> {
         let guess = self.current_guess(key);
         let newest = self.newest[key.position()];
         let record_revision = newest.map_or(0, |found| found.record.revision.main);
-        let stored_put = newest.filter(|found| !found.record.revision.is_tombstone);
+        let stored_put = newest.filter(FoundRecord::is_put);
         let content = match key_write.action {
             // This put keeps the key's value or lease, so the WAL does not show the result.
             Action::Put(None) => return Guess::default(),
@@ -193,7 +193,7 @@ impl Guesser<'_> {
 
 impl KeyWrite<'_> {
     /// Returns a guess with `outcome` if the write's condition is taken to have held, `before` if
-    /// it failed, and "unknown" if only etcd can tell. `newest` is the key's newest record.
+    /// it failed, and the default guess if only etcd can tell. `newest` is the key's newest record.
     fn evaluate_condition(
         &self,
         before: Guess,
@@ -201,7 +201,7 @@ impl KeyWrite<'_> {
         newest: Option<FoundRecord<'_>>,
     ) -> Guess {
         let record_revision = newest.map_or(0, |found| found.record.revision.main);
-        let stored_put = newest.filter(|found| !found.record.revision.is_tombstone);
+        let stored_put = newest.filter(FoundRecord::is_put);
         let has_live_record = stored_put.is_some_and(|found| !found.is_compacted());
         let follows_record =
             self.lower_bound >= record_revision || before.outcome == Outcome::MatchesNewestRecord;

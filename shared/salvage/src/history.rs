@@ -78,11 +78,11 @@ impl<'a> History<'a> {
             }
         };
         let databases = &inputs.databases;
-        let all = databases
+        let all_copies = databases
             .iter()
             .flat_map(|db| copies(db, evidence_of_linked(db)));
         let mut history = Self {
-            records: best_copies(all.collect(), databases, &timeline)?,
+            records: best_copies(all_copies.collect(), databases, &timeline)?,
             timeline,
             compact_revision,
             primary,
@@ -287,8 +287,9 @@ impl<'a> History<'a> {
             }
             expected = found.next_revision();
         }
-        let end = expected.main - 1;
-        (end >= self.compact_revision && !self.primary.has_checksum_mismatch()).then_some(end)
+        let last_complete = expected.main - 1;
+        let reaches_compaction = last_complete >= self.compact_revision;
+        (reaches_compaction && !self.primary.has_checksum_mismatch()).then_some(last_complete)
     }
 
     pub fn has_whole_revision(&self, revision: i64) -> bool {
@@ -349,15 +350,15 @@ fn anchor_records(inputs: &Inputs, wanted: RecordEvidence) -> impl Iterator<Item
         .map(|(record, _)| record)
 }
 
-/// Pairs each record with its evidence. Those that a verified tree leads to get the evidence `linked`.
-fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = RecordCopy<'_>> {
+/// Pairs each record with its evidence. Those that a verified tree leads to get the evidence `if_linked`.
+fn copies(database: &Database, if_linked: RecordEvidence) -> impl Iterator<Item = RecordCopy<'_>> {
     let pages = &database.pages;
     let positions = pages.nodes.values().flat_map(|node| match node {
         Node::Leaf(leaf) => leaf.records.clone(),
         Node::Branch(_) => 0..0,
     });
     let in_leaves = positions.map(move |index| match database.verified.is_linked[index] {
-        true => (&pages.records[index], linked),
+        true => (&pages.records[index], if_linked),
         false => (&pages.records[index], RecordEvidence::Unlinked),
     });
     let fragments = pages.fragments.iter();

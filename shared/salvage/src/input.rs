@@ -48,8 +48,8 @@ pub(crate) struct Inputs {
 
 impl Inputs {
     /// Reads and verifies all files. Fails if they are in use, or come from different clusters.
-    pub fn read(paths: &[PathBuf], watch: ProgressCallback<'_>) -> Result<Self, SalvageError> {
-        let reports = paths.iter().map(|path| inspect(path, watch));
+    pub fn read(paths: &[PathBuf], progress: ProgressCallback<'_>) -> Result<Self, SalvageError> {
+        let reports = paths.iter().map(|path| inspect(path, progress));
         let reports = reports.collect::<Result<Vec<_>, _>>()?;
         let (mut inputs, mut memory) = (Self::default(), MemoryBudget::available());
         let mut owners: Vec<(&Path, WalIdentity)> = Vec::new();
@@ -59,7 +59,7 @@ impl Inputs {
             // Each member has one vote when copies differ. Without a WAL, the path identifies the member.
             let position = paths.iter().take_while(|other| *other != path).count();
             let voter = identity.map_or(position as u64, |identity| identity.member_id);
-            inputs.add(path, report, voter, &mut memory, watch)?;
+            inputs.add(path, report, voter, &mut memory, progress)?;
         }
         inputs.log_member_ids = owners.iter().map(|(_, owner)| owner.member_id).collect();
         inputs.log_member_ids.sort_unstable();
@@ -90,7 +90,7 @@ impl Inputs {
         report: &FilesReport,
         voter: u64,
         memory: &mut MemoryBudget,
-        watch: ProgressCallback<'_>,
+        progress: ProgressCallback<'_>,
     ) -> Result<(), SalvageError> {
         let files = find_files(path, /* wal_dir */ None)?;
         if !report.changed.is_empty() || report.database.iter().any(|db| db.changed_while_read) {
@@ -105,7 +105,7 @@ impl Inputs {
                 None if files.snap_dir.is_some() => DatabaseKind::Member,
                 None => DatabaseKind::Standalone,
             };
-            self.add_database(path, report, (kind, voter), memory, watch)?;
+            self.add_database(path, report, (kind, voter), memory, progress)?;
         }
         if let Some(directory) = &files.snap_dir {
             for name in sorted_file_names(directory)? {
@@ -118,8 +118,8 @@ impl Inputs {
                     None if name.starts_with("db.tmp") => DatabaseKind::Member,
                     None => continue,
                 };
-                let report = check_file(&path, CheckOptions::for_this_machine(), watch)?;
-                self.add_database(&path, &report, (kind, voter), memory, watch)?;
+                let report = check_file(&path, CheckOptions::for_this_machine(), progress)?;
+                self.add_database(&path, &report, (kind, voter), memory, progress)?;
             }
         }
         // A raft snapshot is named `TERM-INDEX.snap` in hex, so its index survives a loss of its content.
@@ -135,7 +135,7 @@ impl Inputs {
             let Some(directory) = &files.wal_dir else {
                 return Err(SalvageError::SingleSegment { path: path.into() });
             };
-            let parts = Log::read_all(directory, &wal.faults, &mut self.keys, memory, watch)?;
+            let parts = Log::read_all(directory, &wal.faults, &mut self.keys, memory, progress)?;
             self.logs.extend(parts);
         }
         Ok(())
@@ -147,7 +147,7 @@ impl Inputs {
         report: &DbReport,
         (kind, voter): (DatabaseKind, u64),
         memory: &mut MemoryBudget,
-        watch: ProgressCallback<'_>,
+        progress: ProgressCallback<'_>,
     ) -> Result<(), SalvageError> {
         let bolt = BoltFile::open(path).map_err(SalvageError::reading(path))?;
         let position = u16::try_from(self.databases.len()).unwrap_or(u16::MAX);
@@ -155,7 +155,7 @@ impl Inputs {
             path: path.to_owned(),
             kind,
             voter,
-            pages: scan_pages(&bolt, position, &mut self.keys, memory, watch)?,
+            pages: scan_pages(&bolt, position, &mut self.keys, memory, progress)?,
             bolt,
             is_sound: report.can_be_restored_from,
             bucket_lists: Vec::new(),
@@ -173,17 +173,17 @@ impl Inputs {
                 return Err(SalvageError::different_clusters(&a.directory, &b.directory));
             }
         }
-        let Some((first, identity)) = owners.first() else {
+        let Some((first_path, first_owner)) = owners.first() else {
             return Ok(());
         };
-        for (other, owner) in owners {
-            if owner.cluster_id != identity.cluster_id {
-                return Err(SalvageError::different_clusters(first, other));
+        for (path, owner) in owners {
+            if owner.cluster_id != first_owner.cluster_id {
+                return Err(SalvageError::different_clusters(first_path, path));
             }
         }
         for database in &self.databases {
             if database.has_any_member(&self.log_member_ids) == Some(false) {
-                return Err(SalvageError::different_clusters(first, &database.path));
+                return Err(SalvageError::different_clusters(first_path, &database.path));
             }
         }
         Ok(())
@@ -231,14 +231,14 @@ impl Inputs {
 
 /// Checks `path`. Unlike [`etcd_files::inspect`], also accepts a database that has lost its meta pages and
 /// whose pages are larger than the default.
-fn inspect(path: &Path, watch: ProgressCallback<'_>) -> Result<FilesReport, DbError> {
+fn inspect(path: &Path, progress: ProgressCallback<'_>) -> Result<FilesReport, DbError> {
     let check = CheckOptions::for_this_machine();
     let has_large_pages =
         || BoltFile::open(path).is_ok_and(|bolt| bolt.page_bytes > u64::from(DEFAULT_PAGE_BYTES));
     let wal_dir = None;
-    match etcd_files::inspect(path, &InspectOptions { check, wal_dir }, watch) {
+    match etcd_files::inspect(path, &InspectOptions { check, wal_dir }, progress) {
         Err(DbError::NotEtcd { .. }) if has_large_pages() => {
-            let database = check_file(path, check, watch)?;
+            let database = check_file(path, check, progress)?;
             Ok(FilesReport {
                 path: path.display().to_string(),
                 files: FilesKind::Database,

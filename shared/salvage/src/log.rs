@@ -63,7 +63,7 @@ impl Log {
         faults: &[FileFault],
         keys: &mut KeyInterner,
         memory: &mut MemoryBudget,
-        watch: ProgressCallback<'_>,
+        progress: ProgressCallback<'_>,
     ) -> Result<Vec<Self>, SalvageError> {
         let mut names = sorted_file_names(directory)?;
         names.retain(|name| parse_segment_name(name).is_some());
@@ -78,12 +78,12 @@ impl Log {
         };
         for (position, path) in segments.iter().enumerate() {
             let file = FileSource::open(path).map_err(SalvageError::reading(path))?;
-            watch(Progress::PhaseStarted {
+            progress(Progress::PhaseStarted {
                 part: CheckPhase::Log,
                 bytes: file.len(),
             });
             reader.read_segment(position, &file, memory)?;
-            watch(Progress::Bytes(file.len()));
+            progress(Progress::Bytes(file.len()));
         }
         let mut parts = reader.parts;
         parts.retain(|part| !part.entries.is_empty());
@@ -201,14 +201,14 @@ impl Reader<'_> {
             // Each record stores the running checksum, so the next one can be checked on its own.
             let is_intact = crc32c::crc32c_append(crc, record.data()) == record.crc;
             let data = record.data();
-            let mut writes = 0;
+            let mut write_count = 0;
             match record.known_kind() {
                 // This record only carries the checksum over from the previous file, so it is not checked.
                 Some(RecordKind::Crc) => {}
                 _ if !is_intact => self.has_skipped_record = true,
                 Some(RecordKind::Entry) => match FullEntry::decode(data) {
                     Ok(entry) if (1..MAX_INDEX).contains(&entry.index) => {
-                        writes = self.add_entry(&entry, segment, offset);
+                        write_count = self.add_entry(&entry, segment, offset);
                     }
                     _ => self.has_skipped_record = true,
                 },
@@ -223,7 +223,7 @@ impl Reader<'_> {
                 Some(RecordKind::Metadata) => {}
                 None => self.has_skipped_record = true,
             }
-            memory.reserve(writes * WRITE_BYTES, self.keys)?;
+            memory.reserve(write_count * WRITE_BYTES, self.keys)?;
             (offset, crc) = (next, record.crc);
         }
     }
@@ -252,7 +252,7 @@ impl Reader<'_> {
         if reads_past_revision || is_force_removed {
             request.mark_possibly_failed();
         }
-        let writes = request.writes().len().max(1);
+        let write_count = request.writes().len().max(1);
         let entry = Entry {
             term: entry.term,
             checksum,
@@ -266,7 +266,7 @@ impl Reader<'_> {
         if let Some(part) = self.parts.last_mut() {
             part.entries.push(entry);
         }
-        writes
+        write_count
     }
 
     /// If `--force-new-cluster` wrote `entry`, moves the writes that it removes to `force_removed`.

@@ -67,8 +67,8 @@ impl<'a> NewestRecords<'a> {
         }
         // If one intact tree holds a key and another tree omits it, keep the key and dispute it.
         for found in newest.records.iter_mut().flatten() {
-            let is_put = !found.record.revision.is_tombstone;
-            if is_put && found.evidence == RecordEvidence::Complete && found.is_compacted() {
+            if found.is_put() && found.evidence == RecordEvidence::Complete && found.is_compacted()
+            {
                 found.compaction_sign = CompactionSign::None;
                 lasting_doubts.push((found.record.key, ReviewReason::Disputed));
             }
@@ -78,8 +78,7 @@ impl<'a> NewestRecords<'a> {
     }
 
     fn live_record(&self, key: KeyId) -> Option<FoundRecord<'a>> {
-        self.records[key.position()]
-            .filter(|found| !found.record.revision.is_tombstone && !found.is_compacted())
+        self.records[key.position()].filter(|found| found.is_put() && !found.is_compacted())
     }
 
     fn exists(&self, key: KeyId) -> bool {
@@ -140,7 +139,7 @@ impl<'a> NewestRecords<'a> {
 
 /// Whether `found` is a put that no verified tree skips.
 fn may_be_live(found: FoundRecord<'_>) -> bool {
-    !found.record.revision.is_tombstone && found.compaction_sign != CompactionSign::InTree
+    found.is_put() && found.compaction_sign != CompactionSign::InTree
 }
 
 /// Whether the key must keep its previous record. Only a confirmed record can replace a confirmed one. A

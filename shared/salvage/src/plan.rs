@@ -88,13 +88,13 @@ impl Planner<'_> {
         let is_best_log =
             |position: Option<usize>| self.best_logs().any(|(best, _)| position == Some(best));
         let from_pages = self.plan_from_pages(/* is_retry */ false);
-        let pages_match_log = match &from_pages {
+        let pages_give_base = match &from_pages {
             Ok(plan) if is_exact(plan) && is_best_log(plan.log_position) => return from_pages,
             Ok(plan) => plan.log_position.is_some() && plan.auth != AuthState::Lost,
             Err(SalvageError::DifferentClusters { .. }) => return from_pages,
             Err(_) => false,
         };
-        let from_whole_log = self.plan_from_whole_log(pages_match_log)?;
+        let from_whole_log = self.plan_from_whole_log(pages_give_base)?;
         from_whole_log.map_or(from_pages, Ok)
     }
 
@@ -116,7 +116,7 @@ impl Planner<'_> {
     }
 
     /// Whether `entries` can raise `revision` to within [`MAX_DROPPED_REVISIONS`] of the highest in a tree.
-    fn reaches_highest_revision(&self, revision: i64, entries: &[Entry]) -> bool {
+    fn nears_verified_revision(&self, revision: i64, entries: &[Entry]) -> bool {
         revision + count_writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.verified_revision()
     }
 
@@ -144,7 +144,7 @@ impl Planner<'_> {
         let continuing_log = best_log.filter(|log| index <= log.last_index());
         // An older commit is usable only if a replay can bring it close to the newest revision.
         let catches_up = |log: &Log| {
-            can_replay && self.reaches_highest_revision(revision, log.entries_after(index))
+            can_replay && self.nears_verified_revision(revision, log.entries_after(index))
         };
         if revision < self.inputs.verified_revision() && !continuing_log.is_some_and(catches_up) {
             return None;
@@ -211,37 +211,37 @@ impl Planner<'_> {
 
     /// Plans a replay from the WAL's first entry, or returns `None` if no WAL allows that. The base is empty,
     /// unless the WAL begins with a restore, which is assumed to have used the newest backup. No backup is
-    /// assumed if the pages already give a base (`pages_match_log`).
-    fn plan_from_whole_log(&self, pages_match_log: bool) -> Result<Option<Plan>, SalvageError> {
+    /// assumed if the pages already give a base.
+    fn plan_from_whole_log(&self, pages_give_base: bool) -> Result<Option<Plan>, SalvageError> {
         let whole_log = self.best_logs().find(|(_, it)| it.index_before_first == 0);
-        let (Some((position, log)), Replay::Possible) = (whole_log, self.replay) else {
+        let (Some((log_position, log)), Replay::Possible) = (whole_log, self.replay) else {
             return Ok(None);
         };
         let mut base = Plan {
             revision: 1,
-            log_position: Some(position),
+            log_position: Some(log_position),
             auth: AuthState::AtIndex(0),
             is_complete: true,
             ..Plan::default()
         };
         if !log.is_restored {
-            if let Ok(history) = History::build(self.inputs, None, Some(log)) {
+            if let Ok(history) = History::build(self.inputs, /* primary */ None, Some(log)) {
                 // A member whose WAL was deleted begins a new one beside its old database.
                 if log_lacks_most_puts(&history) {
                     return Ok(None);
                 }
                 self.add_evidence(&history, &mut base);
             }
-            let is_long_enough = self.reaches_highest_revision(1, &log.entries);
+            let is_long_enough = self.nears_verified_revision(1, &log.entries);
             return Ok(is_long_enough.then(|| self.flag_force_removed_writes(base)));
         }
-        if pages_match_log {
+        if pages_give_base {
             return Ok(None);
         }
         // The restored backup predates the restore, so its raft indexes are not those of the WAL.
         let backups = self.inputs.databases.iter().enumerate();
         let backups = backups.filter(|(_, db)| db.is_sound && !db.has_comparable_indexes);
-        let Some((backup, database)) = backups.max_by_key(|(_, db)| db.revision()) else {
+        let Some((backup_position, database)) = backups.max_by_key(|(_, db)| db.revision()) else {
             return Ok(None);
         };
         let Some((_, buckets)) = auth::newest_buckets(self.inputs, database) else {
@@ -250,7 +250,7 @@ impl Planner<'_> {
         let base = Plan {
             revision: database.revision(),
             buckets,
-            assumed_backup: Some(backup),
+            assumed_backup: Some(backup_position),
             ..base
         };
         let history = History::build(self.inputs, Some(database), Some(log))?;
@@ -264,32 +264,32 @@ impl Planner<'_> {
     /// Builds the base from the records on all pages. `is_retry` chooses the newest base, even if
     /// it is incomplete: a shorter replay has fewer transactions that may depend on a lost key.
     pub fn plan_from_pages(&self, is_retry: bool) -> Result<Plan, SalvageError> {
-        for (position, log) in self.inputs.logs.iter().enumerate() {
-            let history = History::build(self.inputs, None, Some(log))?;
+        for (log_position, log) in self.inputs.logs.iter().enumerate() {
+            let history = History::build(self.inputs, /* primary */ None, Some(log))?;
             let usable = history.timeline.anchors.iter().rev().filter(|anchor| {
                 anchor.revision >= history.compact_revision
                     && history.has_whole_revision(anchor.revision)
             });
             // Prefer the anchors whose state is known in full.
-            let complete_to = history.complete_until().filter(|_| !is_retry);
+            let complete_until = history.complete_until().filter(|_| !is_retry);
             let complete = usable
                 .clone()
-                .filter(|anchor| Some(anchor.revision) <= complete_to);
+                .filter(|anchor| Some(anchor.revision) <= complete_until);
             // Try one anchor for each version of the authentication data, because some may be lost.
-            let mut tried_entries = 0..0;
+            let mut tried_auth_range = 0..0;
             let anchors = complete.chain(usable).filter(|anchor| {
-                if tried_entries.contains(&anchor.entry) {
+                if tried_auth_range.contains(&anchor.entry) {
                     return false;
                 }
-                tried_entries = auth::unchanged_auth_range(&log.entries, anchor.entry);
-                self.reaches_highest_revision(anchor.revision, &log.entries[anchor.entry + 1..])
+                tried_auth_range = auth::unchanged_auth_range(&log.entries, anchor.entry);
+                self.nears_verified_revision(anchor.revision, &log.entries[anchor.entry + 1..])
             });
             let bases = anchors
                 .take(MAX_BASES)
-                .map(|anchor| self.base_at_anchor(&history, position, *anchor));
+                .map(|anchor| self.base_at_anchor(&history, log_position, *anchor));
             // Take the first base whose authentication data survives, or else the first of all.
             if let Some(mut base) = bases.min_by_key(|base| base.auth == AuthState::Lost) {
-                base.is_complete = Some(base.revision) <= complete_to;
+                base.is_complete = Some(base.revision) <= complete_until;
                 return Ok(self.add_keys_and_leases(&history, base));
             }
         }
@@ -301,16 +301,17 @@ impl Planner<'_> {
         }
     }
 
-    /// Takes the state after the entry of `anchor` as the base. `position` selects the WAL.
-    fn base_at_anchor(&self, history: &History<'_>, position: usize, anchor: Anchor) -> Plan {
-        let (log, min_applied) = (&self.inputs.logs[position], anchor.entry + 1);
+    /// Takes the state after the entry of `anchor` as the base.
+    fn base_at_anchor(&self, history: &History<'_>, log_position: usize, anchor: Anchor) -> Plan {
+        let (log, min_applied) = (&self.inputs.logs[log_position], anchor.entry + 1);
         // The base may include entries that change no key or alarm, to reach readable authentication data.
         let keeps_keys_and_alarms = |entry: &&Entry| {
             !entry.request.changes_keys() && !matches!(entry.request, Request::Alarm { .. })
         };
         let later = log.entries[min_applied..].iter();
-        let applied = min_applied..=min_applied + later.take_while(keeps_keys_and_alarms).count();
-        let auth_data = auth::buckets_at(self.inputs, log, &history.timeline.anchors, applied);
+        let max_applied = min_applied + later.take_while(keeps_keys_and_alarms).count();
+        let anchors = &history.timeline.anchors;
+        let auth_data = auth::buckets_at(self.inputs, log, anchors, min_applied..=max_applied);
         let index_after = |count: usize| log.index_before_first + count as u64;
         let (applied, auth, mut buckets) = match auth_data {
             Some((count, buckets)) => (count, AuthState::AtIndex(index_after(count)), buckets),
@@ -321,7 +322,7 @@ impl Planner<'_> {
         Plan {
             revision: anchor.revision,
             applied_index: index_after(applied),
-            log_position: Some(position),
+            log_position: Some(log_position),
             buckets,
             auth,
             ..Plan::default()
@@ -331,20 +332,19 @@ impl Planner<'_> {
     /// Builds a base with no replay. This is the last resort, when no WAL continues the records.
     fn plan_without_log(&self) -> Result<Plan, SalvageError> {
         let log = self.inputs.logs.first();
-        let history = History::build(self.inputs, None, log)?;
+        let history = History::build(self.inputs, /* primary */ None, log)?;
         let records = history.records.iter();
         let mut in_leaves = records.filter(|found| found.evidence > RecordEvidence::Fragment);
         // Skip deletions: only a put repeats its revision in its value, which exposes a flipped bit.
-        let last = in_leaves
-            .rfind(|found| !found.record.revision.is_tombstone)
-            .ok_or(SalvageError::NoRecords)?;
+        let last_put = in_leaves.rfind(|found| found.is_put());
+        let last_put = last_put.ok_or(SalvageError::NoRecords)?;
         let verified = self.inputs.verified_revision();
         // Without a list of buckets, the compact revision is unknown, and any gap can be normal.
         let mut databases = self.inputs.authoritative_databases();
         let lacks_list =
             databases.any(|db| db.bucket_lists.is_empty() && !db.pages.nodes.is_empty());
         let known_revision = match lacks_list {
-            true => verified.max(last.record.revision.main),
+            true => verified.max(last_put.record.revision.main),
             false => verified,
         };
         // A WAL can reveal later authentication changes. Without one, only a member's last commit is current.
@@ -361,10 +361,9 @@ impl Planner<'_> {
         });
         let (auth, buckets) = auth_data.unwrap_or((AuthState::Lost, SmallBuckets::default()));
         let anchor = log.zip(history.timeline.anchors.last());
+        let last_record = history.last_plausible_record(known_revision);
         let base = Plan {
-            revision: history
-                .last_plausible_record(known_revision)
-                .map_or(known_revision, |last| last.record.revision.main),
+            revision: last_record.map_or(known_revision, |last| last.record.revision.main),
             applied_index: anchor.map_or(0, |(log, anchor)| {
                 log.index_before_first + anchor.entry as u64 + 1
             }),
@@ -378,15 +377,14 @@ impl Planner<'_> {
     /// Adds the keys, leases and evidence to a plan. A key in doubt or a CORRUPT alarm makes it incomplete.
     fn add_keys_and_leases(&self, history: &History<'_>, mut plan: Plan) -> Plan {
         let log = plan.log_position.map(|log| &self.inputs.logs[log]);
+        let applied_count = log.and_then(|log| log.count_until(plan.applied_index));
         let mut key_inputs = BaseKeyInputs {
             history,
             keys: &self.inputs.keys,
             buckets: &plan.buckets,
             revision: plan.revision,
             entries: log.map_or(&[], |log| &log.entries),
-            applied: log
-                .and_then(|log| log.count_until(plan.applied_index))
-                .unwrap_or(0),
+            applied: applied_count.unwrap_or(0),
             is_complete: plan.is_complete,
             can_replay: self.replay == Replay::Possible,
         };
@@ -492,9 +490,7 @@ fn has_unlogged_put(history: &History<'_>, anchor: &Anchor, revision: i64) -> bo
     let [first, end] =
         [anchor.revision, revision].map(|main| history.position(Revision::first_of(main + 1)));
     history.records[first..end].iter().any(|found| {
-        found.is_confirmed()
-            && !found.record.revision.is_tombstone
-            && !history.timeline.may_put(found.record)
+        found.is_confirmed() && found.is_put() && !history.timeline.may_put(found.record)
     })
 }
 
@@ -502,9 +498,8 @@ fn has_unlogged_put(history: &History<'_>, anchor: &Anchor, revision: i64) -> bo
 fn log_lacks_most_puts(history: &History<'_>) -> bool {
     let timeline = &history.timeline;
     let last_logged_revision = timeline.anchors.last().map_or(i64::MAX, |a| a.revision);
-    let puts = history.records.iter().filter(|found| {
-        found.evidence >= RecordEvidence::Linked && !found.record.revision.is_tombstone
-    });
+    let records = history.records.iter();
+    let puts = records.filter(|found| found.evidence >= RecordEvidence::Linked && found.is_put());
     let puts = puts.take_while(|found| found.record.revision.main <= last_logged_revision);
     let unlogged = puts.clone().filter(|found| !timeline.may_put(found.record));
     2 * unlogged.count() > puts.count()

@@ -284,14 +284,15 @@ fn collect_changes(
 /// Recognizes a comparison of the written key's own revision, or a test that the key is absent.
 fn condition_of(compare: &Compare, operation: &Operation) -> Condition {
     let delete = operation.delete.as_ref();
-    let deleted = delete.filter(|delete| delete.range_end.is_empty());
-    let put = operation.put.as_ref().map(|put| &put.key);
-    let is_simple = put.or(deleted.map(|delete| &delete.key)) == Some(&compare.key)
+    let single_delete = delete.filter(|delete| delete.range_end.is_empty());
+    let put_key = operation.put.as_ref().map(|put| &put.key);
+    let written_key = put_key.or(single_delete.map(|delete| &delete.key));
+    let is_equality_on_key = written_key == Some(&compare.key)
         && compare.result == COMPARE_EQUAL
         && compare.range_end.is_empty();
     let expects_zero = compare.version == 0 && compare.create_revision == 0;
     match compare.target {
-        _ if !is_simple => Condition::Other,
+        _ if !is_equality_on_key => Condition::Other,
         COMPARE_MOD_REVISION if compare.revision == 0 => Condition::Absent,
         COMPARE_MOD_REVISION => Condition::Revision(compare.revision),
         // The targets numbered below `COMPARE_MOD_REVISION` are the version and the create revision.

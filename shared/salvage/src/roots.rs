@@ -45,11 +45,9 @@ struct SubtreeEvidence {
     logged_puts: usize,
     /// The highest raft index of a logged put.
     last_put_index: u64,
-    /// The highest revision of a put. Unlike a deletion, a put repeats its revision in its value, so a
-    /// flipped bit in the revision is detected.
-    highest_put: i64,
-    /// The highest revision of a put or a deletion.
-    highest_record: i64,
+    /// Unlike a deletion, a put repeats its revision in its value, so a flipped bit in it is detected.
+    highest_put_revision: i64,
+    highest_revision: i64,
     /// The highest revision that is missing inside a leaf.
     highest_skipped: i64,
 }
@@ -60,8 +58,8 @@ impl SubtreeEvidence {
             leaves: self.leaves + other.leaves,
             logged_puts: self.logged_puts + other.logged_puts,
             last_put_index: self.last_put_index.max(other.last_put_index),
-            highest_put: self.highest_put.max(other.highest_put),
-            highest_record: self.highest_record.max(other.highest_record),
+            highest_put_revision: self.highest_put_revision.max(other.highest_put_revision),
+            highest_revision: self.highest_revision.max(other.highest_revision),
             highest_skipped: self.highest_skipped.max(other.highest_skipped),
         }
     }
@@ -97,7 +95,7 @@ impl RootVerifier<'_> {
         // Judge the trees by the highest estimate, which includes logged compactions that may have been
         // applied.
         let compaction = self
-            .possible_compactions(total.highest_put)
+            .possible_compactions(total.highest_put_revision)
             .fold(proven_compaction, i64::max);
 
         // Walk each tree. A lost page may be replaced by a version whose puts the WAL confirms.
@@ -138,7 +136,7 @@ impl RootVerifier<'_> {
             is_linked: vec![false; self.pages.records.len()],
             roots: roots.iter().map(|(page, _)| *page).collect(),
             compact_revision: proven_compaction,
-            highest_revision: total.highest_put.max(stored_compaction).max(1),
+            highest_revision: total.highest_put_revision.max(stored_compaction).max(1),
             ambiguous_keys: BTreeSet::new(),
         };
         // The other trees can still add records.
@@ -153,12 +151,12 @@ impl RootVerifier<'_> {
 
     /// Returns the compactions in the WALs that a damaged file may have applied. The file itself may not show
     /// them, because the page that records the last compaction can be lost.
-    fn possible_compactions(&self, highest_put: i64) -> impl Iterator<Item = i64> {
+    fn possible_compactions(&self, highest_put_revision: i64) -> impl Iterator<Item = i64> {
         let records = self.pages.records.iter().zip(self.put_indexes);
         let reached = records
             .filter(|(_, index)| **index > 0)
             .map(|(record, _)| record.revision.main)
-            .fold(highest_put, i64::max);
+            .fold(highest_put_revision, i64::max);
         let requested = self.compactions.iter().copied();
         requested.filter(move |revision| *revision <= reached && !self.is_sound)
     }
@@ -238,10 +236,8 @@ impl RootVerifier<'_> {
     ) -> Vec<(u64, SubtreeEvidence)> {
         let branches = self.pages.nodes.iter().filter(|(_, node)| node.is_branch());
         let listed_roots = self.lists.iter().filter_map(|list| list.key_root);
-        let pages: BTreeSet<_> = branches
-            .map(|(page, _)| *page)
-            .chain(listed_roots)
-            .collect();
+        let branch_pages = branches.map(|(page, _)| *page);
+        let pages: BTreeSet<_> = branch_pages.chain(listed_roots).collect();
         let mut roots: Vec<_> = pages
             .into_iter()
             .map(|page| (page, self.subtree_evidence(page, evidence_by_page, 0)))
@@ -304,22 +300,22 @@ impl RootVerifier<'_> {
 
     fn leaf_evidence(&self, positions: Range<usize>) -> SubtreeEvidence {
         let mut evidence = SubtreeEvidence::default();
-        let mut previous = None;
+        let mut previous_main = None;
         for position in positions {
-            let (record, index) = (&self.pages.records[position], self.put_indexes[position]);
+            let (record, put_index) = (&self.pages.records[position], self.put_indexes[position]);
             let main = record.revision.main;
-            evidence.logged_puts += usize::from(index > 0);
-            evidence.last_put_index = evidence.last_put_index.max(index);
-            evidence.highest_record = main;
+            evidence.logged_puts += usize::from(put_index > 0);
+            evidence.last_put_index = evidence.last_put_index.max(put_index);
+            evidence.highest_revision = main;
             if !record.revision.is_tombstone {
-                evidence.highest_put = main;
+                evidence.highest_put_revision = main;
                 // A skipped revision, or the empty record of `--bump-revision`, shows a compaction.
-                let skips_revision = previous.is_some_and(|previous| main > previous + 1);
+                let skips_revision = previous_main.is_some_and(|previous| main > previous + 1);
                 if (skips_revision && !record.follows_gap) || record.bytes == 0 {
                     evidence.highest_skipped = main - 1;
                 }
             }
-            previous = Some(main);
+            previous_main = Some(main);
         }
         evidence.leaves = 1;
         evidence
@@ -339,7 +335,7 @@ impl RootVerifier<'_> {
         let credible_lists = self.lists.iter().filter(|list| {
             let is_requested = self.compactions.contains(&list.compact_revision);
             let fits_a_root = roots.iter().any(|(page, evidence)| {
-                let is_reached = list.compact_revision <= evidence.highest_record;
+                let is_reached = list.compact_revision <= evidence.highest_revision;
                 list.key_root == Some(*page) && (is_requested || is_reached)
             });
             list.trust >= Trust::PreviousMeta || (!self.is_sound && fits_a_root)
@@ -361,8 +357,8 @@ impl RootVerifier<'_> {
         live_puts: &[Revision],
     ) -> Option<Revision> {
         let node = self.pages.nodes.get(&tree.top_page)?;
-        let (first, _) = self.pages.revision_range(node)?;
-        let earlier_leaves = live_puts.partition_point(|revision| *revision < first);
+        let (first_revision, _) = self.pages.revision_range(node)?;
+        let earlier_leaves = live_puts.partition_point(|revision| *revision < first_revision);
         let is_leftmost_branch = node.is_branch() && earlier_leaves < MIN_SIBLING_LEAVES;
         let lists = self.lists_with_root(tree.top_page);
         let is_listed_as_root = lists.take(MAX_ROOTS).any(|list| {
@@ -371,13 +367,13 @@ impl RootVerifier<'_> {
         let no_branch_starts_earlier = || {
             let branches = self.pages.nodes.values().filter(|node| node.is_branch());
             let mut ranges = branches.map(|branch| self.pages.revision_range(branch));
-            ranges.all(|range| range.is_some_and(|(start, _)| start >= first))
+            ranges.all(|range| range.is_some_and(|(start, _)| start >= first_revision))
         };
         // If the top page is a leaf that starts unreadably (`follows_gap`), its first revision is lost.
         let first_record = self.pages.records_of(node).first();
         let is_start_readable = first_record.is_none_or(|record| !record.follows_gap);
         let is_root = is_listed_as_root || (earlier_leaves == 0 && no_branch_starts_earlier());
-        (is_start_readable && is_root).then_some(first)
+        (is_start_readable && is_root).then_some(first_revision)
     }
 
     /// Whether `list` belongs to the commit of the tree with this `evidence`. It does if its consistent index

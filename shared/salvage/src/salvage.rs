@@ -54,10 +54,10 @@ impl Salvage {
     pub fn read(
         paths: &[PathBuf],
         options: Options,
-        watch: ProgressCallback<'_>,
+        progress: ProgressCallback<'_>,
     ) -> Result<Self, SalvageError> {
         let mut salvage = Self {
-            inputs: Inputs::read(paths, watch)?,
+            inputs: Inputs::read(paths, progress)?,
             plan: Plan::default(),
             options,
             gains_from_replay: false,

@@ -49,10 +49,10 @@ pub(crate) fn scan_pages(
     database: u16,
     keys: &mut KeyInterner,
     memory: &mut MemoryBudget,
-    on_progress: ProgressCallback<'_>,
+    progress: ProgressCallback<'_>,
 ) -> Result<Pages, SalvageError> {
     let file_bytes = bolt.source.len();
-    on_progress(Progress::PhaseStarted {
+    progress(Progress::PhaseStarted {
         part: CheckPhase::AllPages,
         bytes: file_bytes,
     });
@@ -64,68 +64,69 @@ pub(crate) fn scan_pages(
         memory,
         overlap_bytes_left: file_bytes,
     };
-    let mut window = ReadAheadBuffer::new(&bolt.source);
+    let mut reader = ReadAheadBuffer::new(&bolt.source);
     let mut overlap_reader = ReadAheadBuffer::new(&bolt.source);
-    // `run` holds the pages since the last header, `start` is the first of them, and `claimed_bytes` is the
-    // size that the header states. Pages 0 and 1 are the meta pages.
-    let (mut run, mut start, mut claimed_bytes) = (Vec::new(), 2, 0);
+    // A *run* is the content of the pages since the last header, and `claimed_bytes` is the size that the
+    // header states. Pages 0 and 1 are the meta pages.
+    let (mut run, mut run_first_page, mut claimed_bytes) = (Vec::new(), 2, 0);
     for page in 2..file_bytes.div_ceil(bolt.page_bytes).min(MAX_PAGES) {
         if page % PROGRESS_PAGES == 0 {
-            on_progress(Progress::Bytes(PROGRESS_PAGES * bolt.page_bytes));
+            progress(Progress::Bytes(PROGRESS_PAGES * bolt.page_bytes));
         }
         let offset = page * bolt.page_bytes;
         let length = bolt.page_bytes.min(file_bytes - offset);
-        let bytes = window.read(offset, length as usize).unwrap_or_default();
+        let bytes = reader.read(offset, length as usize).unwrap_or_default();
         let header = matching_header(bytes, page);
         let is_unused = run.len() >= claimed_bytes && is_all_zeros(bytes);
         // A run ends at the next header, an unreadable page, an unused page or the size limit.
         if header.is_some() || bytes.is_empty() || is_unused || run.len() >= MAX_NODE_BYTES {
-            scan.read_page_run(start, &run, claimed_bytes, &mut overlap_reader)?;
+            scan.read_page_run(run_first_page, &run, claimed_bytes, &mut overlap_reader)?;
             run.clear();
             let pages = header.map_or(0, |header| u64::from(header.overflow) + 1);
             claimed_bytes = (pages * bolt.page_bytes).min(MAX_NODE_BYTES as u64) as usize;
         }
         if run.is_empty() {
-            start = page;
+            run_first_page = page;
         }
         if !is_unused {
             run.extend_from_slice(bytes);
         }
     }
-    scan.read_page_run(start, &run, claimed_bytes, &mut overlap_reader)?;
+    scan.read_page_run(run_first_page, &run, claimed_bytes, &mut overlap_reader)?;
     scan.pages.records.shrink_to_fit();
     repair_pointers(&mut scan.pages);
     Ok(scan.pages)
 }
 
 impl Scan<'_> {
-    /// Reads the node whose header claims `claimed_bytes`. Then searches the rest of `bytes` for
+    /// Reads the node whose header claims `claimed_bytes`. Then searches the rest of `run` for
     /// fragments, which are records that have lost their leaf.
     fn read_page_run(
         &mut self,
         page: u64,
-        bytes: &[u8],
+        run: &[u8],
         claimed_bytes: usize,
         overlap_reader: &mut ReadAheadBuffer<'_>,
     ) -> Result<(), SalvageError> {
-        let (first, file_offset) = (self.pages.records.len(), page * self.page_bytes as u64);
-        let mut node = bytes.get(..claimed_bytes);
+        let first_position = self.pages.records.len();
+        let file_offset = page * self.page_bytes as u64;
+        let mut node = run.get(..claimed_bytes);
         // If another header cut the run short, read the node's full size from the file.
         if node.is_none() && self.overlap_bytes_left >= claimed_bytes as u64 {
             self.overlap_bytes_left -= claimed_bytes as u64;
             node = overlap_reader.read(file_offset, claimed_bytes).ok();
         }
-        self.read_node(page, node.unwrap_or(bytes));
-        let records = &self.pages.records[first..];
+        self.read_node(page, node.unwrap_or(run));
+        let records = &self.pages.records[first_position..];
         self.memory
             .reserve(records.len() * RECORD_BYTES, self.keys)?;
         // Search from the page after the last record that may be intact.
         let last = records.iter().rfind(|record| record.flaw < Flaw::Certain);
         let end = last.map_or(0, |last| last.offset + u64::from(last.bytes) - file_offset);
-        let mut start = (end as usize).next_multiple_of(self.page_bytes);
-        while let Some(fragment) = Fragment::find_whole(bytes, start, self.page_bytes) {
-            start = fragment.record.end;
-            let record = self.read_record(bytes, file_offset, fragment.revision, fragment.record);
+        let mut search_from = (end as usize).next_multiple_of(self.page_bytes);
+        while let Some(fragment) = Fragment::find_whole(run, search_from, self.page_bytes) {
+            search_from = fragment.record.end;
+            let record = self.read_record(run, file_offset, fragment.revision, fragment.record);
             self.pages
                 .fragments
                 .extend(record.filter(|record| record.flaw < Flaw::Certain));
@@ -146,7 +147,7 @@ impl Scan<'_> {
             PageKind::Leaf if first.is_bucket && first_revision().is_none() => {
                 self.read_bucket_list(page, header.count, bytes)
             }
-            PageKind::Leaf => self.read_leaf(page, 0, bytes),
+            PageKind::Leaf => self.read_leaf(page, /* offset_in_page */ 0, bytes),
             _ => None,
         }
     }
@@ -180,8 +181,7 @@ impl Scan<'_> {
         let mut elements = (0..count).map_while(|index| LeafElement::parse(bytes, index));
         let element = elements.find(|element| element.key(bytes) == Some(b"key"))?;
         let value = element.record(bytes)?.get(element.key_bytes as usize..)?;
-        let root = BucketHeader::parse(value)?.root;
-        if root != 0 {
+        if BucketHeader::parse(value)?.root != 0 {
             return Some(());
         }
         // With the root page 0, the bucket is stored inline. It is recorded under the list's page number.
@@ -196,7 +196,7 @@ impl Scan<'_> {
         let count =
             verified_count(bytes, LeafElement::parse(bytes, 0)?.key_offset).unwrap_or(header_count);
         let file_offset = page * self.page_bytes as u64 + offset_in_page;
-        let first = self.pages.records.len();
+        let first_position = self.pages.records.len();
         let mut previous_end = 0;
         // The index of the element after the last readable one.
         let mut expected_index = 0;
@@ -207,7 +207,7 @@ impl Scan<'_> {
             let Some(revision) = element.key(bytes).and_then(parse_plausible_revision) else {
                 continue;
             };
-            let previous = self.pages.records[first..].last();
+            let previous = self.pages.records[first_position..].last();
             let is_in_order = previous.is_none_or(|it| is_before(it.revision, revision));
             if !is_in_order || element.key_offset < previous_end {
                 continue;
@@ -226,7 +226,7 @@ impl Scan<'_> {
                 self.pages.records.push(record);
             }
         }
-        let records = first..self.pages.records.len();
+        let records = first_position..self.pages.records.len();
         if !records.is_empty() {
             let lacks_end = expected_index < count || packed_end(bytes, count).is_err();
             let leaf = Node::Leaf(Leaf { records, lacks_end });
@@ -273,8 +273,8 @@ impl Scan<'_> {
         // The start of a damaged record still names its key. Hide the last 16 bytes, more than the final
         // lease field can take, so that the parser treats the record as partial and stops within the value.
         let kv = whole.or_else(|| {
-            let head = rest.len().min(length.saturating_sub(16));
-            parse(&rest[..head]).filter(is_plausible)
+            let head_bytes = rest.len().min(length.saturating_sub(16));
+            parse(&rest[..head_bytes]).filter(is_plausible)
         })?;
         let first_page = file_offset / self.page_bytes as u64;
         let counters = [kv.create_revision, kv.version].map(i64::to_le_bytes);
@@ -327,17 +327,17 @@ fn repair_pointers(pages: &mut Pages) {
         let Node::Branch(children) = node else {
             continue;
         };
-        for (position, &(first_revision, child)) in children.iter().enumerate() {
-            let next = next_child_start(children, position);
+        for (position, &(child_start, child)) in children.iter().enumerate() {
+            let child_end = next_child_start(children, position);
             if repairs.len() < MAX_REPAIRS
-                && !pages.fits_parent_range(child, first_revision, next)
+                && !pages.fits_parent_range(child, child_start, child_end)
                 && children.iter().filter(|(_, page)| *page == child).count() > 1
             {
                 let child_is_branch = pages.nodes.get(&child).map(Node::is_branch);
                 let mut fitting = pages.nodes.iter().filter(|(page, node)| {
                     *page != parent
                         && Some(node.is_branch()) == child_is_branch
-                        && pages.fits_parent_range(**page, first_revision, next)
+                        && pages.fits_parent_range(**page, child_start, child_end)
                 });
                 let only = fitting.next().filter(|_| fitting.next().is_none());
                 repairs.push((*parent, position, only.map_or(child, |(page, _)| *page)));

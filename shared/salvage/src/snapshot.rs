@@ -27,11 +27,11 @@ pub fn write_bumped_snapshot(
     from: &Path,
     to: &Path,
     revision: i64,
-    watch: ProgressCallback<'_>,
+    progress: ProgressCallback<'_>,
 ) -> Result<(), SalvageError> {
     let bolt = BoltFile::open(from).map_err(SalvageError::reading(from))?;
     let buckets = bolt.buckets().map_err(SalvageError::reading(from))?;
-    watch(Progress::PhaseStarted {
+    progress(Progress::PhaseStarted {
         part: CheckPhase::Writing,
         bytes: bolt.source.len(),
     });
@@ -49,7 +49,7 @@ pub fn write_bumped_snapshot(
                 }
                 b"key" => writer.write_bucket(name, |copy| {
                     bolt.visit_bucket(bucket, &mut |key, value| {
-                        watch(Progress::Bytes(value.len() as u64));
+                        progress(Progress::Bytes(value.len() as u64));
                         match key < bump.as_slice() {
                             true => copy.put(key, value),
                             false => Err(io::Error::other(format!(

@@ -122,18 +122,18 @@ impl Salvage {
     pub fn stage(
         &self,
         directory: &Path,
-        on_progress: ProgressCallback<'_>,
+        progress: ProgressCallback<'_>,
     ) -> Result<u64, SalvageError> {
         let [database, log] = [STAGED_DATABASE, STAGED_LOG].map(|name| directory.join(name));
         for parent in [&database, &log].map(|path| path.parent().unwrap_or(directory)) {
             create_private_dir(parent).map_err(SalvageError::writing(parent))?;
         }
-        (self.write_base(&database, on_progress)).map_err(SalvageError::writing(&database))?;
+        (self.write_base(&database, progress)).map_err(SalvageError::writing(&database))?;
         self.write_log(&log).map_err(SalvageError::writing(&log))
     }
 
     /// Writes the base like a new member's database: without members, versions or consistent index.
-    fn write_base(&self, path: &Path, on_progress: ProgressCallback<'_>) -> io::Result<()> {
+    fn write_base(&self, path: &Path, progress: ProgressCallback<'_>) -> io::Result<()> {
         let file = create_private_file(path)?;
         let mut writer = BoltWriter::new(&file)?;
         // Marking the base as compacted sets etcd's revision, but makes reads of earlier revisions fail. If
@@ -142,7 +142,7 @@ impl Salvage {
             .entries_to_replay()
             .is_some_and(|(_, entries)| entries.iter().any(|entry| entry.reads_past_revision));
         writer.write_bucket(b"key", |bucket| {
-            self.write_records(bucket, on_progress)?;
+            self.write_records(bucket, progress)?;
             let end = Revision {
                 sub: i64::MAX,
                 ..Revision::first_of(self.plan.revision)
@@ -187,19 +187,19 @@ impl Salvage {
     pub(crate) fn write_records(
         &self,
         bucket: &mut BucketWriter<'_, '_>,
-        on_progress: ProgressCallback<'_>,
+        progress: ProgressCallback<'_>,
     ) -> io::Result<()> {
         let records = &self.plan.keys.records;
         let sizes = records.iter().map(|base_record| match base_record.origin {
             Origin::Page { bytes, .. } => u64::from(bytes),
             Origin::Log { .. } => 0,
         });
-        on_progress(Progress::PhaseStarted {
+        progress(Progress::PhaseStarted {
             part: CheckPhase::Writing,
             bytes: sizes.sum(),
         });
         let databases = self.inputs.databases.iter();
-        let mut windows: Vec<_> = databases
+        let mut readers: Vec<_> = databases
             .map(|db| ReadAheadBuffer::new(&db.bolt.source))
             .collect();
         for base_record in records {
@@ -210,9 +210,9 @@ impl Salvage {
                     offset,
                     bytes,
                 } => {
-                    let window = &mut windows[usize::from(database)];
-                    bucket.put(&key, window.read(offset, bytes as usize)?)?;
-                    on_progress(Progress::Bytes(bytes.into()));
+                    let reader = &mut readers[usize::from(database)];
+                    bucket.put(&key, reader.read(offset, bytes as usize)?)?;
+                    progress(Progress::Bytes(bytes.into()));
                 }
                 Origin::Log { entry, write } => {
                     bucket.put(&key, &self.record_from_log(base_record, entry, write)?)?;
@@ -258,7 +258,6 @@ impl Salvage {
             {
                 compact_revision = compact_revision.max(revision);
             }
-            // `is_force_removed` marks a request that `--force-new-cluster` has since cut from the WAL.
             let is_in_base = index <= self.plan.applied_index;
             if is_in_base || !entry.request.needs_replay() || entry.is_force_removed {
                 continue;
@@ -287,8 +286,8 @@ impl Salvage {
     fn write_log(&self, path: &Path) -> io::Result<u64> {
         let (mut out, mut crc) = (BufWriter::new(create_private_file(path)?), 0);
         let mut append = |kind, data| {
-            let (bytes, next) = encode_frame(kind, data, crc);
-            crc = next;
+            let (bytes, next_crc) = encode_frame(kind, data, crc);
+            crc = next_crc;
             out.write_all(&bytes)
         };
         let metadata = Metadata {

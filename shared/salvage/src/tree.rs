@@ -57,22 +57,22 @@ impl Tree {
         tree
     }
 
-    /// Adds the records below `page`. `next` is the first revision after that subtree, if there is one.
+    /// Adds the records below `page`. `subtree_end` is the first revision after them, if there is one.
     fn descend(
         &mut self,
         pages: &Pages,
         page: u64,
-        next: Option<Revision>,
+        subtree_end: Option<Revision>,
         compact_revision: i64,
         depth: usize,
     ) {
         match pages.nodes.get(&page) {
             None => self.has_gap = true,
             Some(_) if depth >= MAX_DEPTH => self.has_gap = true,
-            Some(Node::Leaf(leaf)) => self.add_leaf(pages, leaf, next),
+            Some(Node::Leaf(leaf)) => self.add_leaf(pages, leaf, subtree_end),
             Some(Node::Branch(children)) => {
                 for (position, &(child_start, child)) in children.iter().enumerate() {
-                    let child_end = next_child_start(children, position).or(next);
+                    let child_end = next_child_start(children, position).or(subtree_end);
                     let spans_compaction = child_start.main <= compact_revision
                         && child_end.is_none_or(|end| end.main > compact_revision);
                     if spans_compaction {

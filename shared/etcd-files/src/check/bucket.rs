@@ -70,14 +70,15 @@ pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBu
         ..RootBucket::default()
     };
     root_bucket.faults.merge(walker.faults);
-    for (index, (raw_name, value, path)) in walker.nested_buckets.into_iter().enumerate() {
-        let name = format_key("", &raw_name);
+    for (index, nested) in walker.nested_buckets.into_iter().enumerate() {
+        let (value, path) = (nested.value, nested.path);
+        let name = format_key(/* bucket */ "", &nested.name);
         let order = u32::try_from(index).unwrap_or(u32::MAX).saturating_add(1);
         match BucketHeader::parse(&value) {
             Some(header) => root_bucket.buckets.push(BucketTree {
                 inline_page: Vec::from(value.get(BucketHeader::BYTES..).unwrap_or_default()),
                 root: header.root,
-                raw_name,
+                raw_name: nested.name,
                 name,
                 order,
                 path,
@@ -165,12 +166,12 @@ impl BucketTree {
                     return depth;
                 }
             }
-            let Some(&first) = next_level.first() else {
+            let Some(&first_child) = next_level.first() else {
                 return depth;
             };
             // Avoid subtrees of one leaf: the overhead of a subtree exceeds the cost of walking a leaf.
-            let are_leaves = children(context, &mut reader, first).is_none();
-            if are_leaves && level.len() >= ENOUGH_SUBTREES_ABOVE_LEAVES {
+            let is_above_leaves = children(context, &mut reader, first_child).is_none();
+            if is_above_leaves && level.len() >= ENOUGH_SUBTREES_ABOVE_LEAVES {
                 return depth;
             }
             level = next_level;

@@ -92,7 +92,7 @@ pub(crate) fn walk_subtrees<K: Sink>(
         merged.lost.extend(walker.lost_ranges);
         merged
             .nested
-            .extend(walker.nested_buckets.into_iter().map(|(name, ..)| name));
+            .extend(walker.nested_buckets.into_iter().map(|it| it.name));
         merged.sinks.push(sink);
     }
     merged

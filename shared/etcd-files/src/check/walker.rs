@@ -45,14 +45,19 @@ pub(crate) struct Walker<'g, 'a> {
     mode: Mode,
     pub(crate) faults: FaultLog,
     pub(crate) lost_ranges: Vec<LostRange>,
-    /// The name, value and path of each bucket within the walked bucket.
-    pub(crate) nested_buckets: Vec<(Vec<u8>, Vec<u8>, Vec<TreePathStep>)>,
+    pub(crate) nested_buckets: Vec<NestedBucket>,
     bucket_name: String,
     bucket_order: u32,
     /// How many leading steps of a path lie in bbolt's root bucket, before the walked bucket's own pages.
     root_bucket_steps: usize,
     tally: SubtreeTally,
     split: Option<Split>,
+}
+
+pub(crate) struct NestedBucket {
+    pub(crate) name: Vec<u8>,
+    pub(crate) value: Vec<u8>,
+    pub(crate) path: Vec<TreePathStep>,
 }
 
 /// Collects the subtrees whose roots are at `depth`, instead of walking them.
@@ -120,7 +125,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             from: subtree.from.as_deref(),
             to: subtree.to.as_deref(),
         };
-        self.walk_page(subtree.root, range, &mut path, 0, sink);
+        self.walk_page(subtree.root, range, &mut path, /* depth */ 0, sink);
         let bytes = self.tally.pages().saturating_mul(self.context.page_bytes);
         (self.context.progress)(Progress::Bytes(bytes));
         self.tally
@@ -242,7 +247,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             let kind = FaultKind::PageLayout { index, count };
             self.report_element_fault(site, kind, Vec::new(), index);
         }
-        let mut previous = None;
+        let mut previous_key = None;
         for (index, &key) in (0..count).zip(&keys) {
             let Some(element) = BranchElement::parse(&page, index) else {
                 break;
@@ -254,18 +259,18 @@ impl<'g, 'a> Walker<'g, 'a> {
                         end: element.key_offset + u64::from(element.key_bytes),
                         page_bytes: open_page.bytes,
                     }),
-                    Some(key) => order_fault(index, key, previous, range),
+                    Some(key) => order_fault(index, key, previous_key, range),
                 };
                 if let Some(kind) = fault {
                     let child = element.child;
-                    let messages = key.and_then(|key| {
+                    let message = key.and_then(|key| {
                         panic_messages::key_order(&kind, PageKind::Branch, child, key)
                     });
                     let site = &PageSite { id, range, path };
-                    self.report_fault(site, kind, Vec::from_iter(messages), Some(index));
+                    self.report_fault(site, kind, Vec::from_iter(message), Some(index));
                 }
             }
-            previous = key.or(previous);
+            previous_key = key.or(previous_key);
             // A child's range ends at the next key. The last child's range ends where this page's does.
             let next = keys.get(usize::from(index) + 1);
             let to = next.map_or(range.to, |next| *next);
@@ -320,8 +325,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             page: site.id,
             element: u32::from(index),
         };
-        let bucket_path = site.path.iter().copied().chain([step]).collect();
-        self.nested_buckets.push((name, value, bucket_path));
+        let path = site.path.iter().copied().chain([step]).collect();
+        self.nested_buckets.push(NestedBucket { name, value, path });
         true
     }
 
@@ -378,7 +383,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         let table_bytes = PAGE_HEADER_BYTES + usize::from(count) * LeafElement::BYTES;
         let table = self.reader.read(open_page.offset, table_bytes)?.to_vec();
         let mut bytes_left = open_page.bytes.saturating_sub(table_bytes as u64);
-        let mut previous: Option<Vec<u8>> = None;
+        let mut previous_key: Option<Vec<u8>> = None;
         for index in 0..count {
             let Some(element) = LeafElement::parse(&table, index) else {
                 break;
@@ -403,11 +408,9 @@ impl<'g, 'a> Walker<'g, 'a> {
             let key_bytes = element.key_bytes as usize;
             let key = self.reader.read(key_offset, key_bytes)?.to_vec();
             if self.mode == Mode::Verify {
-                let fault = order_fault(index, &key, previous.as_deref(), range);
-                if let Some(kind) = fault {
-                    let messages = panic_messages::key_order(&kind, PageKind::Leaf, id, &key);
-                    let messages = messages.into_iter().collect();
-                    self.report_element_fault(site, kind, messages, index);
+                if let Some(kind) = order_fault(index, &key, previous_key.as_deref(), range) {
+                    let message = panic_messages::key_order(&kind, PageKind::Leaf, id, &key);
+                    self.report_element_fault(site, kind, Vec::from_iter(message), index);
                 }
                 self.tally.crc = crc32c::crc32c_append(self.tally.crc, &key);
             }
@@ -438,7 +441,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 let hashed_bytes = self.tally.key_bytes + self.tally.value_bytes;
                 sink.end_record(self.tally.crc, hashed_bytes);
             }
-            previous = Some(key);
+            previous_key = Some(key);
         }
         let index = match packed_end(&table, count) {
             Err(misplaced_index) => misplaced_index,

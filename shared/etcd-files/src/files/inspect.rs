@@ -98,8 +98,7 @@ fn check_single_file(path: &Path, report: &mut FilesReport) -> Result<(), DbErro
         report.raft_snapshots.push(read_snapshot(&name, &file));
     } else {
         let mut checker = WalChecker::default();
-        let is_last = true;
-        let segment = checker.check_segment(&name, &file, is_last);
+        let segment = checker.check_segment(&name, &file, /* is_last */ true);
         // Skip `WalChecker::finish`, whose checks need all segments.
         report.wal = Some(checker.into_report(vec![segment]));
     }

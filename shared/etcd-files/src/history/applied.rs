@@ -91,7 +91,7 @@ fn find_lost_write<S: Source>(
             entry,
             consistent_index,
         };
-        return Some(Fault::new(kind, None, 0));
+        return Some(Fault::new(kind, /* page */ None, /* offset */ 0));
     }
     let kind = FaultKind::AppliedWriteMissing {
         entry,
@@ -110,10 +110,10 @@ fn read_tail<S: Source>(
     consistent_index: u64,
 ) -> Option<AppliedLogTail> {
     // Skip the entries up to the last snapshot: a leader's snapshot can leave stale entries in the WAL.
-    let snapshot = wal.last_snapshot.map_or(0, |snapshot| snapshot.index);
+    let snapshot_index = wal.last_snapshot.map_or(0, |snapshot| snapshot.index);
     let after = consistent_index
         .saturating_sub(COMPARED_ENTRIES)
-        .max(snapshot);
+        .max(snapshot_index);
     let first_segment = wal.segments.iter().rposition(|segment| {
         parse_segment_name(&segment.name).is_some_and(|(_, first_index)| first_index <= after)
     });

@@ -96,19 +96,19 @@ pub(crate) fn scan_keys(
     hash_options: HashOptions,
     threads: usize,
 ) -> KeyScan {
-    let compact = compaction.revision();
+    let file_compact_revision = compaction.revision();
     // The caller may ask for the hash as it would be after a later compaction.
-    let hash_compact_revision = hash_options.compacted_at.unwrap_or(0).max(compact);
+    let hash_compact_revision = file_compact_revision.max(hash_options.compacted_at.unwrap_or(0));
     // Count the keys at the revision of the requested hash. That is impossible if the revision is compacted,
     // so they are then counted at the newest revision.
-    let count_revision = hash_options.at.filter(|&at| at >= hash_compact_revision);
+    let keys_revision = hash_options.at.filter(|&at| at >= hash_compact_revision);
     let limits = RevisionLimits {
-        up_to: count_revision.unwrap_or(i64::MAX),
+        keys_revision: keys_revision.unwrap_or(i64::MAX),
         hash_compact_revision,
-        file_compact_revision: compact,
+        file_compact_revision,
     };
     let mut scan = Scan::run(context, bucket, limits, threads);
-    let mut sequence = Sequence::after_compaction(compact);
+    let mut sequence = Sequence::after_compaction(file_compact_revision);
     let summaries = scan.summaries.iter().flatten();
     for subtree_sequence in summaries.clone().flat_map(|summary| &summary.sequence) {
         sequence.append(subtree_sequence);
@@ -116,15 +116,15 @@ pub(crate) fn scan_keys(
     let first_revision = summaries.clone().map(|it| it.first_revision).min();
     let last_revision = summaries.map(|it| it.last_revision).max();
     // An empty store is at revision 1.
-    let revision = last_revision.unwrap_or(1).max(compact).max(1);
-    let hash_revision = hash_options.at.unwrap_or(revision);
+    let current_revision = last_revision.unwrap_or(1).max(file_compact_revision).max(1);
+    let hash_revision = hash_options.at.unwrap_or(current_revision);
     let hash = if scan.faults.is_damaged() {
         HashOutcome::NotComputed
-    } else if hash_revision < hash_compact_revision || hash_revision > revision {
+    } else if hash_revision < hash_compact_revision || hash_revision > current_revision {
         HashOutcome::NotComparable {
             revision: hash_revision,
             compact_revision: hash_compact_revision,
-            current_revision: revision,
+            current_revision,
         }
     } else {
         HashOutcome::Computed(scan.hash(hash_compact_revision, hash_revision))
@@ -135,13 +135,13 @@ pub(crate) fn scan_keys(
     let mut by_revisions = by_bytes.clone();
     by_revisions.sort_by(|a, b| b.revisions.cmp(&a.revisions).then(a.prefix.cmp(&b.prefix)));
     let content = KeyContent {
-        keys_revision: limits.up_to.min(revision),
+        keys_revision: limits.keys_revision.min(current_revision),
         live_keys: scan.count.live.saturating_sub(bump_keys),
         distinct_keys: scan.count.distinct.saturating_sub(bump_keys),
         revisions: scan.tally.records,
         deletions: scan.deletions,
-        current_revision: revision,
-        compact_revision: compact,
+        current_revision,
+        compact_revision: file_compact_revision,
         compaction_unfinished: compaction.scheduled > compaction.finished,
         first_revision,
         last_revision,
@@ -162,22 +162,22 @@ pub(crate) fn scan_keys(
 /// The revisions at which a scan treats records differently.
 #[derive(Clone, Copy)]
 struct RevisionLimits {
-    /// Keys are counted at this revision.
-    up_to: i64,
+    /// Keys are counted at this revision. `i64::MAX` stands for the newest.
+    keys_revision: i64,
     /// The hash treats records up to this revision as compacted.
     hash_compact_revision: i64,
     /// No record may be missing after this revision.
     file_compact_revision: i64,
 }
 
-/// The state between the passes over the bucket. `tallies` and `summaries` have one element for each subtree,
-/// and `tally` is the total. `superseded` marks the records whose key has a later record.
+/// The state between the passes over the bucket. `summaries` has one element for each subtree, and `tally`
+/// covers the whole bucket. `superseded` marks the records whose key has a later record.
 struct Scan<'s, 'a> {
     context: &'s WalkContext<'a>,
     bucket: &'s BucketTree,
     threads: usize,
     subtrees: Vec<Subtree>,
-    tallies: Vec<SubtreeTally>,
+    subtree_tallies: Vec<SubtreeTally>,
     summaries: Vec<Option<SubtreeSummary>>,
     superseded: SupersededRecords,
     count: KeyCount,
@@ -240,7 +240,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             faults: splitter.faults,
             lost: splitter.lost_ranges,
             nested: walked.nested,
-            tallies: walked.tallies,
+            subtree_tallies: walked.tallies,
             superseded: SupersededRecords::new(0),
         };
         scan.faults.merge(walked.faults);
@@ -255,17 +255,17 @@ impl<'s, 'a> Scan<'s, 'a> {
                 }
             }
         }
-        for tally in &scan.tallies {
+        for tally in &scan.subtree_tallies {
             scan.tally.append(tally);
         }
         // The sinks borrowed `superseded`, so it could not be moved until now.
         scan.superseded = superseded;
-        scan.count_keys(latest, limits.up_to);
+        scan.count_keys(latest, limits.keys_revision);
         scan
     }
 
     /// Counts the keys in `latest`, a table of limited size, and walks again for the keys that did not fit.
-    fn count_keys(&mut self, mut latest: LatestRecords, up_to: i64) {
+    fn count_keys(&mut self, mut latest: LatestRecords, keys_revision: i64) {
         self.count = latest.count();
         while let Some(next) = latest.next_pass() {
             latest = next;
@@ -278,7 +278,7 @@ impl<'s, 'a> Scan<'s, 'a> {
                 &self.subtrees,
                 self.threads,
                 |_subtree| true,
-                || LatestSink::new(&latest, &self.superseded, up_to),
+                || LatestSink::new(&latest, &self.superseded, keys_revision),
             );
             let count = latest.count();
             self.count.distinct += count.distinct;
@@ -289,7 +289,7 @@ impl<'s, 'a> Scan<'s, 'a> {
     /// Computes the hash. Rereads only the subtrees whose CRC cannot be derived from the first pass.
     fn hash(&mut self, compact_revision: i64, revision: i64) -> HashKv {
         let has_live_keys = self.count.live > 0;
-        let mut crcs: Vec<Option<CrcAndBytes>> = (0..self.tallies.len())
+        let mut crcs: Vec<Option<CrcAndBytes>> = (0..self.subtree_tallies.len())
             .map(|subtree| self.derived_crc(subtree, compact_revision, revision))
             .collect();
         let make_sink =
@@ -302,8 +302,8 @@ impl<'s, 'a> Scan<'s, 'a> {
             vec![sink]
         } else {
             let needs_reread = |subtree: usize| crcs.get(subtree).is_some_and(Option::is_none);
-            let tallies = self.tallies.iter().enumerate();
-            let to_reread = tallies.filter(|(subtree, _)| needs_reread(*subtree));
+            let subtree_tallies = self.subtree_tallies.iter().enumerate();
+            let to_reread = subtree_tallies.filter(|(subtree, _)| needs_reread(*subtree));
             let pages: u64 = to_reread.map(|(_, tally)| tally.pages()).sum();
             self.context
                 .begin_phase(CheckPhase::Hash, pages * self.context.page_bytes);
@@ -342,7 +342,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         compact_revision: i64,
         revision: i64,
     ) -> Option<CrcAndBytes> {
-        let tally = self.tallies.get(subtree)?;
+        let tally = self.subtree_tallies.get(subtree)?;
         let whole = (tally.crc, tally.key_bytes + tally.value_bytes);
         // A subtree without a summary has no revisions, so the hash omits nothing from it.
         let Some(summary) = self.summaries.get(subtree)?.as_ref() else {
@@ -412,28 +412,32 @@ struct SubtreeSummary {
     sequence: Option<Sequence>,
 }
 
-/// Finds each key's latest record up to the revision `up_to`, and marks the older ones in `superseded`.
+/// Finds each key's latest record up to `keys_revision`, and marks the older ones in `superseded`.
 struct LatestSink<'a> {
     latest: &'a LatestRecords,
     superseded: &'a SupersededRecords,
-    up_to: i64,
+    keys_revision: i64,
     subtree: usize,
     record_index: u32,
 }
 
 impl<'a> LatestSink<'a> {
-    fn new(latest: &'a LatestRecords, superseded: &'a SupersededRecords, up_to: i64) -> Self {
+    fn new(
+        latest: &'a LatestRecords,
+        superseded: &'a SupersededRecords,
+        keys_revision: i64,
+    ) -> Self {
         Self {
             latest,
             superseded,
-            up_to,
+            keys_revision,
             subtree: 0,
             record_index: 0,
         }
     }
 
     fn track_latest(&mut self, revision: Revision, key: &[u8]) {
-        if revision.main <= self.up_to {
+        if revision.main <= self.keys_revision {
             let position =
                 RecordPosition::new(self.subtree, self.record_index, revision.is_tombstone);
             if let Some(older) = self.latest.put(key, position) {
@@ -467,8 +471,8 @@ struct KeySink<'a> {
     has_revision_bump: bool,
     summaries: Vec<SubtreeSummary>,
     limits: RevisionLimits,
-    /// Whether the hash treats the current record as compacted.
-    is_compacted: bool,
+    /// Set from `record` to `end_record` if the hash treats the current record as compacted.
+    needs_checkpoint: bool,
     checkpoints_left: usize,
 }
 
@@ -481,9 +485,9 @@ impl<'a> KeySink<'a> {
     ) -> Self {
         Self {
             limits,
-            is_compacted: false,
+            needs_checkpoint: false,
             checkpoints_left: max_checkpoints,
-            latest: LatestSink::new(latest, superseded, limits.up_to),
+            latest: LatestSink::new(latest, superseded, limits.keys_revision),
             prefixes: PrefixTally::default(),
             deletions: 0,
             has_revision_bump: false,
@@ -501,19 +505,18 @@ impl<'a> KeySink<'a> {
         };
         self.deletions += u64::from(revision.is_tombstone);
         let subtree = self.latest.subtree;
-        self.is_compacted = revision.main <= self.limits.hash_compact_revision;
-        let has_deletions = revision.is_tombstone;
+        self.needs_checkpoint = revision.main <= self.limits.hash_compact_revision;
         match self.summaries.last_mut().filter(|it| it.subtree == subtree) {
             Some(summary) => {
                 summary.first_revision = summary.first_revision.min(revision.main);
                 summary.last_revision = summary.last_revision.max(revision.main);
-                summary.has_deletions |= has_deletions;
+                summary.has_deletions |= revision.is_tombstone;
             }
             None => self.summaries.push(SubtreeSummary {
                 subtree,
                 first_revision: revision.main,
                 last_revision: revision.main,
-                has_deletions,
+                has_deletions: revision.is_tombstone,
                 checkpoints: Vec::new(),
                 lacks_checkpoint: false,
                 sequence: None,
@@ -537,16 +540,14 @@ impl<'a> KeySink<'a> {
         };
         self.latest.track_latest(revision, kv.key);
         if is_revision_bump {
-            self.has_revision_bump |= revision.main <= self.latest.up_to;
+            self.has_revision_bump |= revision.main <= self.latest.keys_revision;
             return None;
         }
         self.prefixes.add(kv.key, key.len() as u64 + value_bytes, 1);
-        let found = kv.mod_revision;
+        let (found, expected) = (kv.mod_revision, revision.main);
         // A deletion's record holds only the key.
-        (!revision.is_tombstone && found != revision.main).then_some(FaultKind::RecordRevision {
-            found,
-            expected: revision.main,
-        })
+        let is_mismatch = !revision.is_tombstone && found != expected;
+        is_mismatch.then_some(FaultKind::RecordRevision { found, expected })
     }
 }
 
@@ -563,10 +564,10 @@ impl Sink for KeySink<'_> {
 
     /// Saves a checkpoint after a compacted record, or sets `lacks_checkpoint` if a limit is reached.
     fn end_record(&mut self, crc: u32, bytes: u64) {
-        if self.is_compacted
+        if self.needs_checkpoint
             && let Some(summary) = self.summaries.last_mut()
         {
-            self.is_compacted = false;
+            self.needs_checkpoint = false;
             match u32::try_from(bytes) {
                 Ok(bytes) if self.checkpoints_left > 0 && !summary.lacks_checkpoint => {
                     self.checkpoints_left -= 1;

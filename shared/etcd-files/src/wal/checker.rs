@@ -152,16 +152,16 @@ impl WalChecker {
             }
         }
         // The commit index must lie within the WAL. After damage, the WAL's end is unknown.
-        let last = self
+        let last_index = self
             .last_entry
             .map_or(snapshot_index, |last| last.index.max(snapshot_index));
         if let Some(state) = self.hard_state
-            && state.commit > last
+            && state.commit > last_index
             && !self.is_stopped
         {
             let kind = FileFaultKind::CommitPastEnd {
                 commit: state.commit,
-                last_index: last,
+                last_index,
             };
             let text = format!("state.commit {} is out of range", state.commit);
             self.faults
@@ -284,14 +284,14 @@ impl WalChecker {
         offset: u64,
         is_last: bool,
     ) {
-        let bytes = reader.source().len();
-        if is_last && offset == bytes && bytes < SEGMENT_BYTES {
+        let file_bytes = reader.source().len();
+        if is_last && offset == file_bytes && file_bytes < SEGMENT_BYTES {
             self.add_fault(FileFaultKind::NoReservedSpace, name, offset, &[]);
         }
         if is_last && offset >= SEGMENT_BYTES {
             self.full_last_segment = Some(name.to_owned());
         }
-        let trailing_bytes = bytes.saturating_sub(offset).min(TRAILING_SEARCH_BYTES);
+        let trailing_bytes = file_bytes.saturating_sub(offset).min(TRAILING_SEARCH_BYTES);
         let trailing = reader.read(offset, usize::try_from(trailing_bytes).unwrap_or(0));
         let has_trailing_data = trailing.is_ok_and(|bytes| bytes.iter().any(|&byte| byte != 0));
         let search_end = offset.saturating_add(RECORD_SEARCH_BYTES);
@@ -311,9 +311,9 @@ impl WalChecker {
         let length = length.and_then(|bytes| bytes.try_into().ok());
         // The top byte of the length field encodes the padding.
         let claimed_bytes = length.map_or(0, u64::from_le_bytes) & 0x00ff_ffff_ffff_ffff;
-        let body = offset + LENGTH_BYTES;
-        let end = body.saturating_add(claimed_bytes);
-        if let Some(follows_at) = find_record(reader, body, end) {
+        let body_offset = offset + LENGTH_BYTES;
+        let end = body_offset.saturating_add(claimed_bytes);
+        if let Some(follows_at) = find_record(reader, body_offset, end) {
             let kind = FileFaultKind::BrokenLength { follows_at };
             self.stop_with_fault(kind, name, offset, &[]);
             return;

@@ -20,6 +20,7 @@ pub const BOOTSTRAP_TERM: u64 = 1;
 /// The entries that raft would load from a WAL, without their contents, and the member's terms and votes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalHistory {
+    /// The raft index just before the first held entry.
     offset: u64,
     entries: Vec<LogEntry>,
     /// The latest snapshot that a leader sent in place of entries.
@@ -266,8 +267,8 @@ impl WalHistory {
         let in_range = self
             .entries()
             .filter(|(index, _)| after < *index && *index <= last);
-        let others = in_range.filter(|(_, entry)| entry.kind != EntryKind::Write);
-        last.saturating_sub(after) - others.count() as u64
+        let non_writes = in_range.filter(|(_, entry)| entry.kind != EntryKind::Write);
+        last.saturating_sub(after) - non_writes.count() as u64
     }
 
     pub fn has_writes(&self) -> bool {

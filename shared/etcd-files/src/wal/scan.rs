@@ -158,19 +158,24 @@ pub struct ConfChange {
 }
 
 impl ConfChange {
+    // These values of `kind` are from `raftpb.ConfChangeType`.
+    pub(crate) const ADD_OR_PROMOTE: i32 = 0;
+    pub(crate) const REMOVE: i32 = 1;
+    const UPDATE: i32 = 2;
+    pub(crate) const ADD_LEARNER: i32 = 3;
+
     fn to_member_change(&self, position: EntryPosition) -> MemberChange {
         let member: serde_json::Value = serde_json::from_slice(&self.context).unwrap_or_default();
         let urls = member["peerURLs"].as_array().into_iter().flatten();
         MemberChange {
             position,
             member_id: self.member_id,
-            // `self.kind` is a `raftpb.ConfChangeType`.
-            kind: match (self.kind, self.request_id) {
+            kind: match self.kind {
                 // Every removal that went through the API has a request id.
-                (1, 0) => ChangeKind::ForcedRemove,
-                (1, _) => ChangeKind::Remove,
-                (2, _) => ChangeKind::Update,
-                (3, _) => ChangeKind::AddLearner,
+                Self::REMOVE if self.request_id == 0 => ChangeKind::ForcedRemove,
+                Self::REMOVE => ChangeKind::Remove,
+                Self::UPDATE => ChangeKind::Update,
+                Self::ADD_LEARNER => ChangeKind::AddLearner,
                 _ => ChangeKind::AddVoter,
             },
             peer_urls: urls

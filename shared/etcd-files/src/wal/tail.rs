@@ -17,8 +17,6 @@ const BLOCK_BYTES: u64 = 64 << 10;
 const PROBE_BYTES: u64 = 8 << 10;
 /// A read of this size, at any offset, spans a whole entry unless etcd's 1.5 MiB request limit was raised.
 const LARGE_PROBE_BYTES: u64 = 4 << 20;
-/// `raftpb.ConfChangeRemoveNode`.
-const REMOVE_NODE: i32 = 1;
 
 /// Identifies a raft entry. The index and term are not enough, because members that revert to old data use
 /// them again for different entries.
@@ -152,16 +150,16 @@ impl WalTail {
     fn parse(bytes: &[u8]) -> Self {
         let mut tail = Self::default();
         let mut reader = ReadAheadBuffer::new(&bytes);
-        let Some(first) = find_record(&mut reader, 0, u64::MAX) else {
+        let Some(first_offset) = find_record(&mut reader, 0, u64::MAX) else {
             return tail;
         };
-        let mut offset = first;
+        let mut offset = first_offset;
         while let Frame::Record(record, next) = frame_at(&mut reader, offset) {
             tail.add(&record);
             offset = next;
         }
         let rest = bytes.get(offset as usize..).unwrap_or_default();
-        tail.is_whole_segment = first == 0 && is_all_zeros(rest);
+        tail.is_whole_segment = first_offset == 0 && is_all_zeros(rest);
         tail.reaches_end = !rest.is_empty() && is_all_zeros(rest);
         tail
     }
@@ -187,7 +185,7 @@ impl WalTail {
                 });
                 if entry.kind == ENTRY_CONF_CHANGE {
                     let change = ConfChange::decode(entry.data.as_slice()).ok()?;
-                    if change.kind == REMOVE_NODE {
+                    if change.kind == ConfChange::REMOVE {
                         self.removed_members.push(change.member_id);
                     }
                 }
@@ -254,7 +252,7 @@ mod tests {
         for count in [0, 62, 63, 64, 65, 5000] {
             let mut records = writes(1..=count, &[7; 975]);
             let removal = ConfChange {
-                kind: REMOVE_NODE,
+                kind: ConfChange::REMOVE,
                 member_id: 0xa1,
                 ..ConfChange::default()
             };

@@ -72,7 +72,7 @@ impl BoltFile {
     /// Visits the keys and values of a bucket in order, and fails at any damage.
     pub fn visit_bucket(&self, bucket: &[u8], visit: Visit<'_>) -> io::Result<()> {
         let mut walk = Walk {
-            window: ReadAheadBuffer::new(&self.source),
+            reader: ReadAheadBuffer::new(&self.source),
             page_bytes: self.page_bytes,
             bytes_left: self.source.len(),
             last_key: Vec::new(),
@@ -113,7 +113,7 @@ fn likely_page_bytes(source: &FileSource) -> u64 {
 }
 
 struct Walk<'a> {
-    window: ReadAheadBuffer<'a>,
+    reader: ReadAheadBuffer<'a>,
     page_bytes: u64,
     /// The pages of a tree do not overlap, so a walk that reads more than the file has gone wrong.
     bytes_left: u64,
@@ -125,7 +125,7 @@ impl Walk<'_> {
     /// Visits the records below `page`, which lies `depth` levels under the bucket's root.
     fn visit_page(&mut self, page: u64, depth: usize) -> io::Result<()> {
         let offset = page.saturating_mul(self.page_bytes);
-        let header = PageHeader::parse(self.window.read(offset, self.page_bytes as usize)?);
+        let header = PageHeader::parse(self.reader.read(offset, self.page_bytes as usize)?);
         let header = header.filter(|header| header.id == page && depth < MAX_DEPTH);
         let header = header.ok_or_else(|| damaged_page_error(page))?;
         let bytes = (u64::from(header.overflow) + 1) * self.page_bytes;
@@ -133,7 +133,7 @@ impl Walk<'_> {
             return Err(damaged_page_error(page));
         }
         self.bytes_left -= bytes;
-        let node = self.window.read(offset, bytes as usize)?;
+        let node = self.reader.read(offset, bytes as usize)?;
         if header.kind() != PageKind::Branch {
             return visit_leaf(page, node, &mut self.last_key, self.visit);
         }
