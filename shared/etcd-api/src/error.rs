@@ -192,12 +192,12 @@ impl EtcdError {
         }
         // tonic reports these messages if a plain HTTP server responds. The last one arises because
         // tonic reads the first byte of the body as gRPC's compression flag.
-        let no_grpc = [
+        let plain_http_texts = [
             "mapped from HTTP status code",
             "invalid content-type",
             "invalid compression flag",
         ];
-        if no_grpc.iter().any(|text| message.contains(text)) {
+        if plain_http_texts.iter().any(|text| message.contains(text)) {
             return Self::NotEtcd {
                 endpoint: endpoint.to_owned(),
                 why: "it sent an HTTP response that is not from etcd".to_owned(),

@@ -60,8 +60,8 @@ pub(crate) fn assign(
         let name = process.config.get("name");
         let label = name.unwrap_or(&process.name).to_owned();
         let client_urls = client_endpoints(&process);
-        let answer = remove_first(&mut probes, |result| {
-            has_address(&client_urls, &result.endpoint)
+        let answer = remove_first(&mut probes, |answer| {
+            has_address(&client_urls, &answer.endpoint)
         });
         members.push(MemberObservation {
             label,
@@ -92,48 +92,48 @@ fn is_listed(list: &ReferenceList, endpoint: &Endpoint) -> bool {
     members.any(|member| has_address(&member_endpoints(member, port), endpoint))
 }
 
-/// Moves each member's result out of `probes`, matching by id first and by address second. A
+/// Moves each member's answer out of `probes`, matching by id first and by address second. A
 /// foreign server at a member's address is thus matched only if no response has that member's id.
 fn take_member_answers(
     list: &ReferenceList,
     endpoints: &[Vec<Endpoint>],
     probes: &mut Vec<EndpointProbes>,
 ) -> Vec<Option<EndpointProbes>> {
-    let has_id_of = |member: &ListedMember, probes: &EndpointProbes| {
-        probes.header().is_some_and(|header| {
+    let has_id_of = |member: &ListedMember, answer: &EndpointProbes| {
+        answer.header().is_some_and(|header| {
             header.member_id == member.id && list.cluster_id.is_none_or(|c| c == header.cluster_id)
         })
     };
     let mut answers = Vec::new();
     for (member, member_urls) in list.members.iter().zip(endpoints) {
         // Prefer the member's own address, because another member's address may lead to it too.
-        let answer = remove_first(probes, |result| {
-            has_id_of(member, result) && has_address(member_urls, &result.endpoint)
+        let answer = remove_first(probes, |answer| {
+            has_id_of(member, answer) && has_address(member_urls, &answer.endpoint)
         })
-        .or_else(|| remove_first(probes, |result| has_id_of(member, result)));
+        .or_else(|| remove_first(probes, |answer| has_id_of(member, answer)));
         answers.push(answer);
     }
-    for ((member, answer), member_urls) in list.members.iter().zip(&mut answers).zip(endpoints) {
-        if answer.is_none() {
-            *answer = remove_first(probes, |result| has_address(member_urls, &result.endpoint));
+    for ((member, slot), member_urls) in list.members.iter().zip(&mut answers).zip(endpoints) {
+        if slot.is_none() {
+            *slot = remove_first(probes, |answer| has_address(member_urls, &answer.endpoint));
         }
-        if answer.is_none() {
+        if slot.is_none() {
             // Accept another port of the host only if it was silent. A response would be another server's.
-            *answer = remove_first(probes, |result| {
-                result.header().is_none() && is_on_host_of(member, member_urls, &result.endpoint)
+            *slot = remove_first(probes, |answer| {
+                answer.header().is_none() && is_on_host_of(member, member_urls, &answer.endpoint)
             });
         }
     }
     // Servers that were each restored alone with etcd's default peer URL share their ids. Only
     // their member lists tell them apart, so an answer with another list stays in `probes`.
-    let is_separate_restore = |probes: &EndpointProbes| {
-        let reported = probes.member_list.value().map(|(_, members)| members);
+    let is_separate_restore = |answer: &EndpointProbes| {
+        let reported = answer.member_list.value().map(|(_, members)| members);
         list.members.len() == 1
             && reported.is_some_and(|members| members.len() == 1 && *members != list.members)
     };
     // Drop other answers with a member's id. They came from its second address, such as a load balancer.
-    probes.retain(|result| {
-        is_separate_restore(result) || !list.members.iter().any(|member| has_id_of(member, result))
+    probes.retain(|answer| {
+        is_separate_restore(answer) || !list.members.iter().any(|member| has_id_of(member, answer))
     });
     answers
 }
@@ -155,20 +155,20 @@ fn member_observation(
     listed: Option<ListedMember>,
 ) -> MemberObservation {
     let is_learner = listed.as_ref().is_some_and(|member| member.is_learner);
-    let Some(probes) = answer else {
+    let Some(answer) = answer else {
         return MemberObservation {
             listed,
             ..MemberObservation::default()
         };
     };
-    let linearizable_read = if is_learner && probes.linearizable_read.error().is_some() {
+    let linearizable_read = if is_learner && answer.linearizable_read.error().is_some() {
         Probe::Skipped {
             reason: "a learner does not serve linearizable reads".to_owned(),
         }
     } else {
-        probes.linearizable_read
+        answer.linearizable_read
     };
-    let member_list = match probes.member_list {
+    let member_list = match answer.member_list {
         Probe::Answered { value, took_ms } => {
             let (_header, value) = value;
             Probe::Answered { value, took_ms }
@@ -179,17 +179,17 @@ fn member_observation(
     };
     MemberObservation {
         listed,
-        endpoint: Some(probes.endpoint.to_string()),
-        status: probes.status,
+        endpoint: Some(answer.endpoint.to_string()),
+        status: answer.status,
         linearizable_read,
-        serializable_read: probes.serializable_read,
+        serializable_read: answer.serializable_read,
         member_list,
-        alarms: probes.alarms,
-        http_health: probes.http_health,
-        http_readyz: probes.http_readyz,
-        metrics: probes.metrics,
-        client_tls: probes.client_tls,
-        clock_offset_seconds: probes.clock_offset_seconds,
+        alarms: answer.alarms,
+        http_health: answer.http_health,
+        http_readyz: answer.http_readyz,
+        metrics: answer.metrics,
+        client_tls: answer.client_tls,
+        clock_offset_seconds: answer.clock_offset_seconds,
         ..MemberObservation::default()
     }
 }
@@ -266,10 +266,9 @@ pub(crate) fn endpoints_by_member(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
     by_member
 }
 
-fn has_address(client_urls: &[Endpoint], endpoint: &Endpoint) -> bool {
-    client_urls
-        .iter()
-        .any(|e| e.host == endpoint.host && e.port == endpoint.port)
+fn has_address(endpoints: &[Endpoint], wanted: &Endpoint) -> bool {
+    let is_wanted = |it: &Endpoint| it.host == wanted.host && it.port == wanted.port;
+    endpoints.iter().any(is_wanted)
 }
 
 fn is_on_host_of(member: &ListedMember, client_urls: &[Endpoint], endpoint: &Endpoint) -> bool {

@@ -26,7 +26,7 @@ use super::http_listener::HttpListeners;
 use super::process_match::peer_endpoints;
 use super::recheck::{self, RecheckReason};
 use super::reference_list::{self, ReferenceList};
-use super::{EndpointProbes, FirstResponse, Prober, SampleCache, named, neighbours, peer_traffic};
+use super::{EndpointProbes, GrpcSummary, Prober, SampleCache, named, neighbours, peer_traffic};
 use crate::access::nodes::message_with_source;
 use crate::access::{Access, ExpectedCluster, SourceResult};
 
@@ -166,9 +166,9 @@ struct Collector {
     /// The number of endpoints whose gRPC calls have not finished.
     awaited_responses: usize,
     /// Each endpoint's gRPC results. They arrive before its HTTP results, so further probes start early.
-    responses: Vec<Arc<FirstResponse>>,
-    response_sender: mpsc::UnboundedSender<FirstResponse>,
-    response_receiver: mpsc::UnboundedReceiver<FirstResponse>,
+    responses: Vec<Arc<GrpcSummary>>,
+    response_sender: mpsc::UnboundedSender<GrpcSummary>,
+    response_receiver: mpsc::UnboundedReceiver<GrpcSummary>,
     /// Each endpoint's complete results.
     probes: Vec<EndpointProbes>,
     hashes: Vec<(Endpoint, Probe<HashKv>)>,
@@ -286,18 +286,14 @@ impl Collector {
 
     /// Probes one client endpoint of a member, and the TLS handshake of each of its peer URLs.
     fn probe_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
-        let is_probed = endpoints
-            .iter()
-            .any(|e| self.probed_addresses.contains(&e.authority()));
+        let mut addresses = endpoints.iter().map(Endpoint::authority);
+        let is_probed = addresses.any(|address| self.probed_addresses.contains(&address));
         if !is_probed && let Some(first) = endpoints.into_iter().next() {
             self.probe(first);
         }
         for peer in peer_endpoints(member) {
-            if !self.prober.reaches_peers {
-                break;
-            }
             let key = format!("peer {}", peer.authority());
-            if peer.tls && self.probed_addresses.insert(key) {
+            if self.prober.reaches_peers && peer.tls && self.probed_addresses.insert(key) {
                 let prober = self.prober.clone();
                 self.tasks.spawn(async move {
                     let probe = prober.probe_tls(&peer).await;
@@ -308,7 +304,7 @@ impl Collector {
     }
 
     /// Records an endpoint's gRPC result, and starts the probes that follow from it.
-    fn record_response(&mut self, response: FirstResponse) {
+    fn record_response(&mut self, response: GrpcSummary) {
         self.awaited_responses = self.awaited_responses.saturating_sub(1);
         self.probe_members(&response.members);
         if response.header.is_some() && self.hash_deadline.is_none() {
@@ -342,10 +338,8 @@ impl Collector {
             let kind = probes.status.error().map(|error| error.kind);
             matches!(kind, Some(DialTimeout | HandshakeTimeout | NoRoute))
         };
-        let unresponsive = self.probes.iter().filter(is_silent);
-        unresponsive
-            .map(|probes| probes.endpoint.host.clone())
-            .collect()
+        let silent = self.probes.iter().filter(is_silent);
+        silent.map(|probes| probes.endpoint.host.clone()).collect()
     }
 
     /// Chooses the member list that the report is about, after probing again if an election or another
@@ -417,8 +411,8 @@ impl Collector {
             self.responses.iter().partition(|it| it.members.len() == 1);
         // A member that started over alone can have the cluster's id, and a revision that the others have
         // compacted. So its revision is used only if no other member of that cluster answers.
-        let mut revisions = common_revisions(alone.iter().filter_map(|it| it.header));
-        let preferred = common_revisions(with_peers.iter().filter_map(|it| it.header));
+        let mut revisions = lowest_revisions(alone.iter().filter_map(|it| it.header));
+        let preferred = lowest_revisions(with_peers.iter().filter_map(|it| it.header));
         revisions.extend(preferred);
         for response in self.responses.clone() {
             let cluster = response.header.map(|header| header.cluster_id);
@@ -429,7 +423,7 @@ impl Collector {
         self.hash_revisions = Some(revisions);
     }
 
-    fn spawn_hash(&mut self, response: &Arc<FirstResponse>, revision: i64) {
+    fn spawn_hash(&mut self, response: &Arc<GrpcSummary>, revision: i64) {
         let prober = self.prober.clone();
         let response = Arc::clone(response);
         self.tasks.spawn(async move {
@@ -440,7 +434,7 @@ impl Collector {
 }
 
 /// Returns the lowest revision of each cluster. One cluster's revision may be compacted in another.
-fn common_revisions(headers: impl Iterator<Item = ResponseHeader>) -> BTreeMap<ClusterId, i64> {
+fn lowest_revisions(headers: impl Iterator<Item = ResponseHeader>) -> BTreeMap<ClusterId, i64> {
     let mut revisions = BTreeMap::new();
     for header in headers.filter(|header| header.revision > 0) {
         let lowest = revisions
@@ -463,7 +457,7 @@ mod tests {
             ..ResponseHeader::default()
         };
         let headers = [header(2, 1), header(1, 905), header(1, 900), header(1, 0)];
-        let revisions = common_revisions(headers.into_iter());
+        let revisions = lowest_revisions(headers.into_iter());
         assert_eq!(
             revisions,
             BTreeMap::from([(ClusterId(1), 900), (ClusterId(2), 1)])

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use diagnosis::model::Observation;
 use diagnosis::view::ClusterView;
 
-use super::{FirstResponse, Prober};
+use super::{GrpcSummary, Prober};
 
 /// Fills the members' `history_hashes`, one call at a time, because each reads a whole database. `responses`
 /// hold the connections that the probes opened.
 pub(super) async fn add(
     observation: &mut Observation,
     prober: &Prober,
-    responses: &[Arc<FirstResponse>],
+    responses: &[Arc<GrpcSummary>],
 ) {
     for (endpoint, revision) in ClusterView::new(observation).hashes_to_request() {
         let response = responses

@@ -26,5 +26,5 @@ mod stopped_logs;
 mod window;
 
 pub use gather::{ObserveOptions, observe};
-pub use probe::{EndpointProbes, FirstResponse, Prober};
+pub use probe::{EndpointProbes, GrpcSummary, Prober};
 pub use sample_cache::SampleCache;

@@ -42,20 +42,17 @@ pub(crate) fn exclude_other_clusters(
     let cached_addresses = ClusterAddresses::from_member_list(cached_members);
     merge_cluster(&mut clusters, cached_addresses);
     // Loopback addresses are not grouped, so also match a named endpoint by its member list.
-    let named_answers = probes
-        .iter()
-        .filter(|answer| named.contains(&answer.endpoint));
-    let named_answers: Vec<ClusterAddresses> =
-        named_answers.map(ClusterAddresses::from_probes).collect();
+    let named_answers = probes.iter().filter(|it| named.contains(&it.endpoint));
+    let named_clusters = Vec::from_iter(named_answers.map(ClusterAddresses::from_probes));
     let is_named = |cluster: &ClusterAddresses| {
         let mut named_addresses = named.iter().map(address);
         named_addresses.any(|address| cluster.clients.contains(&address))
-            || named_answers.iter().any(|answer| cluster.overlaps(answer))
+            || named_clusters.iter().any(|other| cluster.overlaps(other))
     };
-    let preferred_port = clusters.iter().map(ClusterAddresses::port_rank).min();
+    let best_rank = clusters.iter().map(ClusterAddresses::port_rank).min();
     let (target, mut neighbours): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {
         if named.is_empty() {
-            Some(cluster.port_rank()) == preferred_port
+            Some(cluster.port_rank()) == best_rank
         } else {
             is_named(cluster)
         }
@@ -120,12 +117,11 @@ impl ClusterAddresses {
     }
 
     fn from_member_list(list: &[ListedMember]) -> Self {
-        let text = String::as_str;
+        let peer_urls = list.iter().flat_map(|member| &member.peer_urls);
+        let client_urls = list.iter().flat_map(|member| &member.client_urls);
         Self {
-            peers: routable_addresses(list.iter().flat_map(|member| &member.peer_urls).map(text)),
-            clients: routable_addresses(
-                list.iter().flat_map(|member| &member.client_urls).map(text),
-            ),
+            peers: routable_addresses(peer_urls.map(String::as_str)),
+            clients: routable_addresses(client_urls.map(String::as_str)),
         }
     }
 
@@ -146,11 +142,12 @@ impl ClusterAddresses {
         if other.peers.is_empty() {
             return false;
         }
-        let all = |one: &Self| one.peers.union(&one.clients).cloned().collect::<Vec<_>>();
-        let (own, others) = (all(self), all(other));
-        let shares_host = own.iter().any(|(a, _)| others.iter().any(|(b, _)| a == b));
-        let shares_port = own.iter().any(|(_, a)| others.iter().any(|(_, b)| a == b));
-        shares_host && !shares_port
+        let hosts_and_ports = |cluster: &Self| -> (BTreeSet<String>, BTreeSet<u16>) {
+            cluster.peers.union(&cluster.clients).cloned().unzip()
+        };
+        let (hosts, ports) = hosts_and_ports(self);
+        let (other_hosts, other_ports) = hosts_and_ports(other);
+        !hosts.is_disjoint(&other_hosts) && ports.is_disjoint(&other_ports)
     }
 }
 

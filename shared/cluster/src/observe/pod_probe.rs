@@ -7,7 +7,7 @@ use etcd_api::{Endpoint, HttpConnection};
 
 use super::http_listener::is_sample_of_member;
 use super::probe::metrics_probe;
-use super::{EndpointProbes, FirstResponse, Prober};
+use super::{EndpointProbes, GrpcSummary, Prober};
 use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
 
 impl Prober {
@@ -16,11 +16,11 @@ impl Prober {
         &self,
         etcdctl: &PodEtcdctl,
         endpoint: Endpoint,
-        notify: impl FnOnce(FirstResponse),
+        notify: impl FnOnce(GrpcSummary),
     ) -> EndpointProbes {
         let execs = async {
             let probes = from_etcdctl(etcdctl.probe(&endpoint).await, endpoint.clone());
-            notify(probes.first_response());
+            notify(probes.grpc_summary());
             probes
         };
         let (probes, metrics) = tokio::join!(execs, self.forwarded_metrics(etcdctl, &endpoint));

@@ -75,9 +75,9 @@ impl EndpointProbes {
             .or_else(|| self.member_list.value().map(|(header, _)| *header))
     }
 
-    pub(super) fn first_response(&self) -> FirstResponse {
+    pub(super) fn grpc_summary(&self) -> GrpcSummary {
         let list = self.member_list.value();
-        FirstResponse {
+        GrpcSummary {
             endpoint: self.endpoint.clone(),
             header: self.header(),
             members: list.map_or_else(Vec::new, |(_, members)| members.clone()),
@@ -100,7 +100,7 @@ impl EndpointProbes {
 }
 
 /// The gRPC results that other probes depend on. They are reported before the HTTP probes finish.
-pub struct FirstResponse {
+pub struct GrpcSummary {
     pub endpoint: Endpoint,
     /// `None` if the endpoint did not respond.
     pub header: Option<ResponseHeader>,
@@ -172,7 +172,7 @@ impl Prober {
     pub(crate) async fn probe_and_notify(
         &self,
         endpoint: Endpoint,
-        notify: impl FnOnce(FirstResponse),
+        notify: impl FnOnce(GrpcSummary),
     ) -> EndpointProbes {
         if let Some(etcdctl) = &self.etcdctl {
             return self.probe_in_pod(etcdctl, endpoint, notify).await;
@@ -180,7 +180,7 @@ impl Prober {
         let (no_quorum_sender, no_quorum) = oneshot::channel();
         let grpc = async {
             let answers = self.probe_grpc(&endpoint, no_quorum_sender).await;
-            notify(answers.first_response());
+            notify(answers.grpc_summary());
             answers
         };
         let (grpc, http) = tokio::join!(grpc, self.read_http_pages(&endpoint, no_quorum));
@@ -250,7 +250,7 @@ impl Prober {
     }
 
     /// Queries the HashKV at `revision` of a member that has responded.
-    pub async fn hash(&self, response: &FirstResponse, revision: i64) -> Probe<HashKv> {
+    pub async fn hash(&self, response: &GrpcSummary, revision: i64) -> Probe<HashKv> {
         match (&self.etcdctl, &response.client) {
             (Some(etcdctl), _) => etcdctl.hash(&response.endpoint, revision).await,
             (None, Some(client)) => self.hash_with_retries(client, revision).await,
@@ -266,8 +266,7 @@ impl Prober {
                 Err(EtcdError::Server { message, .. }) if message.contains("future revision") => {
                     tokio::time::sleep(HASH_RETRY_DELAY).await;
                 }
-                Ok(hash) => return Probe::answered(hash, began.elapsed()),
-                Err(error) => return failed(&error),
+                result => return to_probe(result, began),
             }
         }
         // A member that lost writes never reaches that revision. A hash of its latest revision (0)
@@ -415,12 +414,12 @@ impl Prober {
             probes.fail_all_grpc_calls(&alert.clone());
             return;
         }
-        let endpoint = probes.endpoint.clone();
-        let name = endpoint.to_string();
         // A `PlainHttp` error already names the cause: the endpoint has the wrong scheme.
         if kind == Some(PlainHttp) {
             return;
         }
+        let endpoint = probes.endpoint.clone();
+        let name = endpoint.to_string();
         let server_error = match self.get_on_new_connection(&endpoint, "/version").await {
             Ok((page, _)) => not_etcd_v3(&name, &page),
             Err(_) if !endpoint.tls => {

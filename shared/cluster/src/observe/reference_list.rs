@@ -137,8 +137,8 @@ fn most_advanced_list(
     // The endpoint only breaks ties, so that the choice is repeatable.
     let most_advanced = answers.into_iter().max_by_key(|a| {
         let status = a.status.value();
-        let applied = status.map(|s| (s.raft_term, s.raft_applied_index, s.raft_index));
-        (applied, std::cmp::Reverse(a.endpoint.clone()))
+        let progress = status.map(|s| (s.raft_term, s.raft_applied_index, s.raft_index));
+        (progress, std::cmp::Reverse(a.endpoint.clone()))
     });
     let (header, list) = most_advanced?.member_list.value()?;
     let member = list.iter().find(|m| m.id == header.member_id);

@@ -18,7 +18,7 @@ use machine::Machine;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::http_listener::HttpListeners;
-use super::{FirstResponse, ObserveOptions, node_load, peer_links};
+use super::{GrpcSummary, ObserveOptions, node_load, peer_links};
 use crate::access::DiscoveredNodes;
 
 const DEFAULT_WINDOW: Duration = Duration::from_secs(3);
@@ -33,7 +33,7 @@ const STALL_SECONDS: usize = 5;
 pub(super) async fn add(
     observation: &mut Observation,
     listeners: &HttpListeners<'_>,
-    responses: &[Arc<FirstResponse>],
+    responses: &[Arc<GrpcSummary>],
     options: &ObserveOptions,
 ) {
     let view = ClusterView::new(observation);

@@ -23,9 +23,9 @@ use super::location::{DataLocation, find};
 use crate::access::DiscoveredNodes;
 
 /// The timeout for reading files, which is enough for several gigabytes on a fast local disk.
-const READ_DEADLINE: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for copying a database, or checking the copy, when `--read-db` was given.
-const COPY_DEADLINE: Duration = Duration::from_secs(120);
+const COPY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The largest database that is read over ssh unless `--read-db` sets another limit.
 const SSH_LIMIT_BYTES: u64 = 256 << 20;
@@ -55,14 +55,14 @@ pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptio
 /// copy through Docker that `--read-db` has not allowed.
 async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidence> {
     let context = options.docker_context.as_deref();
-    let search = find(candidate, &options.nodes, context, COPY_DEADLINE);
-    let (source, sentences) = match timeout(READ_DEADLINE, search).await {
+    let search = find(candidate, &options.nodes, context, COPY_TIMEOUT);
+    let (source, sentences) = match timeout(READ_TIMEOUT, search).await {
         Ok(Some(DataLocation::Local { data_dir, wal_dir })) => {
             let mut source = format!("kubectl etcd-health db {}", data_dir.display());
             if let Some(wal_dir) = &wal_dir {
                 source.push_str(&format!(" --wal-dir {}", wal_dir.display()));
             }
-            (source, read_local(data_dir, wal_dir).await)
+            (source, check_local(data_dir, wal_dir).await)
         }
         Ok(Some(DataLocation::Container {
             engine,
@@ -74,11 +74,11 @@ async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) 
             };
             let path = format!("{}/member/snap/db", data_dir.trim_end_matches('/'));
             let source = format!("{path} in {} of {}", candidate.process.name, engine.host());
-            let copied = timeout(COPY_DEADLINE, copy_file(&engine, &id, &path, limit)).await;
+            let copied = timeout(COPY_TIMEOUT, copy_file(&engine, &id, &path, limit)).await;
             let sentences = match copied {
-                Ok(Ok(file)) => read_copy(file).await,
+                Ok(Ok(file)) => check_copy(file).await,
                 Ok(Err(error)) => vec![format!("the database was not read: {error}")],
-                Err(_) => vec![timeout_message(COPY_DEADLINE)],
+                Err(_) => vec![timeout_message(COPY_TIMEOUT)],
             };
             (source, sentences)
         }
@@ -87,7 +87,7 @@ async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) 
             wal,
             data_dir,
         })) => {
-            let read = read_remote(machine.as_ref(), &data_dir, &wal, options.copy_bytes).await;
+            let read = check_remote(machine.as_ref(), &data_dir, &wal, options.copy_bytes).await;
             let sentences =
                 read.unwrap_or_else(|error| vec![format!("the database was not read: {error}")]);
             (format!("{data_dir} on {}", machine.name()), sentences)
@@ -101,7 +101,7 @@ async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) 
     evidence.collect()
 }
 
-async fn read_local(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> {
+async fn check_local(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> {
     let work = move || {
         let options = InspectOptions {
             check: CheckOptions::for_this_machine(),
@@ -111,19 +111,19 @@ async fn read_local(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> 
         inspect(&data_dir, &options, /* progress */ &|_| ())
             .map_or_else(|_| Vec::new(), |report| describe_files(&report))
     };
-    on_thread(READ_DEADLINE, work).await
+    on_thread(READ_TIMEOUT, work).await
 }
 
 /// Checks a node's files in memory, so that the cluster's Secrets never reach the local disk.
-/// `limit` is the size in bytes from `--read-db`. With it, the longer `COPY_DEADLINE` applies.
-pub(super) async fn read_remote(
+/// `copy_bytes` is the size limit from `--read-db`. With it, the longer `COPY_TIMEOUT` applies.
+pub(super) async fn check_remote(
     machine: &dyn Machine,
     data_dir: &str,
     wal: &str,
-    limit: Option<u64>,
+    copy_bytes: Option<u64>,
 ) -> Result<Vec<String>, CopyError> {
-    let deadline = limit.map_or(READ_DEADLINE, |_| COPY_DEADLINE);
-    let mut limit = limit.unwrap_or(SSH_LIMIT_BYTES);
+    let time_limit = copy_bytes.map_or(READ_TIMEOUT, |_| COPY_TIMEOUT);
+    let mut limit = copy_bytes.unwrap_or(SSH_LIMIT_BYTES);
     let check = async {
         let database =
             read_unchanged_file(machine, &format!("{data_dir}/member/snap/db"), limit).await?;
@@ -165,9 +165,9 @@ pub(super) async fn read_remote(
             faults
         })
     };
-    timeout(deadline, check)
+    timeout(time_limit, check)
         .await
-        .unwrap_or_else(|_| Ok(vec![timeout_message(deadline)]))
+        .unwrap_or_else(|_| Ok(vec![timeout_message(time_limit)]))
 }
 
 /// Reads a whole file. Fails if it exceeds `limit` bytes or changes during the read.
@@ -189,7 +189,7 @@ async fn read_unchanged_file(
     Ok(content)
 }
 
-async fn read_copy(file: File) -> Vec<String> {
+async fn check_copy(file: File) -> Vec<String> {
     let work = move || match FileSource::new(file) {
         Ok(file) => describe_database(&check_source(
             &file,
@@ -198,12 +198,12 @@ async fn read_copy(file: File) -> Vec<String> {
         )),
         Err(error) => vec![format!("the copy of the database cannot be read: {error}")],
     };
-    on_thread(COPY_DEADLINE, work).await
+    on_thread(COPY_TIMEOUT, work).await
 }
 
-/// Runs `work` on a separate thread, which is abandoned after the deadline and ends with the program.
+/// Runs `work` on a separate thread, which is abandoned after `time_limit` and ends with the program.
 async fn on_thread(
-    deadline: Duration,
+    time_limit: Duration,
     work: impl FnOnce() -> Vec<String> + Send + 'static,
 ) -> Vec<String> {
     let (sender, result) = oneshot::channel();
@@ -213,13 +213,13 @@ async fn on_thread(
     if spawned.is_err() {
         return Vec::new();
     }
-    match timeout(deadline, result).await {
+    match timeout(time_limit, result).await {
         Ok(result) => result.unwrap_or_default(),
-        Err(_) => vec![timeout_message(deadline)],
+        Err(_) => vec![timeout_message(time_limit)],
     }
 }
 
-fn timeout_message(deadline: Duration) -> String {
-    let seconds = deadline.as_secs();
+fn timeout_message(time_limit: Duration) -> String {
+    let seconds = time_limit.as_secs();
     format!("the database could not be read within {seconds} s")
 }

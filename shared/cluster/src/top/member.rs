@@ -39,11 +39,11 @@ impl MemberReader {
         }
     }
 
-    /// Reads the current keys and values, or only the keys at an earlier revision.
+    /// Reads the current keys and values, or only the keys at the earlier revision `keys_only_at`.
     pub async fn range(
         &self,
         page: &Page,
-        revision: Option<i64>,
+        keys_only_at: Option<i64>,
     ) -> Result<RangeResponse, ShownError> {
         match self {
             Self::Grpc(client) => {
@@ -52,9 +52,9 @@ impl MemberReader {
                     key: page.start.clone(),
                     range_end: page.end.clone().unwrap_or_else(|| vec![0]),
                     limit: page.limit.cast_signed(),
-                    revision: revision.unwrap_or(0),
+                    revision: keys_only_at.unwrap_or(0),
                     serializable: true,
-                    keys_only: revision.is_some(),
+                    keys_only: keys_only_at.is_some(),
                     count_only: false,
                 };
                 Ok(client
@@ -64,12 +64,12 @@ impl MemberReader {
             }
             Self::Etcdctl(etcdctl, endpoint) => {
                 let limit = format!("--limit={}", page.limit);
-                let revision_flag = format!("--rev={}", revision.unwrap_or(0));
+                let revision_flag = format!("--rev={}", keys_only_at.unwrap_or(0));
                 let start = key_argument(&page.start)?;
                 let end = page.end.as_deref().map(key_argument).transpose()?;
                 // `s` means serializable, which needs no quorum.
                 let mut command = vec!["get", "--consistency=s", &limit, &revision_flag];
-                command.extend(revision.map(|_| "--keys-only"));
+                command.extend(keys_only_at.map(|_| "--keys-only"));
                 command.extend(end.is_none().then_some("--from-key"));
                 command.extend(["--", &start]);
                 command.extend(end.as_deref());

@@ -29,7 +29,7 @@ pub(super) async fn count_keys(
     let mut pager = Pager::new(member.page_limits(), used_bytes);
     let (mut key_count, mut is_retry) = (0, false);
     while let Some(page) = pager.next_page().cloned() {
-        let response = match member.range(&page, /* revision */ None).await {
+        let response = match member.range(&page, /* keys_only_at */ None).await {
             // The page may have been too large, so retry once with fewer keys.
             Err(_) if !is_retry && pager.reduce_limit() => {
                 is_retry = true;
@@ -93,16 +93,16 @@ async fn read_versions_at_compaction(
     let needs_old_version = |pair: &KeyValue| {
         pair.version > 2 && (pair.create_revision..pair.mod_revision).contains(&compact_revision)
     };
-    let (Some(first), Some(last)) = (
+    let (Some(first_index), Some(last_index)) = (
         pairs.iter().position(needs_old_version),
         pairs.iter().rposition(needs_old_version),
     ) else {
         return Ok(Vec::new());
     };
     let page = Page {
-        start: pairs[first].key.clone(),
+        start: pairs[first_index].key.clone(),
         // The end is exclusive, and appending a zero byte gives the next possible key.
-        end: Some([&pairs[last].key[..], &[0]].concat()),
+        end: Some([&pairs[last_index].key[..], &[0]].concat()),
         // Leave room for the keys in the range that have since been deleted.
         limit: 2 * pairs.len() as u64,
     };

@@ -123,6 +123,34 @@ impl KubeError {
             },
         }
     }
+
+    /// Whether the error comes from a working API server: a 4xx status, or a provider-managed control plane.
+    /// Status 429 does not count, because it only asks the client to slow down.
+    pub fn is_rejection(&self) -> bool {
+        matches!(self, Self::Answered { code, .. } if (400..500).contains(code) && *code != 429)
+            || matches!(self, Self::Managed { .. })
+    }
+
+    /// Whether this is a `/readyz` response in which an etcd check failed
+    /// (`[-]etcd failed: reason withheld`, or `etcd-readiness` from 1.26).
+    pub(crate) fn is_etcd_check_failure(&self) -> bool {
+        matches!(self, Self::Answered { message, .. } if message.contains("[-]etcd"))
+    }
+
+    /// Whether a retry may succeed, as after an etcd election or a load balancer's failover.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            // A certificate error is permanent.
+            Self::Unreachable { why, .. } => !why.contains("certificate"),
+            // A server that has just started may not have loaded the roles that its bindings name.
+            Self::Answered {
+                code: 403, message, ..
+            } => message.contains("RBAC: ") && message.contains(" not found"),
+            Self::Answered { code, .. } => matches!(code, 429 | 500 | 502 | 503 | 504),
+            Self::NoEtcd { .. } => true,
+            _ => false,
+        }
+    }
 }
 
 /// Finds an authentication error among the causes. Any request can have one, as tokens expire.
@@ -187,36 +215,6 @@ fn root_cause(error: &(dyn Error + 'static)) -> String {
         .next()
         .unwrap_or(&text)
         .to_owned()
-}
-
-impl KubeError {
-    /// Whether the error comes from a working API server: a 4xx status, or a provider-managed control plane.
-    /// Status 429 does not count, because it only asks the client to slow down.
-    pub fn is_rejection(&self) -> bool {
-        matches!(self, Self::Answered { code, .. } if (400..500).contains(code) && *code != 429)
-            || matches!(self, Self::Managed { .. })
-    }
-
-    /// Whether this is a `/readyz` response in which an etcd check failed
-    /// (`[-]etcd failed: reason withheld`, or `etcd-readiness` from 1.26).
-    pub(crate) fn is_etcd_check_failure(&self) -> bool {
-        matches!(self, Self::Answered { message, .. } if message.contains("[-]etcd"))
-    }
-
-    /// Whether a retry may succeed, as after an etcd election or a load balancer's failover.
-    pub fn is_transient(&self) -> bool {
-        match self {
-            // A certificate error is permanent.
-            Self::Unreachable { why, .. } => !why.contains("certificate"),
-            // A server that has just started may not have loaded the roles that its bindings name.
-            Self::Answered {
-                code: 403, message, ..
-            } => message.contains("RBAC: ") && message.contains(" not found"),
-            Self::Answered { code, .. } => matches!(code, 429 | 500 | 502 | 503 | 504),
-            Self::NoEtcd { .. } => true,
-            _ => false,
-        }
-    }
 }
 
 impl Explain for KubeError {

@@ -28,7 +28,7 @@ impl Fleet {
             kubeconfig,
             ..KubeOptions::default()
         };
-        let kubeconfig = read(&options)?.ok_or_else(|| no_such_file(file_name(&options)))?;
+        let kubeconfig = read(&options)?.ok_or_else(|| no_such_file(describe_files(&options)))?;
         Ok(Self(Arc::new(kubeconfig)))
     }
 
@@ -100,18 +100,18 @@ impl ResolvedContext {
             return Ok(None);
         };
         let name = context_name(&kubeconfig, options)?;
-        let files = file_name(options);
+        let files = describe_files(options);
         let unusable = |why: String| KubeError::Kubeconfig {
             file: files.clone(),
             why,
         };
         let context = kubeconfig.contexts.iter().find(|c| c.name == name).cloned();
         let context = context.and_then(|named| named.context).unwrap_or_default();
-        let cluster = options.cluster.as_ref().unwrap_or(&context.cluster);
-        let cluster_entry = kubeconfig.clusters.iter().find(|c| c.name == *cluster);
-        let cluster_entry = cluster_entry
+        let cluster_name = options.cluster.as_ref().unwrap_or(&context.cluster);
+        let cluster = kubeconfig.clusters.iter().find(|c| c.name == *cluster_name);
+        let cluster = cluster
             .and_then(|named| named.cluster.clone())
-            .ok_or_else(|| unusable(format!("it has no cluster named \"{cluster}\"")))?;
+            .ok_or_else(|| unusable(format!("it has no cluster named \"{cluster_name}\"")))?;
         let user_name = options.user.as_ref().or(context.user.as_ref());
         let is_user = |user: &&NamedAuthInfo| Some(&user.name) == user_name;
         let user = kubeconfig.auth_infos.iter().find(is_user).cloned();
@@ -121,7 +121,7 @@ impl ResolvedContext {
         }
         Ok(Some(Self {
             name,
-            cluster: cluster_entry,
+            cluster,
             user: user.and_then(|named| named.auth_info).unwrap_or_default(),
             files,
         }))
@@ -194,7 +194,7 @@ fn ca_pem(cluster: ExecAuthCluster, file: &str) -> Option<Pem> {
 }
 
 /// The kubeconfig path or list of paths, for messages.
-fn file_name(options: &KubeOptions) -> String {
+fn describe_files(options: &KubeOptions) -> String {
     let file = options.kubeconfig.as_ref();
     file.map(|file| file.display().to_string())
         .or_else(|| std::env::var("KUBECONFIG").ok())
@@ -205,7 +205,7 @@ fn file_name(options: &KubeOptions) -> String {
 /// Reads `--kubeconfig`, or else the files in `KUBECONFIG`, or else the default file. Returns
 /// `None` only if the default file is needed and missing.
 fn read(options: &KubeOptions) -> Result<Option<Kubeconfig>, KubeError> {
-    let file = file_name(options);
+    let file = describe_files(options);
     let unusable = |error: KubeconfigError| KubeError::from_kubeconfig(&file, &error);
     if let Some(path) = &options.kubeconfig {
         return Kubeconfig::read_from(path).map(Some).map_err(unusable);

@@ -118,7 +118,7 @@ async fn list_objects(
     let (version, nodes, pods) = tokio::join!(
         target.client.apiserver_version(),
         nodes.list(&all_nodes),
-        control_plane_pods(target, namespace),
+        candidate_pods(target, namespace),
     );
 
     let mut objects = ApiObjects {
@@ -150,7 +150,7 @@ fn architecture(node: &Node) -> Option<(String, String)> {
 }
 
 /// Lists the cluster's own etcd and API server pods, or all pods of one namespace.
-async fn control_plane_pods(
+async fn candidate_pods(
     target: &KubeTarget,
     namespace: Option<&str>,
 ) -> Result<Vec<Pod>, KubeError> {

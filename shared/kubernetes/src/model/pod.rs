@@ -57,7 +57,7 @@ impl EtcdPod {
     }
 
     /// Returns the client endpoints from the flags, kubeadm's annotation or else the pod's address.
-    pub fn endpoints(&self, port: u16) -> Vec<Endpoint> {
+    pub fn endpoints(&self, fallback_port: u16) -> Vec<Endpoint> {
         let from_flags = endpoints_from_config(&self.process.config);
         if !from_flags.is_empty() {
             return from_flags;
@@ -71,7 +71,7 @@ impl EtcdPod {
         Vec::from_iter(address.map(|host| Endpoint {
             tls: true,
             host: host.clone(),
-            port,
+            port: fallback_port,
         }))
     }
 

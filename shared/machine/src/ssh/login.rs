@@ -126,9 +126,9 @@ async fn connect(
     // With `-S`, sudo reads a password from stdin. With `-n`, it fails if it needs one.
     let sudo_option = if may_prompt() { "-S" } else { "-n" };
     // The shell runs the first entry, and receives the others as `$0`, `$1` and `$2`.
-    let scripts = [BECOME_ROOT, START_HELPER, sudo_option, SUDO_WITH_TERMINAL];
+    let arguments = [BECOME_ROOT, START_HELPER, sudo_option, SUDO_WITH_TERMINAL];
     let mut command = options.command(destination);
-    let remote_command = base::shell::join(["exec", "sh", "-c"].into_iter().chain(scripts));
+    let remote_command = base::shell::join(["exec", "sh", "-c"].into_iter().chain(arguments));
     command
         .arg(remote_command)
         .stdin(Stdio::piped())

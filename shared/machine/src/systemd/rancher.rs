@@ -263,7 +263,7 @@ impl RancherServer {
         let host = machine.read_text("/proc/sys/kernel/hostname").await;
         let host = host.as_deref().unwrap_or_default().trim();
         let mut flags = vec![format!("--name={}", self.get("node-name").unwrap_or(host))];
-        let addresses = match self.get("node-ip") {
+        let address_text = match self.get("node-ip") {
             Some(configured) => configured.to_owned(),
             None => {
                 // Without a default route, `dev -` makes `ip` fail instead of listing every interface.
@@ -273,8 +273,8 @@ impl RancherServer {
             }
         };
         // Take the first IP address, whether the text is a list or `ip` output such as `inet 10.0.0.1/24`.
-        let mut addresses = addresses.split([',', '"', ' ', '/']);
-        if let Some(address) = addresses.find_map(|text| text.parse().ok()) {
+        let mut words = address_text.split([',', '"', ' ', '/']);
+        if let Some(address) = words.find_map(|word| word.parse().ok()) {
             for (flag, port) in [
                 ("advertise-client-urls", 2379),
                 ("initial-advertise-peer-urls", 2380),

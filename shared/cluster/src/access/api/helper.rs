@@ -45,19 +45,19 @@ fn certificate_files(etcd: &EtcdDeployment, pod: Option<&EtcdPod>) -> Vec<[Strin
 
 /// Returns the directories of these files, except those inside another of the directories.
 fn directories_to_mount(files: &[[String; 3]]) -> Vec<String> {
-    let mut folders: Vec<String> = files
+    let mut directories: Vec<String> = files
         .iter()
         .flatten()
         .filter_map(|path| path.rsplit_once('/'))
-        .map(|(folder, _)| folder.to_owned())
-        .filter(|folder| !folder.is_empty())
+        .map(|(directory, _)| directory.to_owned())
+        .filter(|directory| !directory.is_empty())
         .collect();
-    folders.sort_unstable();
-    folders.dedup();
-    let all = folders.clone();
-    let is_inside = |folder: &str, parent: &str| folder.starts_with(&format!("{parent}/"));
-    folders.retain(|folder| !all.iter().any(|other| is_inside(folder, other)));
-    folders
+    directories.sort_unstable();
+    directories.dedup();
+    let all = directories.clone();
+    let is_inside = |path: &str, parent: &str| path.starts_with(&format!("{parent}/"));
+    directories.retain(|directory| !all.iter().any(|other| is_inside(directory, other)));
+    directories
 }
 
 /// A running helper pod, and what it read on its node.
@@ -83,28 +83,26 @@ pub async fn open(
         ShownError::unknown("no etcd node is Ready, so no helper pod can run")
             .with_hint("see `kubectl get nodes`")
     })?;
-    let pod = etcd
-        .pods
-        .iter()
-        .find(|pod| pod.node.as_ref() == Some(&node.name));
+    let mut pods = etcd.pods.iter();
+    let etcd_pod = pods.find(|pod| pod.node.as_ref() == Some(&node.name));
     // Prefer `--helper-image`, then the image of this node's etcd pod, then that of the first etcd pod.
     let image = settings
         .helper_image
         .clone()
-        .or_else(|| pod.or_else(|| etcd.pods.first())?.process.image.clone())
+        .or_else(|| etcd_pod.or(etcd.pods.first())?.process.image.clone())
         .ok_or_else(|| {
             ShownError::usage("no image is known to be present on that node").with_hint(
                 "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
             )
         })?;
-    let files = certificate_files(etcd, pod);
-    let mut folders = match given_tls.cert {
+    let files = certificate_files(etcd, etcd_pod);
+    let mut directories = match given_tls.cert {
         None => directories_to_mount(&files),
         Some(_) => Vec::new(),
     };
     // Other distributions keep their manifests elsewhere.
     if has_kubeadm_static_pods(&discovery.observation) {
-        folders.push(MANIFEST_DIRECTORY.to_owned());
+        directories.push(MANIFEST_DIRECTORY.to_owned());
     }
     let run = run_id();
     let name = format!("kubectl-etcd-{}", safe_name(&run));
@@ -118,7 +116,7 @@ pub async fn open(
         may_pull: settings.helper_image.is_some(),
         run_id: run,
         arguments: vec!["wait".to_owned()],
-        host_directories: folders,
+        host_directories: directories,
         created_directories: Vec::new(),
         host_files: Vec::new(),
         host_pid: false,
@@ -170,7 +168,7 @@ async fn complete_tls(
 /// Reads the manifests if they are mounted. The other checks do not need them, so a failure is not an error.
 async fn read_manifests(machine: &dyn Machine, spec: &HelperPodSpec) -> Option<ManifestFolder> {
     let mut mounted = spec.host_directories.iter();
-    let directory = mounted.find(|folder| folder.as_str() == MANIFEST_DIRECTORY)?;
+    let directory = mounted.find(|path| path.as_str() == MANIFEST_DIRECTORY)?;
     let load = manifest_folder::load(machine, directory);
     let mut folder = timeout(HELPER_TIMEOUT, load).await.ok()??;
     folder.node = Some(spec.node.clone());

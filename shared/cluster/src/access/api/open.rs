@@ -214,7 +214,7 @@ async fn read_certificate<'a>(
     target: &KubeTarget,
     pods: &'a [EtcdPod],
 ) -> Result<(TlsMaterial, &'a EtcdPod), String> {
-    let deadline = settings.command_timeout + settings.dial_timeout;
+    let time_limit = settings.command_timeout + settings.dial_timeout;
     let first_answer = &tokio::sync::Notify::new();
     let mut reads: FuturesUnordered<_> = pods
         .iter()
@@ -225,7 +225,7 @@ async fn read_certificate<'a>(
                 // Wait only briefly for the first pod, so that a slow one cannot block the others.
                 let _ = tokio::time::timeout(Duration::from_secs(1), first_answer.notified()).await;
             }
-            let answer = certificates::read(target, pod, deadline).await;
+            let answer = certificates::read(target, pod, time_limit).await;
             first_answer.notify_waiters();
             (answer, pod)
         })

@@ -151,14 +151,12 @@ impl CounterInterval {
         let mut writers = Vec::from_iter(writers);
         // The busiest process comes first, so its id is the one kept for its program.
         writers.sort_by(|(_, _, a), (_, _, b)| b.total_cmp(a));
-        let mut programs = BTreeMap::<&str, (u32, f64)>::new();
-        for (program, pid, bytes) in writers {
-            let (_, total) = programs.entry(program).or_insert((pid, 0.0));
-            *total += bytes;
+        let mut totals = BTreeMap::<&str, f64>::new();
+        for &(program, _, bytes) in &writers {
+            *totals.entry(program).or_default() += bytes;
         }
-        let (program, (pid, bytes)) = programs
-            .into_iter()
-            .max_by(|(_, (_, a)), (_, (_, b))| a.total_cmp(b))?;
+        let (program, bytes) = totals.into_iter().max_by(|(_, a), (_, b)| a.total_cmp(b))?;
+        let &(_, pid, _) = writers.iter().find(|(name, ..)| *name == program)?;
         Some(DiskWriter {
             pid,
             program: program.to_owned(),

@@ -299,8 +299,8 @@ impl PodEtcdctl {
                 format!("cannot query {url} with etcdctl, because no etcd pod is running"),
             );
         };
-        let is_pod_endpoint = pod.hosts().contains(&endpoint.host);
-        if let Some(other) = conflicting_endpoints(&pod.environment, endpoint, is_pod_endpoint) {
+        let is_own_pod = pod.hosts().contains(&endpoint.host);
+        if let Some(other) = conflicting_endpoints(&pod.environment, endpoint, is_own_pod) {
             return Probe::failed(
                 ProbeErrorKind::Other,
                 format!(
@@ -312,7 +312,7 @@ impl PodEtcdctl {
         let began = Instant::now();
         // Wait less for a member whose own pod is not running. It is unlikely to respond, and
         // etcdctl retries until its deadline even if nothing listens.
-        let command_timeout = if is_pod_endpoint {
+        let command_timeout = if is_own_pod {
             self.command_timeout
         } else {
             self.command_timeout.min(self.dial_timeout)
@@ -339,8 +339,8 @@ impl PodEtcdctl {
     async fn run(&self, pod: &EtcdPod, command_line: &[String]) -> Result<ExecOutput, KubeError> {
         let container = pod.container_ref();
         let command_line: Vec<&str> = command_line.iter().map(String::as_str).collect();
-        let deadline = self.dial_timeout + self.command_timeout + EXEC_OVERHEAD;
-        exec(&self.target, &container, &command_line, deadline).await
+        let time_limit = self.dial_timeout + self.command_timeout + EXEC_OVERHEAD;
+        exec(&self.target, &container, &command_line, time_limit).await
     }
 
     /// Returns the pod at the endpoint's address, or else any running pod.

@@ -37,7 +37,7 @@ const LATE_ENGINE_WAIT: Duration = Duration::from_millis(150);
 const MAX_PATH_LOOKUPS: usize = 4;
 
 /// Larger than any certificate file.
-const CERTIFICATE_LIMIT_BYTES: u64 = 4 * 1024 * 1024;
+const MAX_FILE_BYTES: u64 = 4 * 1024 * 1024;
 
 /// A Docker engine to query, and its node if that is known.
 #[derive(Clone)]
@@ -137,12 +137,12 @@ async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Val
             }
         }
     }
-    Ok(newest_of_each_member(containers))
+    Ok(one_for_each_member(containers))
 }
 
 /// Keeps one container for each member: a running one, or else the newest. Earlier replacements and the
 /// kubelet both leave stopped containers behind.
-fn newest_of_each_member(mut containers: Vec<Value>) -> Vec<Value> {
+fn one_for_each_member(mut containers: Vec<Value>) -> Vec<Value> {
     let rank = |inspect: &Value| {
         use ProcessState::{Paused, Restarting, Running};
         let state = process_from_inspect(inspect, /* seen_on */ "").state;
@@ -290,17 +290,15 @@ pub async fn collect_endpoints(
             continue;
         }
         let has_plain_endpoint = endpoints.iter().any(|endpoint| !endpoint.tls);
-        let new_deadline = if has_plain_endpoint || client_certificate::is_confirmed(&certificates)
-        {
-            Instant::now() + LATE_ENGINE_WAIT
+        let wait = if has_plain_endpoint || client_certificate::is_confirmed(&certificates) {
+            LATE_ENGINE_WAIT
         } else if certificates.iter().any(TlsMaterial::has_valid_certificate) {
-            Instant::now() + confirm_timeout
+            confirm_timeout
         } else {
             continue;
         };
-        if deadline.is_none_or(|current| new_deadline < current) {
-            deadline = Some(new_deadline);
-        }
+        let new_deadline = Instant::now() + wait;
+        deadline = Some(deadline.map_or(new_deadline, |current| current.min(new_deadline)));
     }
     let best = client_certificate::best_index(&certificates);
     (endpoints, best.map(|index| certificates.swap_remove(index)))
@@ -385,7 +383,7 @@ async fn read_client_certificate(
 async fn read_file(engine: &Engine, id: &str, path: &str) -> Option<Pem> {
     let mut path = path.to_owned();
     for _ in 0..MAX_PATH_LOOKUPS {
-        let read = engine.read_archive(id, &path, CERTIFICATE_LIMIT_BYTES);
+        let read = engine.read_archive(id, &path, MAX_FILE_BYTES);
         let entry = read.await.ok()?.into_iter().next()?;
         match entry.kind {
             EntryKind::File => {

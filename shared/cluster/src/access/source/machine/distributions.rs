@@ -14,6 +14,9 @@ use super::manifest_folder::etcd_config;
 use super::process::{RunningServer, read_config_file, running_servers};
 use crate::access::nodes::Installation;
 
+/// The path prefix for files that are read directly, and not through `/proc/PID/root`.
+const NO_ROOT: &str = "";
+
 /// Which kinds of etcd installation to look for. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InstallationSearch {
@@ -95,16 +98,16 @@ async fn with_systemd_unit(
         return Some(installation);
     };
     let (unit, service) = services.swap_remove(index);
-    let files = unit
-        .files()
-        .chain(unit.environment_files().map(|(path, _)| path));
+    let environment = &service.environment;
+    let environment_files = unit.environment_files().map(|(path, _)| path);
+    let files = unit.files().chain(environment_files);
     let config_file = service.config.config_file.as_deref();
     Some(Installation {
         unit_files: files.chain(config_file).map(str::to_owned).collect(),
         distribution: installation.and_then(|installation| installation.distribution),
         file: unit.get("FragmentPath").to_owned(),
         unit: Some(unit.name().to_owned()),
-        certificates: find_client_files(machine, "", &service.environment, &service.config).await,
+        certificates: find_client_files(machine, NO_ROOT, environment, &service.config).await,
         config: service.config,
     })
 }
@@ -137,16 +140,16 @@ async fn detect_kubeadm(machine: &dyn Machine) -> Option<Installation> {
     None
 }
 
-/// Detects an RKE2 or k3s server that runs etcd. `units` are the patterns of its unit names.
+/// Detects an RKE2 or k3s server that runs etcd.
 async fn detect_rancher(
     machine: &dyn Machine,
     distribution: Distribution,
-    units: &[&str],
+    unit_patterns: &[&str],
 ) -> Option<Installation> {
     let defaults = RancherServer::with_defaults(distribution);
     let config_directory = format!("/etc/rancher/{}", defaults.program());
     let mut units = match machine.exists(&config_directory).await {
-        true => Unit::list(machine, units).await.unwrap_or_default(),
+        true => Unit::list(machine, unit_patterns).await.unwrap_or_default(),
         false => Vec::new(),
     };
     // Servers come before agents.
@@ -158,7 +161,7 @@ async fn detect_rancher(
             .await
             .unwrap_or(defaults),
     };
-    let certificates = server.data_path("server/tls/etcd");
+    let tls_directory = server.data_path("server/tls/etcd");
     let sqlite_file = server.data_path("server/db/state.db");
     let is_etcd_enabled =
         server.get("datastore-endpoint").is_none() && server.get("disable-etcd").is_none();
@@ -166,7 +169,7 @@ async fn detect_rancher(
         Some(config) => config,
         // Certificates without etcd's data mean that the data was deleted or moved, unless the server uses
         // SQLite (`state.db`) or an external datastore, or has etcd disabled.
-        None if machine.exists(&certificates).await
+        None if machine.exists(&tls_directory).await
             && !machine.exists(&sqlite_file).await
             && is_etcd_enabled =>
         {
@@ -180,7 +183,7 @@ async fn detect_rancher(
         file: server.data_path("server/db/etcd/config"),
         unit: units.first().map(|unit| unit.name().to_owned()),
         config,
-        certificates: Some(client_files(&certificates, "server-ca.crt", "client")),
+        certificates: Some(client_files(&tls_directory, "server-ca.crt", "client")),
     })
 }
 
@@ -193,9 +196,9 @@ async fn detect_env_file(
     let environment = systemd::parse_environment_file(&machine.read_text(file).await.ok()?);
     let mut config = EtcdConfig::from_command([], environment.iter().map(String::as_str));
     if let Some(path) = &config.config_file {
-        config = read_config_file(machine, "", path).await?;
+        config = read_config_file(machine, NO_ROOT, path).await?;
     }
-    let certificates = find_client_files(machine, "", &environment, &config).await;
+    let certificates = find_client_files(machine, NO_ROOT, &environment, &config).await;
     (!config.flags.is_empty()).then(|| Installation {
         unit_files: Vec::new(),
         distribution,
@@ -234,7 +237,7 @@ async fn detect_canonical(machine: &dyn Machine) -> Option<Installation> {
     let file = "/var/snap/k8s/common/args/etcd";
     let flags = read_assignments(machine, file).await;
     let config = EtcdConfig::from_command(flags.iter().map(String::as_str), []);
-    let certificates = find_client_files(machine, "", &[], &config).await;
+    let certificates = find_client_files(machine, NO_ROOT, &[], &config).await;
     (!flags.is_empty()).then(|| Installation {
         unit_files: Vec::new(),
         distribution: Some(Distribution::Canonical),
@@ -304,8 +307,7 @@ fn client_files(directory: &str, ca: &str, pair: &str) -> [String; 3] {
 }
 
 /// Returns the paths of a client's CA, certificate and key: the first set whose key exists, or else
-/// the last set, so that an error names a configured file. `root` prefixes each path, and is empty
-/// unless the files are read through `/proc`.
+/// the last set, so that an error names a configured file. `root` prefixes each path.
 async fn find_client_files(
     machine: &dyn Machine,
     root: &str,

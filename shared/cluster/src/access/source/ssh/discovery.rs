@@ -10,9 +10,9 @@ use std::time::Duration;
 use base::error::ShownError;
 use diagnosis::model::ListedMember;
 use etcd_api::{Dialer, Endpoint, EtcdClient};
-use futures_util::StreamExt as _;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use machine::Machine;
 use machine::ssh::{Destination, announce_wait, log_in};
 use net::{TlsMaterial, client_config};
@@ -50,6 +50,21 @@ struct SshTarget {
     address: Option<String>,
 }
 
+/// The peer address of a member, whose node may not have been visited yet.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Peer {
+    /// Only a member list gives a name, and only for a member that has started.
+    listed_name: Option<String>,
+    address: String,
+}
+
+fn unnamed_peer(address: String) -> Peer {
+    Peer {
+        listed_name: None,
+        address,
+    }
+}
+
 pub struct SshDiscovery<'a> {
     pub settings: &'a Settings,
     /// The certificates that the user gave.
@@ -72,12 +87,12 @@ impl SshDiscovery<'_> {
         let mut visits = self.visit_all(targets, &port_probe).await;
         if known_nodes.is_empty() {
             let peers = self.peers(&visits).await;
-            let has_member_list = peers.iter().any(|(name, _)| !name.is_empty());
+            let has_member_list = peers.iter().any(|peer| peer.listed_name.is_some());
             self.visit_peers(peers, &mut visits, &port_probe).await?;
             // A member's settings may name only those that joined before it, so follow its peers' too.
             if !has_member_list {
                 let endpoints = configured_endpoints(&visits).into_iter();
-                let peers = endpoints.map(|it| (String::new(), it.host)).collect();
+                let peers = endpoints.map(|it| unnamed_peer(it.host)).collect();
                 self.visit_peers(peers, &mut visits, &port_probe).await?;
             }
         }
@@ -97,7 +112,7 @@ impl SshDiscovery<'_> {
 
     async fn visit_peers(
         &self,
-        peers: Vec<(String, String)>,
+        peers: Vec<Peer>,
         visits: &mut Vec<NodeVisit>,
         port_probe: &PortProbe,
     ) -> Result<(), ShownError> {
@@ -123,16 +138,15 @@ impl SshDiscovery<'_> {
             node_name,
             address,
         } = target;
-        let previous_connection = self.settings.nodes.machine(&destination.to_string());
-        let machine = match previous_connection.filter(|machine| machine.check_connection().is_ok())
-        {
-            Some(machine) => Ok(machine),
-            None => {
-                let host = address.as_deref().unwrap_or(&destination.host);
+        let host = address.as_deref().unwrap_or(&destination.host);
+        let machine = match self.settings.nodes.machine(&destination.to_string()) {
+            Some(machine) if machine.check_connection().is_ok() => Ok(machine),
+            _ => {
                 // Abandon the login if a node that was reached finds this host's etcd ports timing out.
                 let ports_time_out = port_probe.wait_until_unreachable(self.settings, host);
-                let waiting_notice = announce_wait(&destination, self.settings.progress);
-                let give_up = async { tokio::join!(ports_time_out, waiting_notice).0 };
+                let notice = announce_wait(&destination, self.settings.progress);
+                // This waits for both, because printing the notice must not end the login.
+                let give_up = join(ports_time_out, notice).map(|(reason, ())| reason);
                 let helper = &self.settings.helper;
                 log_in(&destination, helper, self.connect_timeout, give_up).await
             }
@@ -175,11 +189,11 @@ impl SshDiscovery<'_> {
         visit
     }
 
-    /// Fills `visit` with the node's installation, survey and names. `name` is the node's name.
+    /// Fills `visit` with the node's installation, survey and names.
     async fn inspect(
         &self,
         machine: &Arc<dyn Machine>,
-        name: Option<String>,
+        node_name: Option<String>,
         visit: &mut NodeVisit,
     ) {
         let (installation, host_name) = tokio::join!(
@@ -189,7 +203,7 @@ impl SshDiscovery<'_> {
         let (options, limit) = (self.options.clone(), self.settings.command_timeout);
         let mut survey = survey(machine, installation.as_ref(), self.tls, options, limit).await;
         for process in &mut survey.processes {
-            process.node.clone_from(&name);
+            process.node.clone_from(&node_name);
             visit.node.names.extend(advertised_names(&process.config));
         }
         if let Some(installation) = &installation {
@@ -198,7 +212,7 @@ impl SshDiscovery<'_> {
         }
         if let Some(folder) = &mut survey.manifest_folder {
             folder.node =
-                name.or_else(|| Some(installation.as_ref()?.config.get("name")?.to_owned()));
+                node_name.or_else(|| Some(installation.as_ref()?.config.get("name")?.to_owned()));
         }
         visit.host_name = host_name.unwrap_or_default().trim().to_lowercase();
         (visit.survey, visit.node.installation) = (Some(survey), installation);
@@ -208,19 +222,19 @@ impl SshDiscovery<'_> {
     /// else the user and port of the first reached node.
     fn unvisited_targets(
         &self,
-        mut peers: Vec<(String, String)>,
+        mut peers: Vec<Peer>,
         visits: &[NodeVisit],
     ) -> Result<Vec<SshTarget>, String> {
-        let Some(first) = visits.iter().find(|visit| visit.survey.is_some()) else {
+        let Some(reached) = visits.iter().find(|visit| visit.survey.is_some()) else {
             return Ok(Vec::new());
         };
         // If the user's ssh configuration knows one node by name, it knows the others by name too.
-        let uses_names = peers
-            .iter()
-            .any(|(name, _)| *name == first.destination.host);
+        let mut names = peers.iter().filter_map(|peer| peer.listed_name.as_ref());
+        let uses_names = names.any(|name| *name == reached.destination.host);
         peers.sort();
         let mut seen = BTreeSet::new();
-        peers.retain(|(name, address)| {
+        peers.retain(|peer| {
+            let (name, address) = (peer.listed_name.as_deref().unwrap_or(""), &peer.address);
             let is_visited = |visit: &NodeVisit| {
                 // After a failed login to `--ssh NAME`, the node's address is unknown, so match its name.
                 let has_failed_by_name = visit.survey.is_none() && visit.node.has_name(name);
@@ -229,56 +243,49 @@ impl SshDiscovery<'_> {
             let is_loopback = matches!(address.as_str(), "localhost" | "127.0.0.1" | "::1");
             !is_loopback && !visits.iter().any(is_visited) && seen.insert(address.clone())
         });
-        let targets = peers.into_iter().map(|(name, address)| {
-            let name = if name.is_empty() { &address } else { &name };
+        let targets = peers.into_iter().map(|peer| {
+            let name = peer.listed_name.as_ref().unwrap_or(&peer.address);
             let destination = match pattern_for(&self.settings.ssh, name) {
-                Some(pattern) => pattern.expand(name, &address)?,
-                None => first
-                    .destination
-                    .with_host(if uses_names { name } else { &address })?,
+                Some(pattern) => pattern.expand(name, &peer.address)?,
+                None if uses_names => reached.destination.with_host(name)?,
+                None => reached.destination.with_host(&peer.address)?,
             };
             Ok(SshTarget {
                 destination,
                 node_name: None,
-                address: Some(address),
+                address: Some(peer.address),
             })
         });
         targets.collect()
     }
 
-    /// Returns the members' names and peer addresses. An unknown name is empty. Asks the configured
-    /// endpoints, and then those in the database of the first node that was reached.
-    async fn peers(&self, visits: &[NodeVisit]) -> Vec<(String, String)> {
-        let Some(first) = visits.iter().find(|visit| visit.survey.is_some()) else {
+    /// Asks the configured endpoints for the members, and then those in the first reached node's database.
+    async fn peers(&self, visits: &[NodeVisit]) -> Vec<Peer> {
+        let Some(reached) = visits.iter().find(|visit| visit.survey.is_some()) else {
             return Vec::new();
         };
         let configured = configured_endpoints(visits);
-        let mut members = self.member_list(visits, &configured).await;
-        if members.is_empty() {
-            let stored = timeout(self.settings.command_timeout, peers_from_database(first)).await;
-            let stored = stored.ok().flatten().unwrap_or_default();
-            let untried = &stored - &configured;
-            members = self.member_list(visits, &untried).await;
-            // If the list lacks the first node, no member answered or another cluster now has a
-            // stored address. Fall back to the configured hosts and etcd's open peer connections.
-            if !members.iter().any(|(_, host)| first.node.has_name(host)) {
-                let connected =
-                    timeout(self.settings.command_timeout, connected_peers(first)).await;
-                let hosts = configured.into_iter().map(|endpoint| endpoint.host);
-                let hosts = hosts.chain(connected.ok().flatten().unwrap_or_default());
-                members = hosts.map(|host| (String::new(), host)).collect();
-            }
+        let listed = self.member_list(visits, &configured).await;
+        if !listed.is_empty() {
+            return listed;
         }
-        members
+        let stored = timeout(self.settings.command_timeout, peers_from_database(reached)).await;
+        let untried = &stored.ok().flatten().unwrap_or_default() - &configured;
+        let listed = self.member_list(visits, &untried).await;
+        if listed.iter().any(|it| reached.node.has_name(&it.address)) {
+            return listed;
+        }
+        // The list lacks the reached node, so no member answered or another cluster now has a
+        // stored address. Fall back to the configured hosts and etcd's open peer connections.
+        let connected = timeout(self.settings.command_timeout, connected_peers(reached)).await;
+        let hosts = configured.into_iter().map(|endpoint| endpoint.host);
+        let hosts = hosts.chain(connected.ok().flatten().unwrap_or_default());
+        hosts.map(unnamed_peer).collect()
     }
 
     /// Returns the names and peer hosts in the first member list with more than one entry. A member that was
     /// restarted without its data lists only itself.
-    async fn member_list(
-        &self,
-        visits: &[NodeVisit],
-        endpoints: &BTreeSet<Endpoint>,
-    ) -> Vec<(String, String)> {
+    async fn member_list(&self, visits: &[NodeVisit], endpoints: &BTreeSet<Endpoint>) -> Vec<Peer> {
         let tls = client_tls(visits, self.tls).ok();
         let Some(config) = tls.and_then(|tls| client_config(&tls).ok()) else {
             return Vec::new();
@@ -294,9 +301,11 @@ impl SshDiscovery<'_> {
         while let Some(answer) = answers.next().await {
             if let Some(members) = answer.filter(|members| members.len() > 1) {
                 let peers = members.into_iter().filter_map(|member| {
-                    let peer =
-                        Endpoint::parse(member.peer_urls.first()?, /* default_tls */ true).ok()?;
-                    Some((member.name, peer.host))
+                    let url = member.peer_urls.first()?;
+                    Some(Peer {
+                        address: Endpoint::parse(url, /* default_tls */ true).ok()?.host,
+                        listed_name: Some(member.name).filter(|name| !name.is_empty()),
+                    })
                 });
                 return peers.collect();
             }
@@ -389,10 +398,8 @@ async fn connected_peers(visit: &NodeVisit) -> Option<Vec<String>> {
 /// host name that also matches another node.
 fn use_host_names(visits: &mut [NodeVisit]) {
     let count_nodes_named = |name: &str| {
-        visits
-            .iter()
-            .filter(|visit| visit.host_name == name || visit.node.has_name(name))
-            .count()
+        let is_match = |visit: &&NodeVisit| visit.host_name == name || visit.node.has_name(name);
+        visits.iter().filter(is_match).count()
     };
     let is_unique: Vec<bool> = visits
         .iter()
@@ -433,8 +440,8 @@ fn targets(args: &[SshArg], known_nodes: &[(String, String)]) -> Result<Vec<SshT
             target.node_name.as_ref().unwrap_or(host) == name || host == address
         });
         if let Some(explicit_target) = explicit_target {
-            (explicit_target.node_name, explicit_target.address) =
-                (Some(name.clone()), Some(address.clone()));
+            explicit_target.node_name = Some(name.clone());
+            explicit_target.address = Some(address.clone());
         } else if let Some(pattern) = pattern_for(args, name) {
             targets.push(SshTarget {
                 destination: pattern.expand(name, address)?,

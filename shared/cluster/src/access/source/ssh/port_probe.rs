@@ -76,7 +76,7 @@ impl ReachedNode {
 #[derive(Default)]
 pub(super) struct PortProbe {
     /// The node to dial from. Dials wait until it is set.
-    first: watch::Sender<Option<ReachedNode>>,
+    origin: watch::Sender<Option<ReachedNode>>,
     /// Every host to which an ssh login has been attempted.
     hosts: watch::Sender<Vec<String>>,
 }
@@ -97,8 +97,8 @@ impl PortProbe {
                 peer_endpoint: endpoint_from_flag("initial-advertise-peer-urls")?,
             })
         };
-        self.first
-            .send_modify(|first| *first = first.take().or_else(reached_node));
+        self.origin
+            .send_modify(|origin| *origin = origin.take().or_else(reached_node));
     }
 
     /// Completes with a message if both etcd ports of `host` drop packets. It never completes
@@ -116,8 +116,8 @@ impl PortProbe {
     /// Dials `host` from `origin`, the first node that was reached, assuming that both use the same etcd
     /// ports. If both dials time out, this records the failures and returns a message.
     async fn dial(&self, settings: &Settings, host: &str) -> Option<String> {
-        let mut first = self.first.subscribe();
-        let origin = first.wait_for(Option::is_some).await.ok()?.clone()?;
+        let mut receiver = self.origin.subscribe();
+        let origin = receiver.wait_for(Option::is_some).await.ok()?.clone()?;
         let (machine, address) = (origin.node.machine.clone().ok()?, origin.address_of(host)?);
         let limit = settings.dial_timeout;
         let templates = [origin.client_endpoint.clone(), origin.peer_endpoint.clone()];
