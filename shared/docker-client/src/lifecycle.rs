@@ -60,7 +60,7 @@ impl Engine {
 
     /// Starts a container unless it is already running.
     pub async fn start_container(&self, container: &str) -> Result<(), EngineError> {
-        self.act(container, "start", &[], self.call_timeout)
+        self.post_action(container, "start", &[], self.call_timeout)
             .await
             .map(drop)
     }
@@ -78,13 +78,13 @@ impl Engine {
         let timeout = wait + self.call_timeout;
         let seconds = wait.as_secs().to_string();
         let option = grace.map(|_| ("t", seconds.as_str()));
-        self.act(container, "stop", option.as_slice(), timeout)
+        self.post_action(container, "stop", option.as_slice(), timeout)
             .await
             .map(drop)
     }
 
     pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
-        self.act(container, "rename", &[("name", name)], self.call_timeout)
+        self.post_action(container, "rename", &[("name", name)], self.call_timeout)
             .await
             .map(drop)
     }
@@ -117,7 +117,7 @@ impl Engine {
             "not-running"
         };
         let reply = self
-            .act(container, "wait", &[("condition", condition)], timeout)
+            .post_action(container, "wait", &[("condition", condition)], timeout)
             .await?;
         let Some(code) = reply["StatusCode"].as_i64() else {
             return Err(EngineError::invalid_response(
@@ -132,8 +132,7 @@ impl Engine {
         Ok(ExitState { code, error })
     }
 
-    /// Posts an action such as `start` for a container.
-    async fn act(
+    async fn post_action(
         &self,
         container: &str,
         action: &str,
@@ -157,6 +156,10 @@ impl Engine {
         });
         let path = format!("/containers/{}/update", escape_segment(container));
         self.post_json(&path, &body).await.map(drop)
+    }
+
+    pub async fn disable_restarts(&self, container: &str) -> Result<(), EngineError> {
+        self.set_restart_policy(container, "no", 0).await
     }
 
     pub async fn connect_network(

@@ -51,7 +51,7 @@ pub struct NodeView {
     pub data: DataView,
     /// The log line that explains why the process exited or recently restarted.
     pub exit_log_line: Option<String>,
-    /// The holder of the lock file in the data directory.
+    /// The run whose lock file is in the data directory. The database lock is `data.locked_by_us`.
     pub lock: Option<LockHolder>,
     pub obstacles: Vec<Obstacle>,
     /// The name of a container that an earlier run set aside, from which a new one can be made.
@@ -90,7 +90,6 @@ pub struct NodeWording {
     pub recreate: Option<String>,
 }
 
-/// The state of the process according to its runtime.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RuntimeState {

@@ -22,7 +22,14 @@ pub(super) fn subtract_defaults(
     source: &InspectSource,
 ) {
     config.insert("Env".to_owned(), user_environment(source));
-    remove_process_defaults(config, host_config, source);
+    remove_process_defaults(config, source);
+    // Podman reports unset swappiness as -1 with a memory limit, and as 0 without one.
+    let limits = ["Memory", "MemoryReservation", "MemorySwap", "KernelMemory"];
+    if limits.iter().all(|key| int(map_get(host_config, key)) == 0)
+        && int(map_get(host_config, "MemorySwappiness")) == 0
+    {
+        host_config.insert("MemorySwappiness".to_owned(), Value::Null);
+    }
     for (key, default) in [
         ("UTSMode", "private"),
         ("PidMode", "private"),
@@ -64,11 +71,7 @@ pub(super) fn subtract_defaults(
     }
 }
 
-fn remove_process_defaults(
-    config: &mut Map<String, Value>,
-    host_config: &mut Map<String, Value>,
-    source: &InspectSource,
-) {
+fn remove_process_defaults(config: &mut Map<String, Value>, source: &InspectSource) {
     let image = source.image_config();
     for (key, default) in [
         ("WorkingDir", "/"),
@@ -78,13 +81,6 @@ fn remove_process_defaults(
         if text(&image[key]).is_empty() && text(map_get(config, key)) == default {
             config.shift_remove(key);
         }
-    }
-    // Podman reports unset swappiness as -1 with a memory limit, and as 0 without one.
-    let limits = ["Memory", "MemoryReservation", "MemorySwap", "KernelMemory"];
-    if limits.iter().all(|key| int(map_get(host_config, key)) == 0)
-        && int(map_get(host_config, "MemorySwappiness")) == 0
-    {
-        host_config.insert("MemorySwappiness".to_owned(), Value::Null);
     }
 }
 

@@ -53,7 +53,6 @@ pub struct AnonymousVolume {
 }
 
 impl CreateRequest {
-    /// Reconstructs the request from a container's inspect data.
     pub fn from_source(source: &InspectSource) -> Self {
         let container = &source.container;
         let mut request = Self {
@@ -69,11 +68,11 @@ impl CreateRequest {
             podman_saved::convert(&mut request, container);
         }
         // Do this only for a live Docker engine. Podman lists unpublished ports in `PortBindings`
-        // too, and saved output, which has no API version, may be Podman's.
-        if source.engine.api.is_some() && !source.engine.podman {
+        // too, and output that was saved to a file may be Podman's.
+        if !source.engine.is_saved_output() && !source.engine.podman {
             request.publish_bare_ports();
         }
-        request.subtract_image(source);
+        request.subtract_image_defaults(source);
         request.subtract_engine(source);
         request.anonymous_volumes = anonymous_volumes(container);
         request.endpoints = endpoints::requested(source);
@@ -154,10 +153,10 @@ impl CreateRequest {
         let id = text(&source.container["Image"]);
         self.image = reference.to_owned();
         let Some(image) = &source.image else {
-            let why = if source.engine.api.is_some() {
-                "the image no longer exists, so its defaults are printed as options"
-            } else {
+            let why = if source.engine.is_saved_output() {
                 "without `--image-file`, the image's defaults are printed as options"
+            } else {
+                "the image no longer exists, so its defaults are printed as options"
             };
             self.add_loss("Image", why);
             return;
@@ -165,7 +164,7 @@ impl CreateRequest {
         let image_id = text(&image["Id"]);
         let is_same_image = refers_to_image(reference, image)
             || source.current_image_id.as_deref() == Some(image_id);
-        if !is_same_image && source.engine.api.is_some() {
+        if !is_same_image && !source.engine.is_saved_output() {
             id.clone_into(&mut self.image);
             let why = format!(
                 "\"{reference}\" no longer refers to this container's image, so the image ID is printed"
@@ -188,8 +187,7 @@ impl CreateRequest {
         }
     }
 
-    /// Removes the settings that are inherited from the image.
-    fn subtract_image(&mut self, source: &InspectSource) {
+    fn subtract_image_defaults(&mut self, source: &InspectSource) {
         let image = source.image_config();
         let config = &mut self.config;
         for key in ["User", "WorkingDir", "StopSignal", "Shell"] {
@@ -282,7 +280,7 @@ impl CreateRequest {
         let shares_uts = text(map_get(host, "UTSMode")) == "host";
         if shares_network || shares_uts || is_machine_name || hostname == short_id {
             self.config.shift_remove("Hostname");
-        } else if mode == "host" && source.engine.api.is_none() && !hostname.is_empty() {
+        } else if mode == "host" && source.engine.is_saved_output() && !hostname.is_empty() {
             // Saved output does not name the host, so there is nothing to compare with.
             let why = format!(
                 "{hostname:?} is omitted, because host networking uses the name of the host; add --hostname if it was set explicitly"
@@ -417,15 +415,15 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
         if text(&mount["Type"]) != "volume" || name.is_empty() || has_bind_source {
             continue;
         }
-        let mounts = list(&host["Mounts"]);
-        let mount_index = mounts
+        let requested_mounts = list(&host["Mounts"]);
+        let mount_index = requested_mounts
             .iter()
-            .position(|mount| same_path(text(&mount["Target"]), destination));
+            .position(|entry| same_path(text(&entry["Target"]), destination));
         let bind_index = binds
             .iter()
             .position(|parts| matches!(parts.as_slice(), [path] if same_path(path, destination)));
-        let is_anonymous = match mount_index.and_then(|index| mounts.get(index)) {
-            Some(mount) => text(&mount["Source"]).is_empty() && text(&mount["Type"]) == "volume",
+        let is_anonymous = match mount_index.and_then(|index| requested_mounts.get(index)) {
+            Some(entry) => text(&entry["Source"]).is_empty() && text(&entry["Type"]) == "volume",
             None => {
                 let volumes = pairs(&container["Config"]["Volumes"]);
                 bind_index.is_some() || volumes.iter().any(|(path, _)| same_path(path, destination))

@@ -59,9 +59,17 @@ impl EngineFacts {
         if private { "private" } else { "host" }
     }
 
-    /// Returns whether the data is Podman's saved output, as opposed to a response of its API.
     pub(super) fn is_saved_podman(&self) -> bool {
-        self.podman && self.api.is_none()
+        self.podman && self.is_saved_output()
+    }
+
+    pub(super) fn is_saved_output(&self) -> bool {
+        self.api.is_none()
+    }
+
+    /// Before API 1.44, a create request can name only one network.
+    pub fn can_create_with_all_networks(&self) -> bool {
+        self.supports_api(1, 44)
     }
 
     /// Returns whether the engine is known to support this API version.

@@ -83,7 +83,7 @@ impl Plan {
             was_running,
             start: was_running,
             old_policy: (policy.to_owned(), retries),
-            all_networks: old.engine.supports_api(1, 44),
+            all_networks: old.engine.can_create_with_all_networks(),
             podman: old.engine.podman,
             fresh_volumes: false,
             health_timeout: None,

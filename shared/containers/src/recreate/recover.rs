@@ -162,8 +162,8 @@ fn decide(record: &OldContainerName, observed: &Observed) -> Result<Resolution, 
     let is_original =
         |container: &Value| copy.is_some_and(|copy| created_at(container) < created_at(copy));
     let name_holder = observed.name_holder.as_ref();
-    let name_holder = name_holder.filter(|holder| is_new(holder) || !is_original(holder));
-    if is_running(observed.new.as_ref()) || is_running(name_holder) {
+    let successor = name_holder.filter(|holder| is_new(holder) || !is_original(holder));
+    if is_running(observed.new.as_ref()) || is_running(successor) {
         return if is_running(observed.old.as_ref()) {
             Err(Ambiguity::BothRunning)
         } else {
@@ -171,7 +171,7 @@ fn decide(record: &OldContainerName, observed: &Observed) -> Result<Resolution, 
         };
     }
     // No replacement is running. A rollback needs the name to be free, or its holder to have no data.
-    let Some(holder) = name_holder else {
+    let Some(holder) = successor else {
         return Ok(Resolution::RollBack);
     };
     // The holder never ran: it is the new container, or comes from an unfinished `--rm` rollback.

@@ -183,11 +183,9 @@ async fn create_new_container(
             machine_id: plan.machine_id.clone(),
         });
         attempt += 1;
-        // The old container's final name must also be free.
-        let name_holder = engine
-            .inspect_container(&final_old_name(&plan.name, &time))
-            .await;
-        if name_holder.is_ok() && attempt < CREATE_ATTEMPTS {
+        let final_name = final_old_name(&plan.name, &time);
+        let is_final_name_taken = engine.inspect_container(&final_name).await.is_ok();
+        if is_final_name_taken && attempt < CREATE_ATTEMPTS {
             tokio::time::sleep(NEXT_STAMP_DELAY).await;
             continue;
         }
@@ -292,7 +290,7 @@ async fn retire_old_container(
         if is_auto_restart(old_policy) {
             // The engine may reject this while a crashing container waits to restart (moby
             // `daemon/update.go`). In that case it is repeated after the stop.
-            let updated = engine.set_restart_policy(&plan.old_id, "no", 0).await;
+            let updated = engine.disable_restarts(&plan.old_id).await;
             may_still_restart = updated.is_err();
         }
     }
@@ -306,7 +304,7 @@ async fn retire_old_container(
         other => other.map_err(failed_at("stopping the old container"))?,
     }
     if may_still_restart {
-        let updated = engine.set_restart_policy(&plan.old_id, "no", 0).await;
+        let updated = engine.disable_restarts(&plan.old_id).await;
         updated.map_err(failed_at("setting the old container's restart policy"))?;
     }
     if plan.auto_removed.is_some() {

@@ -29,9 +29,9 @@ const MAX_ARGUMENT_BYTES: usize = 4000;
 /// The file in a copy that names the data directory that it came from.
 const ORIGIN_FILE: &str = "origin";
 
-/// A directory that was set aside, and is now at the path `from`.
+/// A directory that was set aside.
 struct SourceDirectory {
-    from: String,
+    path: String,
     /// The directory's name in the copy: `member` or `wal`.
     name: &'static str,
 }
@@ -77,7 +77,7 @@ pub async fn copy_to_aside_dir(
     for (stamp, sources) in find_sources(runner, paths, since).await? {
         let [member_name, _wal_name] = names::COPY_SUBDIRECTORIES;
         if let Some(member) = sources.iter().find(|source| source.name == member_name) {
-            lock_aside_database(runner, &paths.database_in(&member.from)).await?;
+            lock_aside_database(runner, &paths.database_in(&member.path)).await?;
         }
         let final_path = aside.copy_path(&stamp);
         let needs_copy = reports_absent(&runner.query(&["stat", &final_path]).await?);
@@ -90,9 +90,9 @@ pub async fn copy_to_aside_dir(
         for source in &sources {
             let to = format!("{target}/{}", source.name);
             let entries = list_entries(runner, source).await?;
-            plan_copy(&source.from, &to, &entries, &mut plan);
+            plan_copy(&source.path, &to, &entries, &mut plan);
             let on_node = aside.to_node_path(&format!("{final_path}/{}", source.name));
-            copied.push((source.from.clone(), on_node));
+            copied.push((source.path.clone(), on_node));
         }
         // A copy gets its final name only after it was verified. If it already has that name, verify it
         // again, because either side may have changed.
@@ -128,13 +128,13 @@ pub async fn remove_copied(
         let (mut files, mut databases, mut folders) = (Vec::new(), Vec::new(), Vec::new());
         for source in &sources {
             let copy = format!("{}/{}", aside.copy_path(&stamp), source.name);
-            folders.push(Task::new(["remove-copied", &source.from, &copy]));
+            folders.push(Task::new(["remove-copied", &source.path, &copy]));
             for stat in list_entries(runner, source).await? {
-                let suffix = stat.path.strip_prefix(&source.from).unwrap_or_default();
+                let suffix = stat.path.strip_prefix(&source.path).unwrap_or_default();
                 let task = Task::new(["remove-copied", &stat.path, &format!("{copy}{suffix}")]);
                 if stat.kind == Kind::Folder {
                     folders.push(task);
-                } else if stat.path == paths.database_in(&source.from) {
+                } else if stat.path == paths.database_in(&source.path) {
                     databases.push(task);
                 } else {
                     files.push(task);
@@ -199,15 +199,15 @@ async fn find_sources(
     let lines = runner.query(&args).await?;
     let mut by_stamp: BTreeMap<String, Vec<SourceDirectory>> = BTreeMap::new();
     let directories = paths.dirs_to_set_aside();
-    for (path, name) in directories.iter().zip(names::COPY_SUBDIRECTORIES) {
+    for (original, name) in directories.iter().zip(names::COPY_SUBDIRECTORIES) {
         for line in &lines {
             if let Outcome::Entry(stat) = line
-                && let Some(stamp) = names::set_aside_stamp(&stat.path, path)
+                && let Some(stamp) = names::set_aside_stamp(&stat.path, original)
                 && stamp >= since
             {
-                let from = stat.path.clone();
+                let path = stat.path.clone();
                 let sources = by_stamp.entry(stamp.to_owned()).or_default();
-                sources.push(SourceDirectory { from, name });
+                sources.push(SourceDirectory { path, name });
             }
         }
     }
@@ -220,7 +220,7 @@ async fn list_entries(
     source: &SourceDirectory,
 ) -> Result<Vec<Stat>, NodeError> {
     let mut entries = Vec::new();
-    for line in runner.query(&["tree", &source.from]).await? {
+    for line in runner.query(&["tree", &source.path]).await? {
         match line {
             Outcome::Entry(stat) => {
                 if let Some(why) = uncopyable_reason(&stat) {
@@ -233,7 +233,7 @@ async fn list_entries(
                 other_file_systems: 1..,
                 ..
             } => {
-                let why = format!("another file system is mounted in \"{}\"", source.from);
+                let why = format!("another file system is mounted in \"{}\"", source.path);
                 return Err(NodeError::unexpected(runner.description(), why));
             }
             _ => {}
@@ -278,11 +278,11 @@ fn batches(tasks: &[Task]) -> Vec<&[Task]> {
     let mut batches = Vec::new();
     let mut rest = tasks;
     while !rest.is_empty() {
-        let (mut bytes, mut characters) = (0, 0);
+        let (mut data_bytes, mut argument_bytes) = (0, 0);
         let fits = |task: &&Task| {
-            bytes += task.bytes;
-            characters += length(task);
-            bytes <= PART_BYTES && characters <= MAX_ARGUMENT_BYTES
+            data_bytes += task.bytes;
+            argument_bytes += length(task);
+            data_bytes <= PART_BYTES && argument_bytes <= MAX_ARGUMENT_BYTES
         };
         let count = rest.iter().take_while(fits).count().max(1);
         let (batch, more) = rest.split_at(count);

@@ -114,7 +114,7 @@ impl HelperRunner for TestRunner {
         Ok(node_helper::parse(&line).unwrap())
     }
 
-    async fn has_lock_holder(&self) -> Result<bool, NodeError> {
+    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
         Ok(self.holder.borrow().is_some())
     }
 

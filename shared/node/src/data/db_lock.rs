@@ -13,7 +13,7 @@ use crate::transport::{HelperRunner, ensure_success};
 /// Starts a lock holder unless one is running or the database is missing. Refuses if another
 /// process has locked the database.
 pub async fn lock_database(runner: &dyn HelperRunner, paths: &DataPaths) -> Result<(), NodeError> {
-    if runner.has_lock_holder().await? {
+    if runner.is_database_locked_by_us().await? {
         return Ok(());
     }
     acquire_lock(runner, &paths.database()).await

@@ -75,14 +75,14 @@ pub async fn inspect(
     view.certificates = certificates::from_output(&lines, paths);
     if view.member_present || view.wal_present {
         let wal = paths.wal();
-        let head = node_helper::read_content(&lines, &wal);
-        view.identity = head
+        let wal_head = node_helper::read_content(&lines, &wal);
+        view.identity = wal_head
             .as_deref()
             .and_then(diagnosis::model::WalIdentity::parse);
         if view.identity.is_some() {
             view.fingerprint = fingerprint(&lines, paths);
         } else {
-            view.identity_error = Some(match head {
+            view.identity_error = Some(match wal_head {
                 Some(_) => "its write-ahead log holds no readable metadata".to_owned(),
                 None => format!("there is no readable write-ahead log in \"{wal}\""),
             });
@@ -164,7 +164,10 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, member_label: &str) ->
     let (view, obstacles) = (&mut inspection.view, &mut inspection.obstacles);
     let data_dir = find_stat(lines, &paths.data_dir).filter(|stat| stat.kind != Kind::Absent);
     let wal_parent = paths.wal_parent().filter(|path| *path != paths.data_dir);
-    let is_certificate = |path: &str| paths.certificates.iter().any(|(_, file)| file == path);
+    // An unreadable WAL (`head`) or certificate does not prevent setting the data aside.
+    let may_fail = |command: &str, path: &str| {
+        command == "head" || paths.certificates.iter().any(|(_, file)| file == path)
+    };
     for line in lines {
         match line {
             // The WAL's parent is not renamed. Its device only shows whether the WAL is a mount point.
@@ -183,7 +186,7 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, member_label: &str) ->
             Outcome::Entry(stat) => {
                 let is_mount = stat.kind == Kind::Folder
                     && data_dir.is_some_and(|data_dir| data_dir.device != stat.device);
-                if is_mount && hides_data(&stat.path, paths) {
+                if is_mount && mount_holds_data(&stat.path, paths) {
                     obstacles.push(split_data_obstacle(member_label, &stat.path));
                 }
                 record_entry(view, stat, paths);
@@ -214,8 +217,7 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, member_label: &str) ->
                 tried,
                 errno,
                 ..
-            } if data_dir.is_some() && command != "head" && !is_certificate(path) => {
-                // An unreadable WAL (`head`) or certificate does not prevent setting the data aside.
+            } if data_dir.is_some() && !may_fail(command, path) => {
                 obstacles.push(command_obstacle(member_label, command, path, tried, *errno));
             }
             // A rename works on a full disk, but the old data must then be moved elsewhere.
@@ -251,7 +253,7 @@ fn record_entry(view: &mut DataView, stat: &Stat, paths: &DataPaths) {
 
 /// Whether a mount below the data directory holds data that must be set aside. The helper does not
 /// list the contents of mounts. An unrelated mount, such as one for snapshots, does no harm.
-fn hides_data(mount: &str, paths: &DataPaths) -> bool {
+fn mount_holds_data(mount: &str, paths: &DataPaths) -> bool {
     let is_inside = |path: &str, directory: &str| path.starts_with(&format!("{directory}/"));
     let mut renamed_dirs = paths.dirs_to_set_aside().into_iter();
     is_inside(mount, &paths.data_dir)

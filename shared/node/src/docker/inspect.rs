@@ -85,7 +85,6 @@ impl DockerNode {
         Ok(view)
     }
 
-    /// Inspects the member's data, or returns the cached result.
     pub(super) async fn inspect_data(
         &self,
         template: &Template,
@@ -140,14 +139,14 @@ impl DockerNode {
         template: &Template,
         all_mounts: &[Mount],
     ) -> Result<DataInspection, Obstacle> {
-        let program = self.helper_binary().await.map_err(|why| {
+        let helper = self.helper_binary().await.map_err(|why| {
             let remedy = "pass a helper for that architecture with `--helper-binary FILE`";
             Obstacle::new(RefusalId::NoHelper, why, remedy)
         })?;
         let data_mounts = mounts::data_mounts(all_mounts, &template.paths);
         let inspect_paths = async |paths: &DataPaths| {
             let mounts = mounts::helper_mount_specs(all_mounts, &data_mounts, paths);
-            let runner = self.runner_with(&template.inspect, program.clone(), mounts);
+            let runner = self.runner_with_binary(&template.inspect, helper.clone(), mounts);
             data::inspect(&runner, paths).await
         };
         let error = match inspect_paths(&template.paths).await {
@@ -180,8 +179,8 @@ impl DockerNode {
         if let Some(cached) = self.cache.borrow().version {
             return cached;
         }
-        let program = self.helper_binary().await.ok()?;
-        let runner = self.runner_with(inspect, program, /* mounts */ Vec::new());
+        let helper = self.helper_binary().await.ok()?;
+        let runner = self.runner_with_binary(inspect, helper, /* mounts */ Vec::new());
         let version = data::etcd_version(&runner, &view::etcd_program(inspect)).await;
         self.cache.borrow_mut().version = Some(version);
         version

@@ -77,8 +77,7 @@ impl MemberManager for DockerNode {
         } else {
             definition::request_to_join(&source, join).map_err(|error| self.unexpected(error))?
         };
-        // Before API 1.44, a create request can name only one network.
-        let all_networks = source.engine.supports_api(1, 44);
+        let all_networks = source.engine.can_create_with_all_networks();
         Ok(MemberDefinition {
             name: self.container.clone(),
             id: process.id.clone(),
@@ -134,13 +133,13 @@ impl MemberManager for DockerNode {
         // the first inspection. The new one starts while etcd is stopping.
         self.connections.close_all();
         let runner = self.runner(&template).await?;
-        let ready = async {
+        let start_helper = async {
             if let Some(runner) = &runner {
                 // Ignore a failure here, because `lock_database` below reports it.
                 let _ = runner.prepare().await;
             }
         };
-        let (stopped, ()) = tokio::join!(self.stop_container(&template), ready);
+        let (stopped, ()) = tokio::join!(self.stop_container(&template), start_helper);
         stopped?;
         match &runner {
             Some(runner) => data::lock_database(runner, &template.paths).await,
@@ -164,10 +163,10 @@ impl MemberManager for DockerNode {
         // If the data is in the container's own layer, the right settings are not enough. The old data is
         // gone only after this run has replaced the container.
         let aside_name = names::set_aside_name(&self.container, stamp);
-        let has_no_old_data =
-            !template.is_data_in_layer() || containers.set_aside_names.contains(&aside_name);
+        let holds_old_data =
+            template.is_data_in_layer() && !containers.set_aside_names.contains(&aside_name);
         let would_join = command_line::has_join_settings(&process.config.flags, join);
-        if containers.current.is_some() && has_no_old_data && would_join {
+        if containers.current.is_some() && !holds_old_data && would_join {
             return Ok(());
         }
         if containers.current.is_some() && inspect["State"]["Running"].as_bool() == Some(true) {
@@ -185,8 +184,7 @@ impl MemberManager for DockerNode {
             let backup_name = names::unused_set_aside_name(&self.container, stamp, taken, &now);
             self.engine.rename_container(id, &backup_name).await?;
         }
-        // Before API 1.44, a create request can name only one network.
-        let all_networks = source.engine.supports_api(1, 44);
+        let all_networks = source.engine.can_create_with_all_networks();
         let created = create(&self.engine, &self.container, &request, all_networks).await;
         self.invalidate_data_cache();
         created.map(drop).map_err(NodeError::from)
@@ -331,7 +329,7 @@ impl MemberManager for DockerNode {
         let manual = script::ManualCommands {
             container: &self.container,
             host: self.engine.host(),
-            settings_file: cache.settings_file.as_deref(),
+            settings_file: cache.settings_path.as_deref(),
             restart_policy: cache.restart_policy.as_deref(),
             missing_flags: &cache.missing_flags,
         };
@@ -356,7 +354,7 @@ impl DockerNode {
         if has_restart_policy {
             // An engine rejects the update between two restarts (moby: "cannot update a stopped
             // container"), so the update is repeated after the stop.
-            let updated = self.engine.set_restart_policy(id, "no", 0).await;
+            let updated = self.engine.disable_restarts(id).await;
             // podman 4 lacks the update call, and responds with one of these errors.
             if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = updated {
                 let why = "this engine cannot change a restart policy, so a stopped container \
@@ -373,7 +371,7 @@ impl DockerNode {
             .wait_container(id, /* until_removed */ false, STOP_DEADLINE)
             .await?;
         if has_restart_policy {
-            self.engine.set_restart_policy(id, "no", 0).await?;
+            self.engine.disable_restarts(id).await?;
         }
         Ok(())
     }

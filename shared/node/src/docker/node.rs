@@ -41,7 +41,7 @@ pub(super) struct Cache {
     /// `Some(None)` means that etcd's version was looked up and not found.
     pub(super) version: Option<Option<Version>>,
     /// The node's path of etcd's config file. This and the next two fields are for printed commands.
-    pub(super) settings_file: Option<String>,
+    pub(super) settings_path: Option<String>,
     /// The restart policy, in the syntax of `docker update`.
     pub(super) restart_policy: Option<String>,
     /// The flags needed to join a cluster that the container does not set yet.
@@ -106,7 +106,7 @@ impl DockerNode {
         let file = SettingsFile::read(&self.engine, &inspect, &config).await;
         let config = settings_file::effective_settings(config, file.as_ref());
         let readable_file = file.as_ref().and_then(|file| file.as_ref().ok());
-        self.cache.borrow_mut().settings_file =
+        self.cache.borrow_mut().settings_path =
             readable_file.and_then(|file| file.node_path.clone());
         let mut missing_flags = vec!["initial-cluster-state", "initial-cluster"];
         missing_flags.retain(|flag| config.get(flag).is_none());
@@ -145,9 +145,9 @@ impl DockerNode {
             Ok(info) => info["Architecture"].as_str().unwrap_or_default().to_owned(),
             Err(error) => return Err(error.to_string()),
         };
-        let program = self.helper.load_binary(&architecture);
-        self.cache.borrow_mut().helper_binary = Some(program.clone());
-        program
+        let helper_binary = self.helper.load_binary(&architecture);
+        self.cache.borrow_mut().helper_binary = Some(helper_binary.clone());
+        helper_binary
     }
 
     /// A runner that can access the data, or `None` if the data is in the container's own layer.
@@ -171,15 +171,14 @@ impl DockerNode {
         mounts: Vec<Value>,
     ) -> Result<DockerRunner<'_>, NodeError> {
         let loaded = self.helper_binary().await;
-        let program = loaded.map_err(|why| self.unexpected(why))?;
-        Ok(self.runner_with(&template.inspect, program, mounts))
+        let helper_binary = loaded.map_err(|why| self.unexpected(why))?;
+        Ok(self.runner_with_binary(&template.inspect, helper_binary, mounts))
     }
 
-    /// Like `runner_mounting`, for a caller that has already loaded the helper binary `program`.
-    pub(super) fn runner_with(
+    pub(super) fn runner_with_binary(
         &self,
         inspect: &Value,
-        program: Vec<u8>,
+        helper_binary: Vec<u8>,
         mounts: Vec<Value>,
     ) -> DockerRunner<'_> {
         let path = strings(&inspect["Config"]["Env"]).find_map(|pair| pair.strip_prefix("PATH="));
@@ -191,7 +190,7 @@ impl DockerNode {
             image: inspect["Image"].as_str().unwrap_or_default().to_owned(),
             search_path: path.unwrap_or_default().to_owned(),
             run_id: &self.run_id,
-            helper_binary: program,
+            helper_binary,
             mounts,
         }
     }

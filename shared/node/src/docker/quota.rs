@@ -92,8 +92,7 @@ impl DockerNode {
             if let Some(id) = template.current_id() {
                 self.engine.rename_container(id, backup_name).await?;
             }
-            // Before API 1.44, a create request can name only one network.
-            let all_networks = source.engine.supports_api(1, 44);
+            let all_networks = source.engine.can_create_with_all_networks();
             create(&self.engine, &self.container, &request, all_networks).await?;
         }
         // This starts the new container. `old` supplies its networks and its restart policy.

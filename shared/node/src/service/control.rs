@@ -129,8 +129,7 @@ impl UnitControl {
 
     /// Removes files that the tool wrote, and their directory if it is then empty, and reloads systemd.
     pub async fn remove_and_reload(&self, paths: &[String]) -> Result<(), NodeError> {
-        // An empty file name gives the drop-in directory itself.
-        let directory = quote(&super::drop_ins::path(&self.name, ""));
+        let directory = quote(&super::drop_ins::directory(&self.name));
         let paths = join(paths.iter().map(String::as_str));
         // The subshell reloads systemd even if this command is killed. Otherwise systemd could keep using the
         // settings of deleted files.

@@ -35,8 +35,7 @@ impl NewFile {
             .map_or("/", |(directory, _)| directory)
     }
 
-    /// The shell commands that write the file.
-    pub fn commands(&self) -> Vec<String> {
+    pub fn write_commands(&self) -> Vec<String> {
         let mut commands = vec![join(["mkdir", "-p", self.directory()])];
         if let Some(like) = &self.permissions_from {
             commands.push(join(["cp", "-p", like, &self.path]));
@@ -47,9 +46,12 @@ impl NewFile {
     }
 }
 
-/// A file in the unit's drop-in directory.
+pub(super) fn directory(unit: &str) -> String {
+    format!("/etc/systemd/system/{unit}.d/")
+}
+
 pub(super) fn path(unit: &str, name: &str) -> String {
-    format!("/etc/systemd/system/{unit}.d/{name}")
+    format!("{}{name}", directory(unit))
 }
 
 /// Lists the join files in removal order. The drop-in is first, because it refers to the others.

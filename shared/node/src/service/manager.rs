@@ -59,7 +59,7 @@ impl MemberManager for ServiceManager {
             )
         };
         let files = self.join_files(&service, settings).await?;
-        let mut join_commands: Vec<_> = files.iter().flat_map(NewFile::commands).collect();
+        let mut join_commands: Vec<_> = files.iter().flat_map(NewFile::write_commands).collect();
         join_commands
             .extend(self.move_manifest_command(&base::stamp::stamp(jiff::Timestamp::now())));
         Ok(MemberDefinition {
@@ -120,8 +120,8 @@ impl MemberManager for ServiceManager {
         control.write(&[guard]).await?;
         control.remove_and_reload(&service.join_paths()).await?;
         control.run(&control.stop_command()).await?;
-        // RKE2 runs etcd in a pod, which outlives the unit.
-        if self.rancher == Some(Distribution::Rke2) {
+        // The pod outlives the unit.
+        if self.runs_etcd_in_pod() {
             self.stop_pod(&service).await?;
         }
         data::lock_database(&self.control.runner, &service.paths).await
@@ -141,8 +141,7 @@ impl MemberManager for ServiceManager {
         let service = self.load().await?;
         let would_join = match &service.program {
             Program::Etcd(etcd) => has_join_settings(&etcd.config.flags, settings),
-            // `None` means that the server needs no further settings.
-            Program::Rancher(server) => matches!(self.join_config(server).await, Ok(None)),
+            Program::Rancher(server) => matches!(self.missing_join_config(server).await, Ok(None)),
         };
         if !would_join || !service.has_join_drop_in() {
             return Err(self.control.error("the settings for joining the cluster did not take effect, so the unit stays blocked"));
@@ -183,7 +182,7 @@ impl MemberManager for ServiceManager {
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
-        if self.rancher != Some(Distribution::Rke2) {
+        if !self.runs_etcd_in_pod() {
             return self.control.journal(lines, /* since */ None).await;
         }
         let (machine, mut messages) = (self.control.machine(), Vec::new());
@@ -235,10 +234,10 @@ impl MemberManager for ServiceManager {
             NodeStep::Save if self.rancher.is_some() => {}
             NodeStep::Save => commands.push(join(["systemctl", "cat", name])),
             NodeStep::Stop => {
-                commands = drop_ins::guard_drop_in(name).commands();
+                commands = drop_ins::guard_drop_in(name).write_commands();
                 commands.push("systemctl daemon-reload".to_owned());
                 commands.push(join(self.control.stop_command()));
-                if self.rancher == Some(Distribution::Rke2)
+                if self.runs_etcd_in_pod()
                     && let Some(service) = self.initial_service.get()
                 {
                     commands.push(join(["fuser", "-k", "-TERM", &service.paths.database()]));
@@ -286,7 +285,7 @@ impl ServiceManager {
             Program::Etcd(etcd) => drop_ins::join_files(name, etcd, settings)
                 .map_err(|error| self.unit_obstacle(&error)),
             Program::Rancher(server) => {
-                let config = self.join_config(server).await;
+                let config = self.missing_join_config(server).await;
                 let no_start_timeout = drop_ins::join_drop_in(name, /* directives */ "");
                 config.map(|file| file.into_iter().chain([no_start_timeout]).collect())
             }

@@ -33,11 +33,11 @@ impl ServiceManager {
             let why = "its quota is not set as a plain number that can be edited";
             return Err(quota_refusal(member_label, why));
         };
-        let limits =
+        let memory_limits =
             ["MemoryMax", "MemoryLimit"].map(|name| service.unit.get(name).parse::<u64>().ok());
         Ok(QuotaPlan {
             change: QuotaChange::File(edit),
-            memory_limit_bytes: limits.into_iter().flatten().min(),
+            memory_limit_bytes: memory_limits.into_iter().flatten().min(),
         })
     }
 
@@ -87,7 +87,7 @@ impl ServiceManager {
             let set_quota = |text: &str| set_quota_in_config(text, bytes);
             return self.plan_file_edit(path, set_quota).await;
         }
-        let Some(old) = etcd.config.get(FLAG) else {
+        let Some(old_quota) = etcd.config.get(FLAG) else {
             let text = format!("[Service]\nEnvironment={QUOTA_VARIABLE}={bytes}\n");
             let file = NewFile::new(drop_ins::path(&self.control.name, QUOTA_DROP_IN), &text);
             // An empty assignment in an environment file would override the drop-in.
@@ -104,7 +104,7 @@ impl ServiceManager {
         let paths = Vec::from_iter(service.unit.files().chain(environment));
         // A later file overrides an earlier one.
         for path in paths.into_iter().rev() {
-            let set_quota = |text: &str| replace_quota_value(text, old, bytes);
+            let set_quota = |text: &str| replace_quota_value(text, old_quota, bytes);
             if let Some(edit) = self.plan_file_edit(path, set_quota).await? {
                 return Ok(Some(edit));
             }

@@ -8,7 +8,7 @@
 
 use std::time::{Duration, Instant};
 
-use diagnosis::model::{Distribution, RefusalId};
+use diagnosis::model::RefusalId;
 use etcd_api::Endpoint;
 use machine::Socket;
 use machine::systemd::{RancherServer, SettingSource};
@@ -35,7 +35,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(30);
 impl ServiceManager {
     /// Builds the config file that gives the server a healthy peer and a token to join with.
     /// Returns `None` if its settings already have both.
-    pub(super) async fn join_config(
+    pub(super) async fn missing_join_config(
         &self,
         server: &RancherServer,
     ) -> Result<Option<NewFile>, Obstacle> {
@@ -48,7 +48,8 @@ impl ServiceManager {
         let temporary_path = format!("{}/{JOIN_CONFIG}", server.drop_in_directory);
         let mut added_yaml = String::new();
         let configured_url = server.get("server").unwrap_or_default();
-        if self.resolve_healthy_peers(configured_url).await.is_none() {
+        let needs_peer = self.resolve_healthy_peers(configured_url).await.is_none();
+        if needs_peer {
             let (url, _) = self.find_peer(server).await.ok_or_else(|| {
                 obstacle(
                     format!("no healthy server accepts connections from it on port {}", server.join_port()),
@@ -81,7 +82,7 @@ impl ServiceManager {
                 ));
             }
             // Repeat a configured `token-file`: it may come from this tool's file, which is being rewritten.
-            if server.get("token-file").is_none() || !added_yaml.is_empty() {
+            if server.get("token-file").is_none() || needs_peer {
                 added_yaml += &format!("token-file: {}\n", json!(file));
             }
         }
@@ -98,10 +99,11 @@ impl ServiceManager {
     /// Returns the hosts through which `server` would join. The list is empty if no healthy peer answers.
     pub(super) async fn join_peers(&self, server: &RancherServer) -> Vec<String> {
         let configured_url = server.get("server").unwrap_or_default();
-        match self.resolve_healthy_peers(configured_url).await {
-            Some(hosts) => hosts,
-            None => self.find_peer(server).await.unwrap_or_default().1,
+        if let Some(hosts) = self.resolve_healthy_peers(configured_url).await {
+            return hosts;
         }
+        let (_url, hosts) = self.find_peer(server).await.unwrap_or_default();
+        hosts
     }
 
     /// Returns the join URL and the hosts of the first healthy peer that the node can connect to.
@@ -141,7 +143,7 @@ impl ServiceManager {
     }
 
     pub(super) async fn write_join_config(&self, server: &RancherServer) -> Result<(), NodeError> {
-        let config = self.join_config(server).await;
+        let config = self.missing_join_config(server).await;
         let file = config.map_err(|obstacle| self.refuse(obstacle))?;
         self.control.write(file.as_slice()).await
     }
@@ -169,7 +171,7 @@ impl ServiceManager {
     /// Sets RKE2's manifest aside, or the next kubelet would start the old pod before RKE2 has joined.
     pub(super) async fn set_manifest_aside(&self, server: &RancherServer) -> Result<(), NodeError> {
         let manifest = server.data_path(MANIFEST);
-        if self.rancher != Some(Distribution::Rke2) || !self.control.exists(&manifest).await? {
+        if !self.runs_etcd_in_pod() || !self.control.exists(&manifest).await? {
             return Ok(());
         }
         let backup = backup_manifest_path(server, &base::stamp::stamp(jiff::Timestamp::now()));

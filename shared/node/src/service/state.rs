@@ -75,6 +75,10 @@ pub(super) struct ServiceManager {
 }
 
 impl ServiceManager {
+    pub(super) fn runs_etcd_in_pod(&self) -> bool {
+        self.rancher == Some(Distribution::Rke2)
+    }
+
     /// Reads the unit and its files. Refuses if the data paths have changed since the first call.
     pub(super) async fn load(&self) -> Result<Service, NodeError> {
         let (machine, runner) = (self.control.machine(), &self.control.runner);

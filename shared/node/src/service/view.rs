@@ -26,51 +26,52 @@ const LOG_LINES: u32 = 1000;
 impl ServiceManager {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let (service, runner) = (self.load().await?, &self.control.runner);
-        let (inspection, is_database_locked, etcd, etcd_version) = tokio::try_join!(
+        let (inspection, locked_by_us, running_etcd, etcd_version) = tokio::try_join!(
             data::inspect(runner, &service.paths),
-            runner.has_lock_holder(),
+            runner.is_database_locked_by_us(),
             self.etcd_process(&service),
             async { Ok(self.etcd_version(&service).await) },
         )?;
-        let process = service.unit.to_process_observation(/* seen_on */ "");
+        let unit_process = service.unit.to_process_observation(/* seen_on */ "");
         let now = Timestamp::now();
         // RKE2 runs etcd in a pod, which can outlive the unit, or crash while the unit stays active.
-        let is_pod = self.rancher == Some(Distribution::Rke2);
+        let is_pod = self.runs_etcd_in_pod();
         let mut view = NodeView {
             place: self.description(),
             terms: self.wording(),
-            runtime: match &etcd {
+            runtime: match &running_etcd {
                 Some(etcd) if etcd.is_suspended => RuntimeState::Paused,
                 Some(_) if is_pod && service.unit.is_down() => RuntimeState::Running,
                 // During a join, a missing etcd is no crash: RKE2 may not have started it yet.
                 None if is_pod && !service.unit.is_down() && !service.has_join_drop_in() => {
                     RuntimeState::CrashLooping
                 }
-                _ => runtime_state(&process, now),
+                _ => runtime_state(&unit_process, now),
             },
-            runtime_text: runtime_text(&process),
+            runtime_text: runtime_text(&unit_process),
             restarts_by_itself: !service.has_guard_drop_in(),
             settings: service.config.clone(),
             etcd_version,
             data: inspection.view,
             lock: inspection.lock,
             obstacles: inspection.obstacles,
-            has_current_definition: true, // A unit is never set aside.
+            // A replacement renames a container or a manifest, but only adds drop-ins to a unit.
+            has_current_definition: true,
             record: inspection.record,
             // RKE2 and k3s add their own member to the cluster when they start.
             joins_itself: self.rancher.is_some(),
             ..NodeView::default()
         };
         view.data.paths_on_node = service.paths.dirs_to_set_aside();
-        view.data.locked_by_us = is_database_locked;
+        view.data.locked_by_us = locked_by_us;
         // Look for the cause of a crash. A unit with the guard drop-in was stopped on purpose.
         let has_failed =
             service.unit.get("Result") != "success" || view.runtime == RuntimeState::CrashLooping;
-        if (has_failed && !service.has_guard_drop_in()) || restarted_recently(&process, now) {
+        if (has_failed && !service.has_guard_drop_in()) || restarted_recently(&unit_process, now) {
             view.exit_log_line = self.exit_log_line().await;
         }
 
-        self.check_unit(&service, etcd, &mut view);
+        self.check_unit(&service, running_etcd, &mut view);
         match &service.program {
             Program::Etcd(_) => view.forbidden_flags = flags_to_remove(&service.config),
             Program::Rancher(server) => self.inspect_rancher(&service, server, &mut view).await?,
@@ -78,7 +79,6 @@ impl ServiceManager {
         Ok(view)
     }
 
-    /// Adds an obstacle for each problem with the unit's settings.
     fn check_unit(&self, service: &Service, etcd: Option<RunningServer>, view: &mut NodeView) {
         // The settings of the running process are unknown if its config file is gone. Only then is
         // `config-file` still among its flags.
@@ -91,8 +91,9 @@ impl ServiceManager {
             let problem = format!("is not {}", self.peer_urls.join(","));
             problems.push(UnitError::new("initial-advertise-peer-urls", problem));
         }
-        // Skip this check if there is a lock file: its operation may have written a drop-in without a reload.
-        if service.unit.get("NeedDaemonReload") == "yes" && view.lock.is_none() {
+        // An unfinished operation may have written a drop-in without a reload.
+        let has_operation_lock_file = view.lock.is_some();
+        if service.unit.get("NeedDaemonReload") == "yes" && !has_operation_lock_file {
             let problem = "means that its files have changed since systemd loaded them";
             problems.push(UnitError::new("NeedDaemonReload=yes", problem));
         }
@@ -121,7 +122,7 @@ impl ServiceManager {
             // The server recreates `member/` long before etcd writes to it, so require a WAL.
             view.data.member_present &= self.control.exists(&service.paths.wal()).await?;
         } else {
-            match self.join_config(server).await {
+            match self.missing_join_config(server).await {
                 Ok(_) => self.compare_with_peers(server, view).await,
                 Err(obstacle) => view.obstacles.push(obstacle),
             }
@@ -187,7 +188,7 @@ impl ServiceManager {
             ),
             None => format!(
                 "Start {unit} with a temporary drop-in in {} that makes it join the existing cluster and lifts its start timeout. Your own files are not changed.",
-                drop_ins::path(unit, "")
+                drop_ins::directory(unit)
             ),
         };
         NodeWording {

@@ -70,7 +70,7 @@ impl StaticPodNode {
                 view.lock = inspection.lock;
                 view.record = inspection.record;
                 view.obstacles.extend(inspection.obstacles);
-                view.data.locked_by_us = manifests.is_database_locked;
+                view.data.locked_by_us = manifests.is_database_locked_by_us;
             }
             Err(error) => view.obstacles.push(Obstacle {
                 refusal: RefusalId::DataMountPoint,
@@ -185,7 +185,6 @@ fn edit_obstacle(manifest: &Manifest, member_label: &str) -> Option<Obstacle> {
     Some(Obstacle::new(RefusalId::ConfigFile, sentence, remedy))
 }
 
-/// Returns the names and advice that messages use for a static pod.
 fn wording() -> NodeWording {
     NodeWording {
         process: "static pod".to_owned(),

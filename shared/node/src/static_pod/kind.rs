@@ -189,12 +189,12 @@ async fn open_through_api(
     let observed = request.observation.kubernetes.as_ref();
     let observer = MirrorPodObserver {
         namespace: NAMESPACE.to_owned(),
-        name: format!("etcd-{}", node.name),
+        pod_name: format!("etcd-{}", node.name),
         node: node.clone(),
         nodes: observed.map_or_else(Vec::new, |kubernetes| kubernetes.nodes.clone()),
-        obstacle: OnceCell::new(),
+        cached_obstacle: OnceCell::new(),
         run_id: RefCell::new(request.run_id.to_owned()),
-        target: Arc::clone(&api),
+        api: Arc::clone(&api),
     };
     // The mirror pod, the kubelet's copy of the static pod in the API, names the image and the volumes.
     let mirror = observer.get().await?;
@@ -204,12 +204,12 @@ async fn open_through_api(
             "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
         )
     })?;
-    let mut folders = BTreeSet::from([names::MANIFEST_DIR.to_owned()]);
-    if let Some(Ok(on_node)) = mirror.as_ref().map(Manifest::host_paths) {
-        pod::add_mount_dirs(&mut folders, &on_node.mount_dirs);
+    let mut mount_dirs = BTreeSet::from([names::MANIFEST_DIR.to_owned()]);
+    if let Some(Ok(host_paths)) = mirror.as_ref().map(Manifest::host_paths) {
+        pod::add_mount_dirs(&mut mount_dirs, &host_paths.mount_dirs);
     }
     let aside_dir: Vec<String> = request.aside_dir.map(str::to_owned).into_iter().collect();
-    pod::add_mount_dirs(&mut folders, &aside_dir);
+    pod::add_mount_dirs(&mut mount_dirs, &aside_dir);
     let runner = PodRunner {
         description: format!("static pod \"etcd\" on node {}", node.name),
         node: node.name.clone(),
@@ -218,11 +218,11 @@ async fn open_through_api(
         may_pull: settings.helper_image.is_some(),
         helper_binary,
         dirs_to_create: vec![names::BACKUP_DIR.to_owned()],
-        files: vec![names::KUBELET_CONFIG.to_owned()],
+        read_only_host_files: vec![names::KUBELET_CONFIG.to_owned()],
         created: jiff::Timestamp::now(),
-        mount_dirs: RefCell::new(folders),
+        mount_dirs: RefCell::new(mount_dirs),
         connections: Connections::new(),
-        target: api,
+        api,
     };
     let (runner, observer) = (Box::new(runner), Box::new(observer));
     let opened = StaticPodNode::new(&node.name, runner, observer, request.aside_dir);

@@ -79,7 +79,7 @@ impl MemberManager for StaticPodNode {
         // If the kubelet starts etcd with its old settings and no data, it may create a new cluster.
         let moves_data = matches!(access, DataAccess::SetAside | DataAccess::Archive);
         if moves_data && !manifests.active.is_empty() {
-            return Err(self.unexpected_manifest());
+            return Err(self.foreign_manifest_error());
         }
         self.invalidate_data_cache();
         let runner = Rc::clone(&self.runner);
@@ -127,7 +127,7 @@ impl MemberManager for StaticPodNode {
         let mut active = manifests.active.iter().map(|(_, manifest)| manifest);
         if active.any(|manifest| !has_join_settings(&manifest.config().flags, join)) {
             // Keep the database locked, so that this pod cannot open it.
-            return Err(self.unexpected_manifest());
+            return Err(self.foreign_manifest_error());
         }
         self.runner.stop_lock_holder().await?;
         self.invalidate_data_cache();
@@ -138,7 +138,7 @@ impl MemberManager for StaticPodNode {
             if has_join_settings(&manifest.config().flags, join) {
                 return self.back_up_old_manifest(&manifests, stamp).await;
             }
-            return Err(self.unexpected_manifest());
+            return Err(self.foreign_manifest_error());
         }
         if !can_reuse_staged(&manifests, join) {
             let template = self.template(&manifests)?;
@@ -165,7 +165,7 @@ impl MemberManager for StaticPodNode {
             // started with the old settings and no data.
             let differs = |staged: &Manifest| staged.config() != current.config();
             if manifests.staged.as_ref().is_some_and(differs) {
-                return Err(self.unexpected_manifest());
+                return Err(self.foreign_manifest_error());
             }
             return Ok(());
         }
@@ -184,8 +184,9 @@ impl MemberManager for StaticPodNode {
     /// Does nothing if there is no such backup.
     async fn undo_join_settings(&self, _: &MemberDefinition, stamp: &str) -> Result<(), NodeError> {
         self.invalidate_data_cache();
-        let (manifests, old) = (self.manifests().await?, names::backup_manifest_path(stamp));
-        if !manifests.backups.contains(&old) {
+        let manifests = self.manifests().await?;
+        let original = names::backup_manifest_path(stamp);
+        if !manifests.backups.contains(&original) {
             return Ok(());
         }
         let stopped = names::stopped_manifest_path();
@@ -197,7 +198,7 @@ impl MemberManager for StaticPodNode {
             let staged = names::staged_manifest_path();
             self.runner.execute(&["rename", &staged, &backup]).await?;
         }
-        self.runner.execute(&["rename", &old, &stopped]).await
+        self.runner.execute(&["rename", &original, &stopped]).await
     }
 
     /// Unlocks the database, and moves the stopped manifest back if it was active before the run.
@@ -314,7 +315,7 @@ impl StaticPodNode {
     }
 
     /// Waits until the pod is gone, and then up to `UNLOCK_DEADLINE` for etcd to unlock the database. If this
-    /// tool's lock holder is running, etcd has already released the lock.
+    /// tool holds the lock, etcd has already released it.
     async fn wait_until_stopped(&self, paths: &DataPaths) -> Result<(), NodeError> {
         let began = Instant::now();
         let mut gone_since = None;
@@ -327,7 +328,7 @@ impl StaticPodNode {
                 let may_be_exiting = since.elapsed() < UNLOCK_DEADLINE;
                 if !may_be_exiting
                     || self.is_unlocked_or_missing(&database).await?
-                    || self.runner.has_lock_holder().await?
+                    || self.runner.is_database_locked_by_us().await?
                 {
                     // If another process holds the lock, `lock_database` reports it.
                     return Ok(());
@@ -355,7 +356,7 @@ impl StaticPodNode {
         Ok(matches!(lines.first(), Some(Outcome::Lock { .. })))
     }
 
-    fn unexpected_manifest(&self) -> NodeError {
+    fn foreign_manifest_error(&self) -> NodeError {
         self.unexpected(format!(
             "someone has put a manifest into {} meanwhile: move it away, then resume",
             names::MANIFEST_DIR

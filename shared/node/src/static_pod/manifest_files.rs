@@ -31,8 +31,8 @@ pub struct Manifests {
     pub backups: Vec<String>,
     /// The newest backup. It is read only if there is no other manifest.
     pub newest_backup: Option<Manifest>,
-    /// Whether a node helper has locked etcd's database. It is read in the request that lists the manifests.
-    pub is_database_locked: bool,
+    /// This is read in the same helper request that lists the manifests.
+    pub is_database_locked_by_us: bool,
     pub api_servers: ApiServers,
     pub obstacles: Vec<Obstacle>,
 }
@@ -71,7 +71,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     ];
     let lines = runner.query(&args.join(&"--")).await?;
     let mut manifests = Manifests {
-        is_database_locked: lock_holders::any_found(&lines),
+        is_database_locked_by_us: lock_holders::any_found(&lines),
         ..Manifests::default()
     };
     let (member_label, obstacles) = (runner.description(), &mut manifests.obstacles);
@@ -145,7 +145,7 @@ fn is_pod(text: &str) -> bool {
 
 /// Sorts the files, each a path and its text, into `manifests`, and reports those that conflict.
 fn classify_files(manifests: &mut Manifests, member_label: &str, texts: Vec<(String, String)>) {
-    let mut unreadable = Vec::new();
+    let mut unparsable_names = Vec::new();
     for (path, text) in texts {
         let name = file_name(&path).to_owned();
         if path == names::KUBELET_CONFIG {
@@ -160,7 +160,7 @@ fn classify_files(manifests: &mut Manifests, member_label: &str, texts: Vec<(Str
             manifests.active.push((name, manifest));
         } else if name == names::MANIFEST_FILE || (name.starts_with("etcd") && !is_pod(&text)) {
             // Valid pods, such as a backup job, can also have a name that starts with `etcd`.
-            unreadable.push(name);
+            unparsable_names.push(name);
         } else if let Some(server) = LocalApiServer::parse(&text) {
             manifests.api_servers.local = server;
         }
@@ -169,7 +169,7 @@ fn classify_files(manifests: &mut Manifests, member_label: &str, texts: Vec<(Str
     let duplicates = manifests.active.iter().skip(1);
     let extra: Vec<String> = duplicates
         .map(|(name, _)| name.clone())
-        .chain(unreadable)
+        .chain(unparsable_names)
         .map(|name| format!("\"{}\"", names::active_manifest_path(&name)))
         .collect();
     if !extra.is_empty() {

@@ -36,7 +36,7 @@ impl ApiServers {
     pub(crate) fn dependent_address(&self, node: &str) -> Option<SocketAddr> {
         let address = SocketAddr::new(self.local.address.as_ref()?.parse().ok()?, self.local.port);
         self.local
-            .depends_only_on(&self.node_observation(node), &self.hosts_file)
+            .uses_only_etcd_on(&self.node_observation(node), &self.hosts_file)
             .then_some(address)
     }
 
@@ -61,8 +61,8 @@ impl ApiServers {
         let server = self.kubelet_server.as_deref()?;
         let resolved = resolve_host(server, &self.hosts_file).await;
         let (port, is_client_on_node) = (self.local.port, true);
-        let uses_local = leads_only_to_node(server, &resolved, node, port, is_client_on_node);
-        (uses_local && self.local.depends_only_on(node, &self.hosts_file)).then_some(server)
+        let uses_local = is_api_server_of(server, &resolved, node, port, is_client_on_node);
+        (uses_local && self.local.uses_only_etcd_on(node, &self.hosts_file)).then_some(server)
     }
 }
 
@@ -117,8 +117,7 @@ impl LocalApiServer {
         })
     }
 
-    /// Whether the API server uses only the etcd on this node.
-    fn depends_only_on(&self, node: &NodeObservation, hosts_file: &str) -> bool {
+    fn uses_only_etcd_on(&self, node: &NodeObservation, hosts_file: &str) -> bool {
         let is_local = |host: String| {
             let resolved = lookup_in_hosts_file(hosts_file, &host);
             is_node(&host, &resolved, node, /* is_client_on_node */ true)
@@ -150,31 +149,29 @@ pub async fn obstacle(
     nodes: &[NodeObservation],
     node_servers: &ApiServers,
 ) -> Option<Obstacle> {
-    if !node_servers
-        .local
-        .depends_only_on(target, &node_servers.hosts_file)
-    {
+    let local = &node_servers.local;
+    if !local.uses_only_etcd_on(target, &node_servers.hosts_file) {
         return None;
     }
-    let port = node_servers.local.port;
+    let port = local.port;
     if let Some(kubelet_server) = node_servers.kubelet_server_if_dependent(target).await {
         return Some(kubelet_obstacle(kubelet_server, target));
     }
-    let resolved = resolve_host(tool_server, /* hosts */ "").await;
+    let resolved = resolve_host(tool_server, /* hosts_file */ "").await;
     let is_client_on_node = machine_name().eq_ignore_ascii_case(&target.name);
-    leads_only_to_node(tool_server, &resolved, target, port, is_client_on_node)
+    is_api_server_of(tool_server, &resolved, target, port, is_client_on_node)
         .then(|| kubeconfig_obstacle(tool_server, port, target, nodes))
 }
 
-/// Whether `url` leads only to `port` of `node`, for a client on another machine with hosts file `hosts`.
-pub async fn leads_to_node(url: &str, hosts: &str, node: &NodeObservation, port: u16) -> bool {
-    let (resolved, is_client_on_node) = (resolve_host(url, hosts).await, false);
-    leads_only_to_node(url, &resolved, node, port, is_client_on_node)
+/// Whether `url` leads only to `port` of `node`, for a client on another machine with that hosts file.
+pub async fn leads_to_node(url: &str, hosts_file: &str, node: &NodeObservation, port: u16) -> bool {
+    let (resolved, is_client_on_node) = (resolve_host(url, hosts_file).await, false);
+    is_api_server_of(url, &resolved, node, port, is_client_on_node)
 }
 
 /// Whether the URL, whose host resolves to `resolved`, leads only to the API server on `node`. A different
 /// port indicates a load balancer. All addresses must be the node's, or the client could use another one.
-fn leads_only_to_node(
+fn is_api_server_of(
     url: &str,
     resolved: &[IpAddr],
     node: &NodeObservation,
@@ -217,11 +214,11 @@ fn host_of(url: &str) -> Option<String> {
 
 /// Resolves the host of a URL with the node's hosts file, or else with the local resolver. An unknown
 /// name has no addresses and is not an obstacle.
-async fn resolve_host(url: &str, hosts: &str) -> Vec<IpAddr> {
+async fn resolve_host(url: &str, hosts_file: &str) -> Vec<IpAddr> {
     let Some(host) = host_of(url) else {
         return Vec::new();
     };
-    let listed = lookup_in_hosts_file(hosts, &host);
+    let listed = lookup_in_hosts_file(hosts_file, &host);
     if !listed.is_empty() {
         return listed;
     }
@@ -233,8 +230,8 @@ async fn resolve_host(url: &str, hosts: &str) -> Vec<IpAddr> {
 }
 
 /// The addresses of a name in a hosts file (hosts(5)).
-fn lookup_in_hosts_file(hosts: &str, name: &str) -> Vec<IpAddr> {
-    let lines = hosts.lines().filter_map(|line| line.split('#').next());
+fn lookup_in_hosts_file(hosts_file: &str, name: &str) -> Vec<IpAddr> {
+    let lines = hosts_file.lines().filter_map(|line| line.split('#').next());
     let matching_address = |line: &str| -> Option<IpAddr> {
         let mut words = line.split_whitespace();
         let address = words.next()?.parse().ok()?;
@@ -342,7 +339,7 @@ mod tests {
             ("https://api.example:6443", &[], false),
             ("", &[], false),
         ] {
-            let own = leads_only_to_node(server, &ips(resolved), &node(2), 6443, true);
+            let own = is_api_server_of(server, &ips(resolved), &node(2), 6443, true);
             assert_eq!(own, want, "{server} {resolved:?}");
         }
         // On a workstation, a loopback address is a tunnel.
@@ -350,7 +347,7 @@ mod tests {
             ("https://127.0.0.1:6443", ips(&[])),
             ("https://localhost:6443", ips(&["::1"])),
         ] {
-            let own = leads_only_to_node(server, &resolved, &node(2), 6443, false);
+            let own = is_api_server_of(server, &resolved, &node(2), 6443, false);
             assert!(!own, "{server}");
         }
     }
@@ -411,10 +408,10 @@ mod tests {
                         command: [kube-apiserver, '--etcd-servers=https://127.0.0.1:2379', --secure-port=7443]\n";
         let own = LocalApiServer::parse(manifest).unwrap();
         assert_eq!(own.port, 7443);
-        assert!(own.depends_only_on(&node(2), ""));
+        assert!(own.uses_only_etcd_on(&node(2), ""));
         let by_name = LocalApiServer::parse(&manifest.replace("127.0.0.1", "etcd.test")).unwrap();
-        assert!(by_name.depends_only_on(&node(2), "10.0.0.2 etcd.test"));
-        assert!(!by_name.depends_only_on(&node(2), "10.0.0.1 etcd.test"));
+        assert!(by_name.uses_only_etcd_on(&node(2), "10.0.0.2 etcd.test"));
+        assert!(!by_name.uses_only_etcd_on(&node(2), "10.0.0.1 etcd.test"));
         assert_eq!(LocalApiServer::parse("kind: Pod\n"), None);
     }
 }

@@ -64,23 +64,21 @@ pub trait PodObserver {
 
 /// Observes the static pod through its mirror pod, the read-only copy that the kubelet creates in the API.
 pub struct MirrorPodObserver {
-    /// The connection to the Kubernetes API.
-    pub target: Arc<KubeTarget>,
+    pub api: Arc<KubeTarget>,
     pub namespace: String,
-    pub name: String,
+    pub pod_name: String,
     pub node: NodeObservation,
     /// All nodes that run etcd.
     pub nodes: Vec<NodeObservation>,
-    /// The cached result of [`PodObserver::obstacle`].
-    pub obstacle: OnceCell<Option<Obstacle>>,
+    pub cached_obstacle: OnceCell<Option<Obstacle>>,
     /// The run ID in the labels of helper pods.
     pub run_id: RefCell<String>,
 }
 
 impl MirrorPodObserver {
     pub async fn get(&self) -> Result<Option<Pod>, KubeError> {
-        let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
-        with_retries(&self.target, "the etcd pod", || pods.get_opt(&self.name)).await
+        let pods: Api<Pod> = Api::namespaced(self.api.client.clone(), &self.namespace);
+        with_retries(&self.api, "the etcd pod", || pods.get_opt(&self.pod_name)).await
     }
 }
 
@@ -100,31 +98,31 @@ impl PodObserver for MirrorPodObserver {
             pod: &pod.name,
             container: &pod.container,
         };
-        let log = log_with_previous(&self.target, &container, lines, LOG_TIMEOUT).await;
+        let log = log_with_previous(&self.api, &container, lines, LOG_TIMEOUT).await;
         log.map_err(access_error)
     }
 
     async fn obstacle(&self, node_servers: &ApiServers) -> Option<Obstacle> {
-        if let Some(cached) = self.obstacle.get() {
+        if let Some(cached) = self.cached_obstacle.get() {
             return cached.clone();
         }
-        let server = &self.target.server;
+        let server = &self.api.server;
         let found = own_api_server::obstacle(server, &self.node, &self.nodes, node_servers).await;
-        self.obstacle.get_or_init(|| found).clone()
+        self.cached_obstacle.get_or_init(|| found).clone()
     }
 
     /// Relies on Ready conditions, because this machine may be unable to reach the node's own API server.
     async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
-        let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
+        let pods: Api<Pod> = Api::namespaced(self.api.client.clone(), &self.namespace);
         let name = format!("kube-apiserver-{}", self.node.name);
-        let pod = with_retries(&self.target, "the API server pod", || pods.get(&name)).await;
+        let pod = with_retries(&self.api, "the API server pod", || pods.get(&name)).await;
         let status = pod.map_err(|error| error.to_string())?.status;
         let mut conditions = status.unwrap_or_default().conditions.into_iter().flatten();
         if !conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True") {
             return Err(format!("pod {name} is not ready"));
         }
-        let nodes: Api<Node> = Api::all(self.target.client.clone());
-        let node = with_retries(&self.target, "the node", || nodes.get(&self.node.name)).await;
+        let nodes: Api<Node> = Api::all(self.api.client.clone());
+        let node = with_retries(&self.api, "the node", || nodes.get(&self.node.name)).await;
         node_readiness(&node.map_err(|error| error.to_string())?)
     }
 
@@ -135,7 +133,7 @@ impl PodObserver for MirrorPodObserver {
     async fn remove_helper_pods(&self) {
         let run = self.run_id.borrow().clone();
         // If the removal fails, the pods exit at their deadline, and a later run removes them.
-        let _ = remove_for_run(&self.target, &self.namespace, &run).await;
+        let _ = remove_for_run(&self.api, &self.namespace, &run).await;
     }
 }
 

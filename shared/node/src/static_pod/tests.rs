@@ -180,7 +180,7 @@ impl HelperRunner for TestRunner {
         Ok(output)
     }
 
-    async fn has_lock_holder(&self) -> Result<bool, NodeError> {
+    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
         lock_holders::any_running(self).await
     }
 
@@ -245,7 +245,7 @@ async fn replace(node: &StaticPodNode) -> Result<(), NodeError> {
     if active.is_some_and(|(_, manifest)| has_join_settings(&manifest.config().flags, &join)) {
         return Ok(());
     }
-    if !manifests.is_database_locked && manifests.staged.is_none() {
+    if !manifests.is_database_locked_by_us && manifests.staged.is_none() {
         node.stop().await?;
     }
     node.write_join_settings(&join, STAMP).await?;
@@ -274,7 +274,7 @@ async fn a_replacement_killed_between_any_two_changes_can_be_resumed() {
             has_join_settings(&current.config().flags, &join_settings()),
             "{allowed_changes}"
         );
-        assert!(!manifests.is_database_locked, "{allowed_changes}");
+        assert!(!manifests.is_database_locked_by_us, "{allowed_changes}");
         // Only the new manifest and the backup of the old one remain.
         let backup = names::backup_manifest_path(STAMP);
         let wanted = [&backup, &manifest_path(), HELPER_INPUT, DATABASE].map(str::to_owned);

@@ -115,13 +115,13 @@ impl HelperRunner for MachineRunner {
 
     /// Starts a helper that keeps etcd's database locked. Returns nothing if one already runs.
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
-        if self.has_lock_holder().await? {
+        if self.is_database_locked_by_us().await? {
             return Ok(Vec::new());
         }
         self.parse(&self.with_deadline(self.machine.detach_helper(args)).await?)
     }
 
-    async fn has_lock_holder(&self) -> Result<bool, NodeError> {
+    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
         lock_holders::any_running(self).await
     }
 

@@ -33,8 +33,7 @@ const REPEATABLE: [&str; 7] = ["stat", "tree", "read", "head", "space", "probe",
 const POD_LIFETIME_SECONDS: u64 = 3600;
 
 pub struct PodRunner {
-    /// The connection to the Kubernetes API.
-    pub target: Arc<KubeTarget>,
+    pub api: Arc<KubeTarget>,
     pub description: String,
     pub node: String,
     pub run_id: String,
@@ -46,8 +45,7 @@ pub struct PodRunner {
     pub mount_dirs: RefCell<BTreeSet<String>>,
     /// Directories that are created on the node if they are missing.
     pub dirs_to_create: Vec<String>,
-    /// The files of the node that are mounted read-only.
-    pub files: Vec<String>,
+    pub read_only_host_files: Vec<String>,
     /// When this runner was created. It makes the pod's name unique to this process.
     pub created: Timestamp,
     /// Idle connections for reuse. All lead to the same pod, so their key is `()`.
@@ -67,7 +65,7 @@ impl PodRunner {
             arguments: args.iter().map(|word| (*word).to_owned()).collect(),
             host_directories: self.mount_dirs.borrow().iter().cloned().collect(),
             created_directories: self.dirs_to_create.clone(),
-            host_files: self.files.clone(),
+            host_files: self.read_only_host_files.clone(),
             // The helper must find and kill a lock holder in another pod or on the node itself.
             host_pid: true,
             deadline_seconds,
@@ -94,7 +92,7 @@ impl PodRunner {
             None => {
                 // The helper's `wait` only keeps the pod running. A second process in it serves requests.
                 let spec = self.spec(self.pod_name(), &["wait"], Some(POD_LIFETIME_SECONDS));
-                let pod = HelperPod::start(&self.target, &spec, &self.helper_binary).await?;
+                let pod = HelperPod::start(&self.api, &spec, &self.helper_binary).await?;
                 pod.connect_agent(&REQUEST_AGENT_ARGS, deadline).await?
             }
         };
@@ -146,7 +144,7 @@ impl HelperRunner for PodRunner {
         }
         self.connections.close_all();
         let old = self.pod_name();
-        HelperPod::remove_named(&self.target, NAMESPACE, &old, &self.node).await?;
+        HelperPod::remove_named(&self.api, NAMESPACE, &old, &self.node).await?;
         self.mount_dirs.replace(wanted);
         Ok(())
     }
@@ -176,12 +174,12 @@ impl HelperRunner for PodRunner {
     /// Starts the process that holds the file lock on etcd's database, in a pod of its own. Returns
     /// its first output, which is empty if a holder already runs.
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
-        if self.has_lock_holder().await? {
+        if self.is_database_locked_by_us().await? {
             return Ok(Vec::new());
         }
-        self.stop_lock_holder().await?;
+        self.stop_lock_holder().await?; // Removes the pod of a holder that has exited.
         let spec = self.spec(self.lock_holder_name(), args, /* deadline */ None);
-        match HelperPod::start(&self.target, &spec, &self.helper_binary).await {
+        match HelperPod::start(&self.api, &spec, &self.helper_binary).await {
             Ok(pod) => {
                 // The pod outlives this process, and a later process finds the pod by name.
                 pod.keep_after_exit();
@@ -198,7 +196,7 @@ impl HelperRunner for PodRunner {
         }
     }
 
-    async fn has_lock_holder(&self) -> Result<bool, NodeError> {
+    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
         lock_holders::any_running(self).await
     }
 
@@ -206,7 +204,7 @@ impl HelperRunner for PodRunner {
         lock_holders::kill_all(self).await?;
         // The Pod object remains after its process has exited.
         let holder = self.lock_holder_name();
-        Ok(HelperPod::remove_named(&self.target, NAMESPACE, &holder, &self.node).await?)
+        Ok(HelperPod::remove_named(&self.api, NAMESPACE, &holder, &self.node).await?)
     }
 }
 

@@ -67,7 +67,8 @@ pub trait HelperRunner {
     /// this process. Returns its first output, or no lines if one is already running.
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError>;
 
-    async fn has_lock_holder(&self) -> Result<bool, NodeError>;
+    /// Whether a lock holder is running, even one that an earlier process started.
+    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError>;
 
     /// Ends the lock holder, if there is one.
     async fn stop_lock_holder(&self) -> Result<(), NodeError>;

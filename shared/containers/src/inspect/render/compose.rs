@@ -208,7 +208,7 @@ fn add_networks(request: &CreateRequest, file: &mut ComposeFile) {
             let name = &endpoint.network;
             file.networks
                 .insert(name.clone(), json!({ "name": name, "external": true }));
-            networks.insert(name.clone(), network_attachment(&endpoint.settings, file));
+            networks.insert(name.clone(), network_attachment(&endpoint.settings));
         }
         file.set("networks", Value::Object(networks));
     } else {
@@ -265,14 +265,19 @@ fn add_ports(request: &CreateRequest, file: &mut ComposeFile) {
     }
 }
 
-/// Adds DNS settings, hosts and links. Call it after [`add_networks`], which fills `file.links`.
 fn add_name_resolution(request: &CreateRequest, file: &mut ComposeFile) {
     let host = |key: &str| map_get(&request.host_config, key);
     file.set("dns", host("Dns").clone());
     file.set("dns_search", host("DnsSearch").clone());
     file.set("dns_opt", host("DnsOptions").clone());
     file.set("extra_hosts", host("ExtraHosts").clone());
-    let mut links = std::mem::take(&mut file.links);
+    let mut links: Vec<String> = Vec::new();
+    if is_user_defined(text(host("NetworkMode"))) {
+        for endpoint in &request.endpoints {
+            let network_links = texts(map_get(&endpoint.settings, "Links"));
+            links.extend(network_links.into_iter().map(str::to_owned));
+        }
+    }
     for (source, alias) in texts(host("Links")).into_iter().map(parse_link) {
         links.push(format!("{source}:{alias}"));
     }
@@ -280,8 +285,7 @@ fn add_name_resolution(request: &CreateRequest, file: &mut ComposeFile) {
     file.set("external_links", json!(links));
 }
 
-/// Returns a service's entry for one network, and collects its links in `file.links`.
-fn network_attachment(settings: &Map<String, Value>, file: &mut ComposeFile) -> Value {
+fn network_attachment(settings: &Map<String, Value>) -> Value {
     let ipam = map_get(settings, "IPAMConfig");
     let entry = non_empty_entries(&[
         ("aliases", map_get(settings, "Aliases")),
@@ -292,8 +296,6 @@ fn network_attachment(settings: &Map<String, Value>, file: &mut ComposeFile) -> 
         ("driver_opts", map_get(settings, "DriverOpts")),
         ("gw_priority", map_get(settings, "GwPriority")),
     ]);
-    let links = texts(map_get(settings, "Links"));
-    file.links.extend(links.into_iter().map(str::to_owned));
     if entry.is_empty() {
         Value::Null
     } else {

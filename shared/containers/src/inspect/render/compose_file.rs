@@ -14,8 +14,6 @@ pub(super) struct ComposeFile {
     pub(super) networks: Map<String, Value>,
     /// The settings that the file cannot reproduce.
     pub(super) losses: Vec<Loss>,
-    /// The links of the service's networks, which become its `external_links`.
-    pub(super) links: Vec<String>,
 }
 
 impl ComposeFile {

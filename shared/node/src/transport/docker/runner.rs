@@ -76,7 +76,7 @@ impl HelperRunner for DockerRunner<'_> {
         let id = match self.create(&holder, args, Lifetime::UntilRemoved).await {
             // An earlier lock holder has the name. It may be running or have exited.
             Err(NodeError::Engine(EngineError::InConflict { .. })) => {
-                if self.has_lock_holder().await? {
+                if self.is_database_locked_by_us().await? {
                     return Ok(Vec::new());
                 }
                 self.stop_lock_holder().await?;
@@ -88,7 +88,7 @@ impl HelperRunner for DockerRunner<'_> {
         self.holder_result(&holder).await
     }
 
-    async fn has_lock_holder(&self) -> Result<bool, NodeError> {
+    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
         let holder = names::lock_holder_name(self.container);
         match self.engine.inspect_container(&holder).await {
             Ok(inspect) => Ok(inspect["State"]["Running"].as_bool() == Some(true)),
