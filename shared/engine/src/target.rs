@@ -50,7 +50,7 @@ pub async fn locate(
             resolved.map(|resolved| (name.to_owned(), resolved))
         };
         let result = match unfinished {
-            Some(run) => find_by(&run.member).or_else(|first| find_by(&run.named).or(Err(first))),
+            Some(run) => find_by(&run.member).or_else(|error| find_by(&run.named).or(Err(error))),
             None => find_by(name),
         };
         result.map_err(|error| match hint(observation) {

@@ -123,7 +123,7 @@ impl Context {
         // Taking the key in etcd shuts out the earlier processes of this run. Without a lease, the process
         // that wrote the file may still be at work, unless this machine's journal lists its token.
         if self.lease.id.get().is_none()
-            && let Some(file_holder) = self.read_lock_file().await?
+            && let Some(file_holder) = self.effective_file_holder().await?
             && file_holder.run == self.lock_holder.run
             && file_holder.token != self.lock_holder.token
             && !self.run().tokens.contains(&file_holder.token)
@@ -161,7 +161,7 @@ impl Context {
 
     /// Reads the holder of the lock file, or `None` if the file is missing. Returns this process if the run
     /// cannot have a lock file: it has no node, or the data is in a container's own layer.
-    async fn read_lock_file(&self) -> Result<Option<LockHolder>, Failure> {
+    async fn effective_file_holder(&self) -> Result<Option<LockHolder>, Failure> {
         let Some(node) = &self.node else {
             return Ok(Some(self.lock_holder.clone()));
         };
@@ -215,7 +215,7 @@ impl Context {
 
     async fn check_lock_file(&self) -> Result<(), Failure> {
         let message_if_missing = "the lock file in the data directory was deleted";
-        self.check_holder(self.read_lock_file().await?, message_if_missing)
+        self.check_holder(self.effective_file_holder().await?, message_if_missing)
     }
 
     fn check_holder(

@@ -90,8 +90,8 @@ pub struct Journal {
 
 impl Journal {
     /// Opens and locks the journal. Creates the directory with mode 0700 if the run is new.
-    pub fn open(runs: &Path, run: &str) -> Result<Self, JournalError> {
-        let directory = runs.join(run);
+    pub fn open(runs_dir: &Path, run: &str) -> Result<Self, JournalError> {
+        let directory = runs_dir.join(run);
         create_private_dir(&directory).map_err(io_error(&directory, "written"))?;
         let path = directory.join(JOURNAL_FILE);
         let file = private_file()
@@ -118,7 +118,7 @@ impl Journal {
         };
         journal.end_incomplete_line()?;
         sync(&journal.directory)?;
-        sync(runs)?;
+        sync(runs_dir)?;
         Ok(journal)
     }
 
@@ -204,8 +204,8 @@ impl Journal {
 }
 
 /// Whether a process works on a run right now.
-pub fn is_in_use(runs: &Path, run: &str) -> Result<bool, JournalError> {
-    let path = runs.join(run).join(JOURNAL_FILE);
+pub fn is_in_use(runs_dir: &Path, run: &str) -> Result<bool, JournalError> {
+    let path = runs_dir.join(run).join(JOURNAL_FILE);
     // NFS locks only what is open for writing (flock(2)).
     let lock = match File::options().read(true).append(true).open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),

@@ -163,8 +163,12 @@ impl Defrag {
         ClusterView::new(&self.observation)
     }
 
+    pub(super) fn raises_quota(&self) -> bool {
+        !self.quota.members.is_empty()
+    }
+
     pub(super) fn has_work(&self) -> bool {
-        !self.selected.is_empty() || !self.quota.members.is_empty() || self.context.has_begun()
+        !self.selected.is_empty() || self.raises_quota() || self.context.has_begun()
     }
 
     /// Fails if a voter has left. A member that starts with `force-new-cluster` looks healthy, but has
@@ -313,7 +317,7 @@ impl Operation for Defrag {
             // `select_members` sorts the leader last.
             let may_lead = position + 1 == self.selected.len();
             // In a quota change, `Defragment` and `RaiseQuota` move the leadership themselves.
-            if may_lead && self.quota.members.is_empty() {
+            if may_lead && !self.raises_quota() {
                 let from = Some(member.id);
                 steps.push(Box::new(MoveLeaderAway(MoveLeader { from })));
             }

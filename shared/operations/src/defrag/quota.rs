@@ -122,11 +122,8 @@ impl Defrag {
             self.apply_or_undo_last_change(Direction::Undo).await?;
         }
         // Another run, or the user, may have raised the quota of a member that this run had not reached.
-        let raised = self
-            .quota
-            .members
-            .iter()
-            .filter(|voter| self.quota_if_ready(voter.id) >= Some(self.quota.bytes));
+        let voters = self.quota.members.iter();
+        let raised = voters.filter(|voter| self.quota_if_ready(voter.id) >= Some(self.quota.bytes));
         let raised = Vec::from_iter(raised.map(|voter| voter.target.name.as_str())).join(", ");
         if !raised.is_empty() {
             self.context.warn(&format!(

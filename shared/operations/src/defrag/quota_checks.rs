@@ -212,7 +212,7 @@ impl Defrag {
     pub(super) async fn check_nodes(&mut self) -> Result<(), Failure> {
         let view = self.view();
         // A blocked cluster is refused anyway, so its nodes need no check.
-        if self.quota.members.is_empty() || !view.defrag_blockers().is_empty() {
+        if !self.raises_quota() || !view.defrag_blockers().is_empty() {
             return Ok(());
         }
         if let Some(blocker) = view.quota_blocker(self.quota.bytes) {

@@ -34,7 +34,7 @@ impl Defrag {
             cluster_id: self.observation.cluster_id,
             title: match cluster.as_str() {
                 "" => String::new(), // The cluster id is unknown.
-                id if !self.quota.members.is_empty() => format!(
+                id if self.raises_quota() => format!(
                     "raise the quota of cluster {id} to {}",
                     format_size(self.quota.bytes)
                 ),
@@ -46,7 +46,7 @@ impl Defrag {
                 columns: &["MEMBER", "SIZE", "QUOTA", "GAIN", "PAUSE"],
                 rows: view.voters().map(|member| self.plan_row(member)).collect(),
             },
-            details: json!({ "has_alarm": self.had_alarm, "new_quota_bytes": self.new_quota(), "members": members }),
+            details: json!({ "has_alarm": self.had_alarm, "new_quota_bytes": self.raised_quota(), "members": members }),
             notes: [self.defrag_notes(!refusals.is_empty()), self.quota_notes()].concat(),
             refusals,
         }
@@ -115,7 +115,7 @@ impl Defrag {
         if has_nothing_to_do {
             notes.push("There is nothing worth reclaiming, so nothing is changed. A member is defragmented if its database takes at least 100 MB and over 45% is free. A tenth is enough if you name the member, or if it has reached 80% of its quota.".to_owned());
         }
-        if has_selection && view.quorum.voters < 3 && self.quota.members.is_empty() {
+        if has_selection && view.quorum.voters < 3 && !self.raises_quota() {
             notes.push("With fewer than three voting members, the cluster serves nothing during each pause.".to_owned());
         }
         if has_selection && self.uses_etcdctl() {
@@ -135,8 +135,9 @@ impl Defrag {
             ));
         }
         if self.had_alarm
-            && self.quota.members.is_empty()
-            && let Some(names) = selected_names(&|member| member.stays_full(1.0))
+            && !self.raises_quota()
+            && let Some(names) =
+                selected_names(&|member| member.stays_full(/* live_share */ 1.0))
         {
             notes.push(format!(
                 "The data in use on {names} fills 90% of the quota or more. GAIN omits the history \
@@ -196,22 +197,21 @@ impl Defrag {
             "members": members,
             "is_data_compared": self.not_compared_reason.is_none(),
             "contents": self.contents,
-            "new_quota_bytes": self.new_quota(),
+            "new_quota_bytes": self.raised_quota(),
         });
         report
     }
 
-    fn new_quota(&self) -> Option<u64> {
-        (!self.quota.members.is_empty()).then_some(self.quota.bytes)
+    fn raised_quota(&self) -> Option<u64> {
+        self.raises_quota().then_some(self.quota.bytes)
     }
 
     fn quota_notes(&self) -> Vec<String> {
         let (view, bytes) = (self.view(), self.quota.bytes);
-        if self.quota.members.is_empty() {
-            // `bytes` is 0 in a run without `--quota`.
-            let has_requested_quota = bytes > 0 && view.quorum.healthy_voters > 0;
+        if !self.raises_quota() {
+            let all_have_quota = self.quota.new_quota().is_some() && view.quorum.healthy_voters > 0;
             let note = format!("Every voter already has a quota of {}.", format_size(bytes));
-            return Vec::from_iter(has_requested_quota.then_some(note));
+            return Vec::from_iter(all_have_quota.then_some(note));
         }
         let changes = self.checked_changes.iter();
         let unmeasured =

@@ -121,10 +121,9 @@ impl Step<Defrag> for Defragment {
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
-        let keeps_quota = defrag.quota.members.is_empty();
-        let condition = match keeps_quota {
-            true => "",
-            false => " if that frees space",
+        let condition = match defrag.raises_quota() {
+            true => " if that frees space",
+            false => "",
         };
         let SelectedMember { id, name, .. } = &self.0;
         let effect = format!("Defragment {name}{condition}, and wait until it has caught up.");

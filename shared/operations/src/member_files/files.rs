@@ -149,11 +149,11 @@ impl MemberFiles {
         for directory in ["snap", "wal"].map(|name| self.directory.join(name)) {
             create_private_dir(&directory).map_err(local_error(&directory))?;
         }
-        let mut previous = std::mem::take(&mut self.listing);
+        let mut stale_copies = std::mem::take(&mut self.listing);
         self.read_errors.clear();
         for (name, file) in listing {
             let copy = self.directory.join(&name);
-            let has_changed = previous.remove(&name).as_ref() != Some(&file);
+            let has_changed = stale_copies.remove(&name).as_ref() != Some(&file);
             if has_changed
                 && let Err(error) = workspace
                     .download(&file.path, file.metadata.size_bytes, &copy, progress)
@@ -161,13 +161,13 @@ impl MemberFiles {
             {
                 self.read_errors
                     .push(format!("cannot read {name}: {error}"));
-                previous.insert(name, file);
+                stale_copies.insert(name, file);
             } else {
                 self.listing.insert(name, file);
             }
         }
-        // What remains in `previous` is gone from the node, or was only partly copied.
-        for outdated in previous.keys().map(|name| self.directory.join(name)) {
+        // What remains in `stale_copies` is gone from the node, or was only partly copied.
+        for outdated in stale_copies.keys().map(|name| self.directory.join(name)) {
             fs::remove_file(&outdated).map_err(local_error(&outdated))?;
         }
         self.detect_database_writes(workspace).await?;

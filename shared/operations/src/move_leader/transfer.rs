@@ -80,7 +80,7 @@ impl Step<LeadershipTransfer> for TransferStep {
             false => {
                 save_transfer_record(operation)?;
                 operation.has_requested = true;
-                request_transfer(operation, self.to).await?
+                request_transfer(operation, self.to).await?.err()
             }
         };
         let name = operation.successor_name();
@@ -155,8 +155,8 @@ impl TransferStep {
             )));
         }
         Ok(Some(match request_transfer(operation, previous).await? {
-            None => format!("{problem}, so the leadership was moved back"),
-            Some(error) => format!("{problem}, and moving the leadership back failed: {error}"),
+            Ok(()) => format!("{problem}, so the leadership was moved back"),
+            Err(error) => format!("{problem}, and moving the leadership back failed: {error}"),
         }))
     }
 }
@@ -208,22 +208,22 @@ fn save_transfer_record(operation: &mut LeadershipTransfer) -> Result<(), Failur
     Ok(())
 }
 
-/// Asks the leader to transfer the leadership. Returns `None` if it confirms, and otherwise the error text.
+/// Asks the leader to transfer the leadership. The inner error says why it did not confirm.
 async fn request_transfer(
     operation: &LeadershipTransfer,
     to: MemberId,
-) -> Result<Option<String>, Failure> {
+) -> Result<Result<(), String>, Failure> {
     let (context, view) = (&operation.context, operation.view());
     let leader = view.current_leader();
     let leader = leader.ok_or_else(|| context.no_survivor_error())?;
     context.check_before_change().await?;
     let client = MaintenanceClient::connect(context, leader.endpoint()).await?;
     match tokio::time::timeout(REQUEST_TIMEOUT, client.move_leader(to)).await {
-        Ok(Ok(())) => Ok(None),
+        Ok(Ok(())) => Ok(Ok(())),
         Ok(Err(error)) if error.message().contains("permission denied") => {
             engine::refuse(Refusal::not_permitted(error.message()))
         }
-        Ok(Err(error)) => Ok(Some(error.message().to_owned())),
-        Err(_) => Ok(Some("the leader did not confirm the transfer".to_owned())),
+        Ok(Err(error)) => Ok(Err(error.message().to_owned())),
+        Err(_) => Ok(Err("the leader did not confirm the transfer".to_owned())),
     }
 }

@@ -130,14 +130,10 @@ impl Recovery {
     async fn offer_backups(&self, refusal: &mut Refusal) {
         let backups = self.find_backups().await;
         let best_copy = self.copy_directory.path.join("best.db");
-        let CheckedBackups {
-            lines,
-            best,
-            newest,
-        } = self.check_newest(&backups, &best_copy).await;
+        let checked = self.check_newest(&backups, &best_copy).await;
         let text = &mut refusal.remedy;
         let searched_only_locally = self.nodes_to_search().is_empty();
-        *text += match (lines.is_empty(), searched_only_locally) {
+        *text += match (checked.lines.is_empty(), searched_only_locally) {
             (true, true) => {
                 "\nThe snapshot directory has no backup. To search the nodes too, use `--ssh`."
             }
@@ -147,9 +143,9 @@ impl Recovery {
             }
             (false, false) => "\nThese backups were found:",
         };
-        text.extend(lines.iter().map(|line| format!("\n  {line}")));
-        if let Some((backup, revision)) = best {
-            if let Some(newest) = newest.filter(|it| it.modified > backup.modified) {
+        text.extend(checked.lines.iter().map(|line| format!("\n  {line}")));
+        if let Some((backup, revision)) = checked.best {
+            if let Some(newest) = checked.newest.filter(|it| it.modified > backup.modified) {
                 *text += &format!(
                     "\nThe newest is {}. Use it instead if the cluster was restored or created again after the backup below, because their revisions then cannot be compared.",
                     newest.location()

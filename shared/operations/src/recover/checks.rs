@@ -151,7 +151,7 @@ impl Recovery {
         let databases = self.databases().chain(&self.snapshot_summary);
         let database_bytes = databases.map(|it| it.file_bytes).max().unwrap_or(0);
         // A salvage replays at most one WAL. The first member's WAL serves as its size estimate.
-        let salvage_log_owner = self.salvage.as_ref().map(|_| self.record.first);
+        let salvage_log_owner = self.salvage.as_ref().map(|_| self.first_position());
         let mut log_bytes: u64 = 0;
         if let Some(owner) = source.log.or(salvage_log_owner) {
             let files = self.members[owner].files.listing.iter();
@@ -161,7 +161,7 @@ impl Recovery {
         let members = self.members.iter().enumerate();
         for (position, member) in members.filter(|(_, member)| rejoins(member)) {
             let (Node { view, .. }, _) = member.node_and_workspace()?;
-            let replays_here = position == self.record.first;
+            let replays_here = position == self.first_position();
             let copied_log_bytes = if replays_here { log_bytes } else { 0 };
             // The database exists twice while it is restored or received.
             let needed = 2 * database_bytes + NEW_LOG_BYTES + copied_log_bytes;

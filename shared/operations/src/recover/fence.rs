@@ -59,8 +59,8 @@ impl Recovery {
             let observed = view.member_of(&member.record.target);
             observed.is_some_and(|observed| view.majority_data_loss_evidence(observed).is_some())
         };
-        let mut reached = self.members.iter().filter(|member| member.node.is_some());
-        if were_files_read && let Some(member) = reached.find(may_have_more_data) {
+        let reached = || self.members.iter().filter(|member| member.node.is_some());
+        if were_files_read && let Some(member) = reached().find(may_have_more_data) {
             let name = base::shell::quote(member.name());
             let remedy = format!(
                 "give {name} the data of the running cluster. Its own files are set aside, not deleted"
@@ -71,9 +71,9 @@ impl Recovery {
         // Likewise, advise adding a member that a forced start has dropped from the list.
         let is_dropped = |member: &&Member| {
             let observed = view.member_of(&member.record.target);
-            member.node.is_some() && observed.is_none_or(|it| it.listed().is_none())
+            observed.is_none_or(|it| it.listed().is_none())
         };
-        if were_files_read && let Some(member) = self.members.iter().find(is_dropped) {
+        if were_files_read && let Some(member) = reached().find(is_dropped) {
             let name = base::shell::quote(member.name());
             let remedy = format!("add {name} to the running cluster instead");
             let command = options.command(&format!("node {name}"));

@@ -41,7 +41,7 @@ impl Recovery {
         }
         let (settings, stamp) = (self.start_settings(node), &self.record.stamp);
         node.manager.write_join_settings(&settings, stamp).await?;
-        let definition = self.definition(self.record.first)?;
+        let definition = self.definition(self.first_position())?;
         node.manager.start(&definition).await?;
         let (client, revision) = self.wait_for_first_member(node).await?;
         let client = client.with_timeout(self.context.options.wait_timeout());
@@ -136,22 +136,21 @@ impl Recovery {
     /// Stops the old members after an interruption. A member whose WAL has changed may have accepted writes,
     /// so a recorded `Loss::None` becomes `Loss::Unknown`.
     pub(crate) async fn stop_old_members_again(&mut self) -> Result<(), Failure> {
-        let mut changed_members = Vec::new();
+        let mut with_changed_log = Vec::new();
         for (position, node) in self.locked_nodes() {
-            let has_old_data = node.view.data.identity.is_some() && !self.has_new_data(node);
-            if has_old_data {
+            if self.has_old_data(node) {
                 node.manager.stop().await?;
                 if self.has_log_changed(position).await? {
-                    changed_members.push(self.members[position].name().to_owned());
+                    with_changed_log.push(self.members[position].name().to_owned());
                 }
             }
         }
         if let Some(data) = &mut self.record.data
             && data.loss == Loss::None
-            && !changed_members.is_empty()
+            && !with_changed_log.is_empty()
         {
             data.loss = Loss::Unknown {
-                reason: Uncertainty::LogsChanged(changed_members),
+                reason: Uncertainty::LogsChanged(with_changed_log),
             };
         }
         Ok(())

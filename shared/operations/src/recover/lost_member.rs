@@ -34,7 +34,7 @@ impl Recovery {
         let mut has_lost_new_member = false;
         for (position, member) in self.members.iter().enumerate() {
             // The first member founds the cluster. Every other join leaves a journal of its own.
-            let has_begun_join = position == self.record.first
+            let has_begun_join = position == self.first_position()
                 || !load_runs(&self.member_runs_dir(position))?.is_empty();
             has_lost_new_member |= has_begun_join && self.was_destroyed_during_run(member);
         }

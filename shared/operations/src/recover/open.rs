@@ -119,6 +119,10 @@ impl Recovery {
         destroyed.iter().any(|name| member.matches_name(name))
     }
 
+    pub(crate) fn first_position(&self) -> usize {
+        self.record.first
+    }
+
     /// The first member of the new cluster.
     pub(crate) fn first_member(&self) -> &Member {
         &self.members[self.record.first]

@@ -37,7 +37,7 @@ pub struct Recovery {
     /// The database and WAL to restore. `choose_source` sets it.
     pub(super) source: Option<Source>,
     /// The database after the replay. It is set if the node can restore that database itself
-    /// (`restores_without_download`). Otherwise `Replay` downloads its result, and `Restore` uploads it again.
+    /// (`restores_on_node`). Otherwise `Replay` downloads its result, and `Restore` uploads it again.
     pub(super) replayed_summary: Option<DatabaseSummary>,
     pub(super) programs: Programs,
     /// Empty in a resumed run.
@@ -68,7 +68,7 @@ impl Operation for Recovery {
             stages.insert(0, Reobserve);
         }
         for (position, member) in self.members.iter().enumerate() {
-            if rejoins(member) && position != self.record.first {
+            if rejoins(member) && position != self.first_position() {
                 let name = member.name().to_owned();
                 stages.push(Stage::Join { position, name });
             }
@@ -101,7 +101,7 @@ impl Operation for Recovery {
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
         // Find the nodes whose lock this run has lost. The rollback skips them.
-        let unlocked: Vec<_> = self
+        let with_lost_lock: Vec<_> = self
             .reached_nodes()
             .filter(|(_, node)| self.record.step > StepId::Lock && !self.has_locked(node))
             .map(|(position, _)| &self.members[position])
@@ -109,11 +109,11 @@ impl Operation for Recovery {
             .map(|member| member.name().to_owned())
             .collect();
         let changed_by_others = self.undo_as_requested().await?;
-        if !unlocked.is_empty() {
+        if !with_lost_lock.is_empty() {
             let sentence = format!(
                 "withdrawn: this recovery had lost its lock on {}, so it did not start etcd there. \
                  Check the cluster:\n  {}",
-                unlocked.join(", "),
+                with_lost_lock.join(", "),
                 self.context.options.health_command()
             );
             return Ok((Outcome::ClosedIncomplete, sentence));
@@ -210,10 +210,10 @@ impl Step<Recovery> for Stage {
             Self::Replay if recovery.salvage.is_some() => {
                 "Rebuild the database, replay the log on it, verify the result, and save it as a snapshot on this machine.".to_owned()
             }
-            Self::Replay if recovery.restores_without_download() => {
+            Self::Replay if recovery.restores_on_node() => {
                 format!("Replay the log on a copy of the database on the node of {first}, and verify the result.")
             }
-            Self::Start if recovery.restores_without_download() => {
+            Self::Start if recovery.restores_on_node() => {
                 format!("Start {first} alone. After its first write, there is no rollback. Then save the recovered data as a snapshot on this machine.")
             }
             Self::Replay => "Save the source as a snapshot on this machine.".to_owned(),

@@ -49,7 +49,8 @@ impl Recovery {
         }
         // A lock file is no longer enough, because it would survive a manual restore. Nor is a member
         // that was still joining, because it cannot run the cluster alone.
-        let is_voter = position == self.record.first || self.members[position].record.has_joined;
+        let is_voter =
+            position == self.first_position() || self.members[position].record.has_joined;
         is_voter && self.has_new_data(node)
     }
 

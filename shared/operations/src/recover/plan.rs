@@ -97,7 +97,8 @@ impl Recovery {
         plan.cluster_id = source_cluster.or(plan.cluster_id);
         plan.loss = Some(evidence.loss(source, /* replayed */ None));
         self.record.first = self.choose_first_member(source)?;
-        plan.members = self.names_in_start_order();
+        let members = self.members_in_start_order().into_iter();
+        plan.members = members.map(|member| member.name().to_owned()).collect();
         self.check_snapshot_version()?;
         self.check_space(source)?;
         self.check_login()?;
@@ -114,12 +115,11 @@ impl Recovery {
         requested.chain(candidates).find_map(|m| m.cluster_id)
     }
 
-    fn names_in_start_order(&self) -> Vec<String> {
+    pub(super) fn members_in_start_order(&self) -> Vec<&Member> {
         let first = self.first_member();
         let rejoining = self.members.iter().filter(|member| rejoins(member));
         let others = rejoining.filter(|member| member.name() != first.name());
-        let members = std::iter::once(first).chain(others);
-        members.map(|member| member.name().to_owned()).collect()
+        std::iter::once(first).chain(others).collect()
     }
 
     fn replay_requirements(&self, source: Source, evidence: &Evidence) -> ReplayRequirements {

@@ -153,7 +153,7 @@ impl Recovery {
         let to = workspace.scratch_path(&format!("member/{name}"));
         let size = metadata.size_bytes.min(max_bytes.unwrap_or(u64::MAX));
         progress.inc_length(size);
-        if owner == self.record.first {
+        if owner == self.first_position() {
             workspace.copy(path, size, &to, progress).await
         } else if let Some(origin) = &self.members[owner].workspace
             && !files.uses_local_copy

@@ -28,8 +28,7 @@ pub(crate) const RESTORED_MEMBER_DIR: &str = "restored/member";
 const IMPLAUSIBLE_REVISION: i64 = 1 << 50;
 
 impl Recovery {
-    /// Whether the recovery takes the route `restore_on_node`.
-    pub(super) fn restores_without_download(&self) -> bool {
+    pub(super) fn restores_on_node(&self) -> bool {
         let is_replayed =
             |source: Source| source.log.is_some() && source.base != BaseData::Salvaged;
         self.programs.can_restore_on_node && self.source.is_some_and(is_replayed)
@@ -41,7 +40,7 @@ impl Recovery {
         source: Source,
     ) -> Result<(PathBuf, i64), ShownError> {
         let base = self.evidence()?.base(source);
-        let path = self.snapshot_path(/* suffix */ "");
+        let path = self.recovered_snapshot_path();
         if source.log.is_some() {
             let last_index = self.stage_for_replay(source).await?;
             let revision = self.replay_to_snapshot(last_index, &path).await?;
@@ -69,7 +68,15 @@ impl Recovery {
         Ok((path, base.revision))
     }
 
-    pub(crate) fn snapshot_path(&self, suffix: &str) -> PathBuf {
+    pub(crate) fn recovered_snapshot_path(&self) -> PathBuf {
+        self.snapshot_path(/* suffix */ "")
+    }
+
+    pub(crate) fn live_snapshot_path(&self, position: usize) -> PathBuf {
+        self.snapshot_path(&format!("-live-{position}"))
+    }
+
+    fn snapshot_path(&self, suffix: &str) -> PathBuf {
         let name = format!("etcd-{}{suffix}.db", self.context.lock_holder.run);
         self.context.options.snapshot_dir().join(name)
     }
@@ -198,7 +205,7 @@ impl Recovery {
     /// The user may have given `resume` another directory because the original was full.
     pub(super) async fn update_snapshot_path(&mut self) -> Result<(), ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
-        let path = self.snapshot_path(/* suffix */ "");
+        let path = self.recovered_snapshot_path();
         let replayed = workspace
             .metadata(&workspace.scratch_path(STAGED_DATABASE))
             .await?;

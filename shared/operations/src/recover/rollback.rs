@@ -25,9 +25,7 @@ impl Recovery {
         self.record.step >= StepId::Start
     }
 
-    /// Refuses a rollback from step `Start` on, unless the new cluster's only member was destroyed. An
-    /// unfinished start without writes also passes, because `undo_as_requested` first sets the recorded step
-    /// back to `Swap`.
+    /// Refuses a rollback from step `Start` on, unless the new cluster's only member was destroyed.
     pub(super) fn too_late_refusal(&self) -> Option<Refusal> {
         let is_new_cluster_destroyed =
             || self.is_first_alone_and_unreachable() && self.is_destroyed(self.first_member());
@@ -75,10 +73,7 @@ impl Recovery {
         let mut other_locked_members = self.members.iter().filter(|member| {
             member.record.was_reached_at_lock() && member.name() != self.first_member().name()
         });
-        let has_old_data = |member: &Member| {
-            let node = member.node.as_ref();
-            node.is_some_and(|node| node.view.data.identity.is_some() && !self.has_new_data(node))
-        };
+        let has_old_data = |m: &Member| m.node.as_ref().is_some_and(|node| self.has_old_data(node));
         self.is_first_unreachable() && other_locked_members.all(has_old_data)
     }
 
@@ -119,12 +114,12 @@ impl Recovery {
     /// Runs `undo` for the user's `rollback`, unless the new cluster may have writes to keep.
     pub(super) async fn undo_as_requested(&mut self) -> Result<Vec<String>, Failure> {
         if self.is_start_unfinished() && self.stop_first_if_unused().await? {
-            // Return to the step before the start, so that the rollback is not refused as too late.
+            // A start without writes can be undone. Record the step before it, so `too_late_refusal` passes.
             self.record.step = StepId::Swap;
             self.save_record()?;
         }
         self.too_late_refusal().map_or(Ok(()), refuse)?;
-        let changed_members = self.undo().await?;
+        let changed_by_others = self.undo().await?;
         // `too_late_refusal` allows a started cluster only if its sole member was destroyed.
         if self.has_new_cluster_started() {
             let name = self.first_member().name();
@@ -145,41 +140,42 @@ impl Recovery {
                 self.context.options.command(&command)
             ));
         }
-        Ok(changed_members)
+        Ok(changed_by_others)
     }
 
     /// Returns the locked nodes to their state before the recovery, and unlocks them. The first member gets
     /// its old data back unless the new cluster has started. Each member gets its saved container, manifest
-    /// or unit back if a restart is safe. Returns those that are unsafe to restart or whose data changed.
+    /// or unit back if a restart is safe. Returns the members whose data was changed outside this run.
     pub(crate) async fn undo(&mut self) -> Result<Vec<String>, Failure> {
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
         }
-        let mut changed_members = Vec::new();
+        let mut changed_by_others = Vec::new();
         for (position, node) in self.locked_nodes() {
             if let Some(saved) = self.saved_definition(position)? {
                 let name = self.members[position].name();
                 let has_run_since_stop = self.has_run_since_stop(position).await?;
-                let mut hazard = reason_not_to_restart(&self.context, &saved, &node.view);
+                let mut restart_hazard = reason_not_to_restart(&self.context, &saved, &node.view);
                 if has_run_since_stop && node.view.runtime == RuntimeState::Stopped {
                     // Somebody who started and stopped the member may have used `--force-new-cluster`. If it
                     // were restarted, it would then serve clients alone.
-                    hazard = hazard.or(Some("its log has changed since this run stopped it"));
+                    restart_hazard =
+                        restart_hazard.or(Some("its log has changed since this run stopped it"));
                 }
-                match hazard {
+                match restart_hazard {
                     Some(reason) => self.context.warn(&not_restarted_warning(name, reason)),
                     None => node.manager.restore(&saved).await?,
                 }
                 // `had_displaced_data`: before this run, the data was deleted or moved while etcd ran.
-                if has_run_since_stop || hazard.is_some() || saved.had_displaced_data {
-                    changed_members.push(name.to_owned());
+                if has_run_since_stop || restart_hazard.is_some() || saved.had_displaced_data {
+                    changed_by_others.push(name.to_owned());
                 }
             }
             node.manager.release().await?;
         }
         self.check_locked_nodes_reachable()?;
         self.report_kept_snapshots();
-        Ok(changed_members)
+        Ok(changed_by_others)
     }
 
     /// Whether the modification time of the member's WAL shows that etcd ran after this run stopped it.
@@ -190,9 +186,8 @@ impl Recovery {
 
     /// Lists this run's snapshots. They are kept, because one may be the only sound copy of the data.
     fn report_kept_snapshots(&self) {
-        // Snapshots of running members end in `-live-N`. The recovered snapshot has no suffix.
-        let live = (0..self.members.len()).map(|position| format!("-live-{position}"));
-        let paths = live.chain([String::new()]).map(|s| self.snapshot_path(&s));
+        let live = (0..self.members.len()).map(|position| self.live_snapshot_path(position));
+        let paths = live.chain([self.recovered_snapshot_path()]);
         for path in paths.filter(|path| path.exists()) {
             self.context.note(&format!(
                 "The snapshot {} was kept. It contains every Secret, so delete it when you no longer need it.",
@@ -214,7 +209,7 @@ impl Recovery {
                 let later = Timestamp::now() + SignedDuration::from_secs(1);
                 node.manager.set_aside(&stamp(later)).await?;
             }
-            if let Some(saved) = self.saved_definition(self.record.first)? {
+            if let Some(saved) = self.saved_definition(self.first_position())? {
                 node.manager
                     .undo_join_settings(&saved, &self.record.stamp)
                     .await?;

@@ -95,7 +95,7 @@ impl Recovery {
         salvage: &Salvage,
         summary: Summary,
     ) -> Result<Salvaged, ShownError> {
-        let snapshot = self.snapshot_path(/* suffix */ "");
+        let snapshot = self.recovered_snapshot_path();
         let path = snapshot.with_extension("review.txt");
         let review_file = (summary.keys_to_review > 0).then_some(path);
         if let Some(path) = &review_file {
@@ -175,7 +175,7 @@ impl Recovery {
                 ..refusal
             });
         }
-        let path = self.snapshot_path(/* suffix */ "");
+        let path = self.recovered_snapshot_path();
         std::fs::rename(&draft, &path).map_err(local_error(&path))?;
         Ok((path, self.write_review_file(&salvage, summary)?))
     }

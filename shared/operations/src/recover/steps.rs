@@ -20,7 +20,6 @@ use node::{JoinSettings, MemberDefinition};
 use super::Recovery;
 use super::member::{Member, Node};
 use super::plan::Plan;
-use super::plan::rejoins;
 use super::record::{self, RecoveredData};
 use super::restore::RESTORED_MEMBER_DIR;
 use crate::member_files::files::state_if_sound;
@@ -85,7 +84,7 @@ impl Recovery {
                 && let Some(observed) = member.find_in(&self.observation)
                 && let Some(endpoint) = &observed.endpoint
             {
-                let path = self.snapshot_path(&format!("-live-{position}"));
+                let path = self.live_snapshot_path(position);
                 let client = self.context.cluster.client(endpoint).await?;
                 self.save_snapshot(&client, &path).await?;
                 let (name, path) = (member.name(), path.display());
@@ -128,10 +127,10 @@ impl Recovery {
                 let (snapshot, salvaged) = self.run_salvage(&mut evidence).await?;
                 (snapshot, salvaged.summary.revision, Some(salvaged))
             }
-            _ if self.restores_without_download() => {
+            _ if self.restores_on_node() => {
                 let (replayed, revision) = self.replay_on_node(source).await?;
                 self.replayed_summary = Some(replayed);
-                (self.snapshot_path(""), revision, None)
+                (self.recovered_snapshot_path(), revision, None)
             }
             _ => {
                 let (snapshot, revision) = self.snapshot_of_source(source).await?;
@@ -178,7 +177,7 @@ impl Recovery {
                 )));
             }
         }
-        self.set_aside(self.record.first).await?;
+        self.set_aside(self.first_position()).await?;
         let (_, workspace) = self.first_member().node_and_workspace()?;
         let from = workspace.scratch_path(RESTORED_MEMBER_DIR);
         let to = workspace.paths.member_dir();
@@ -246,6 +245,11 @@ impl Recovery {
         data.ok_or_else(|| ShownError::failed("the journal does not name the recovered data"))
     }
 
+    /// Whether the node has a WAL that is not the new cluster's.
+    pub(crate) fn has_old_data(&self, node: &Node) -> bool {
+        node.view.data.identity.is_some() && !self.has_new_data(node)
+    }
+
     /// Whether the WAL on the node has the id of the new cluster.
     pub(crate) fn has_new_data(&self, node: &Node) -> bool {
         let identity = node.view.data.identity;
@@ -255,15 +259,8 @@ impl Recovery {
     /// The settings with which the first member starts the new cluster.
     pub(crate) fn start_settings(&self, node: &Node) -> JoinSettings {
         // etcd ignores this list once it has data. Health reads it to find members that are no longer listed.
-        let first = self.first_member();
-        let others = self
-            .members
-            .iter()
-            .filter(|it| rejoins(it) && it.name() != first.name());
-        let entries = [first]
-            .into_iter()
-            .chain(others)
-            .map(Member::initial_cluster_entries);
+        let members = self.members_in_start_order().into_iter();
+        let entries = members.map(Member::initial_cluster_entries);
         JoinSettings {
             initial_cluster: Vec::from_iter(entries).join(","),
             removed: node.view.forbidden_flags.clone(),

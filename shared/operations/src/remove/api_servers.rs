@@ -28,7 +28,7 @@ pub(super) enum ApiClients {
         url: String,
         source: String,
     },
-    /// None is the control-plane endpoint, but the user's kubeconfig names one.
+    /// None of those servers is the control-plane endpoint, but the user's kubeconfig names one.
     ThisKubeconfig,
     NoneFound,
 }
@@ -77,22 +77,15 @@ impl Removal {
         let mut kube_nodes = observation.kubernetes.iter().flat_map(|it| &it.nodes);
         let kube_node = kube_nodes.find(|node| node.name == server.node);
         // A node that was reached over ssh can be named `USER@HOST`.
-        let name = server
-            .node
-            .rsplit('@')
-            .next()
-            .unwrap_or_default()
-            .to_owned();
+        let host = server.node.rsplit('@').next().unwrap_or_default();
         let mut node = NodeObservation {
-            name,
+            name: host.to_owned(),
             ..kube_node.cloned().unwrap_or_default()
         };
         node.addresses.push(node.name.clone());
         for (entry, member) in observation.listed() {
-            let machine = member
-                .process
-                .as_ref()
-                .map(|it| it.seen_on.trim_start_matches("ssh://"));
+            let process = member.process.as_ref();
+            let machine = process.map(|it| it.seen_on.trim_start_matches("ssh://"));
             if machine == Some(&server.node) {
                 node.addresses.extend(hosts_of(&entry.peer_urls));
                 node.addresses.push(entry.name.clone());
@@ -166,7 +159,7 @@ impl Removal {
             }
         }
         let kubeconfig_url = self.context.cluster.api_server().unwrap_or_default();
-        match node::leads_to_node(&kubeconfig_url, "", node, port).await {
+        match node::leads_to_node(&kubeconfig_url, /* hosts_files */ "", node, port).await {
             true => ApiClients::ThisKubeconfig,
             false => ApiClients::NoneFound,
         }

@@ -76,15 +76,15 @@ impl Operation for Removal {
                 stamp: self.snapshot_stamp.clone(),
             }),
         ];
-        // `RemoveMembers` repeats the stop in `after` if the member was started again meanwhile.
         if let Some(node) = node {
             let stop = Stop { node: node.clone() };
             steps.push(Box::new(Save { node: node.clone() }));
             if self.stops_first {
                 steps.push(Box::new(stop.clone()));
-                steps.push(Box::new(RemoveMembers { after: Some(stop) }));
+                let earlier_stop = Some(stop);
+                steps.push(Box::new(RemoveMembers { earlier_stop }));
             } else {
-                steps.push(Box::new(RemoveMembers { after: None }));
+                steps.push(Box::new(RemoveMembers { earlier_stop: None }));
                 steps.push(Box::new(stop));
             }
             steps.push(Box::new(SetAside {
@@ -92,7 +92,7 @@ impl Operation for Removal {
                 stamp: run.stamp,
             }));
         } else {
-            steps.push(Box::new(RemoveMembers { after: None }));
+            steps.push(Box::new(RemoveMembers { earlier_stop: None }));
         }
         steps.push(Box::new(Verify));
         steps
@@ -117,11 +117,11 @@ impl Operation for Removal {
         // Once `Remove` has begun, a member list that no quorum confirmed may predate the removal.
         let is_list_reliable =
             self.state.observation.has_current_list() || run.furthest < Some(StepId::Remove);
-        let is_nothing_removed =
-            run.old_id.is_none() || (is_list_reliable && !self.ids_to_remove().is_empty());
+        let is_still_listed = is_list_reliable && !self.ids_to_remove().is_empty();
+        let may_be_removed = run.old_id.is_some() && !is_still_listed;
         let sentence = "the member may already be removed, and etcd never accepts its id again";
         let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the removal instead.");
-        (!is_nothing_removed || run.furthest >= Some(StepId::SetAside)).then_some(refusal)
+        (may_be_removed || run.furthest >= Some(StepId::SetAside)).then_some(refusal)
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
@@ -147,9 +147,9 @@ impl Operation for Removal {
         if self.restart_hazard().is_some() {
             return Ok(None);
         }
-        let has_changed =
+        let has_locked_or_saved =
             self.context.is_locked() || self.definition.is_some() || self.state.node.lock.is_some();
-        if has_changed && self.can_roll_back() {
+        if has_locked_or_saved && self.can_roll_back() {
             self.roll_back().await?;
         }
         Ok(self.can_roll_back().then_some(Outcome::Refused))

@@ -90,10 +90,10 @@ impl LocatedMember {
         is_reopen: bool,
     ) -> Result<Self, ShownError> {
         let runs = environment.unfinished_runs(Kind::Node)?;
-        let same_name = || runs.iter().filter(|run| run.is_unfinished_with_name(name));
-        same_name().for_each(|run| environment.add_ssh_destination_of(run));
+        let named_runs = || runs.iter().filter(|run| run.is_unfinished_with_name(name));
+        named_runs().for_each(|run| environment.add_ssh_destination_of(run));
         let cluster = environment.cluster();
-        let resumed_run = if is_reopen { same_name().next() } else { None };
+        let resumed_run = named_runs().next().filter(|_| is_reopen);
         let hint = |observation: &Observation| {
             // A resumed run's member can be unlisted and have no container, as after a Docker prune.
             if let Some(run) = resumed_run
@@ -474,11 +474,11 @@ fn was_continued_elsewhere(run: &Run, lock: Option<&LockHolder>) -> bool {
 }
 
 /// A run that was started on another machine, where it may have reached any step.
-fn run_from_record(record: &RunRecord, member_name: &str) -> Run {
+fn run_from_record(record: &RunRecord, given_name: &str) -> Run {
     Run {
         run: record.run.clone(),
         member: record.member.clone(),
-        named: member_name.to_owned(),
+        named: given_name.to_owned(),
         cluster: record.cluster.clone(),
         old_id: record.old_id,
         stamp: record.stamp.clone(),

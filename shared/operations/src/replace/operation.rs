@@ -57,7 +57,6 @@ impl Operation for Replacement {
 
     fn steps(&self) -> Steps<Self> {
         let node = || Rc::clone(&self.node);
-        let stop = Stop { node: node() };
         vec![
             Box::new(Observe {
                 effect: self.describe_checks(),
@@ -72,8 +71,10 @@ impl Operation for Replacement {
                 stamp: self.snapshot_stamp.clone(),
             }),
             Box::new(Save { node: node() }),
-            Box::new(stop.clone()),
-            Box::new(RemoveMembers { after: Some(stop) }),
+            Box::new(Stop { node: node() }),
+            Box::new(RemoveMembers {
+                earlier_stop: Some(Stop { node: node() }),
+            }),
             Box::new(SetAside {
                 node: node(),
                 stamp: self.context.run().stamp,

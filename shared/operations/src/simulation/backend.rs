@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Connects the engine to a [`World`], and interrupts it at a chosen point.
 //!
 //! Interruption points are numbered in the order in which a run passes them. [`Simulator::read`]
 //! and [`Simulator::change`] define where they are.
-
-//! Connects the engine to a [`World`], and interrupts it at a chosen point.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -121,15 +120,11 @@ impl Simulator {
             let had_quorum = world.leader().is_some();
             let result = change(&mut world);
             let is_restored = world.cluster == super::world::RESTORED_CLUSTER;
-            let must_restart = world.nodes.len() == 1 && world.nodes[0].quota > 0;
+            let restarts_for_quota = world.nodes.len() == 1 && world.nodes[0].quota > 0;
             // A rollback stops a restored cluster that has not taken a write.
-            assert!(
-                !had_quorum
-                    || must_restart
-                    || world.leader().is_some()
-                    || (is_restored && world.entries.len() == 1),
-                "the quorum was lost"
-            );
+            let may_lose_quorum = restarts_for_quota || (is_restored && world.entries.len() == 1);
+            let has_lost_quorum = had_quorum && world.leader().is_none();
+            assert!(may_lose_quorum || !has_lost_quorum, "the quorum was lost");
             result
         };
         self.pass_point().await;

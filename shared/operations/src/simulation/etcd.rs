@@ -185,10 +185,9 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
         "Alarm" if decode::<wire::AlarmRequest>(body).action == 0 => {
             let alarms = world.alarms.iter().map(|alarm| wire::AlarmMember {
                 member_id: alarm.member_id.0,
-                alarm: if alarm.kind == AlarmKind::NoSpace {
-                    1
-                } else {
-                    2
+                alarm: match alarm.kind {
+                    AlarmKind::NoSpace => 1,
+                    _ => 2,
                 },
             });
             wire::AlarmResponse {

@@ -129,14 +129,12 @@ impl Trial {
     }
 
     fn proceed(&self, continuation: Continuation) -> Result<(), Failure> {
-        let (run, process) = (
-            self.run(),
-            Process {
-                simulator: &self.simulator,
-                continuation,
-                interruption: None,
-            },
-        );
+        let run = self.run();
+        let process = Process {
+            simulator: &self.simulator,
+            continuation,
+            interruption: None,
+        };
         let unfinished = Unfinished {
             name: run.resume_name(),
             run: Some(&run),
@@ -222,12 +220,8 @@ fn check_interruptions(interruption: Interruption, continuation: Continuation, s
         let uninterrupted = Trial::new(kind, &incident);
         uninterrupted.start(None).unwrap().unwrap();
         uninterrupted.assert_finished();
-        let mut untested: BTreeSet<StepId> = uninterrupted
-            .run()
-            .done
-            .iter()
-            .map(|(step, _)| *step)
-            .collect();
+        let done_steps = uninterrupted.run().done;
+        let mut untested: BTreeSet<StepId> = done_steps.iter().map(|(step, _)| *step).collect();
         for point in (0..).step_by(stride) {
             let trial = Trial::new(kind, &incident);
             let result = trial.start(Some((interruption, point)));
@@ -270,17 +264,25 @@ fn check_interruptions(interruption: Interruption, continuation: Continuation, s
 
 #[test]
 fn every_operation_is_resumed_after_a_kill_at_any_point() {
-    check_interruptions(Interruption::Kill, Continuation::Resume, 1);
+    check_interruptions(
+        Interruption::Kill,
+        Continuation::Resume,
+        /* stride */ 1,
+    );
 }
 
 #[test]
 fn every_operation_is_rolled_back_or_finished_after_a_kill() {
-    check_interruptions(Interruption::Kill, ROLL_BACK, 3);
+    check_interruptions(Interruption::Kill, ROLL_BACK, /* stride */ 3);
 }
 
 #[test]
 fn every_operation_stops_cleanly_at_ctrl_c_and_is_resumed() {
-    check_interruptions(Interruption::CtrlC, Continuation::Resume, 5);
+    check_interruptions(
+        Interruption::CtrlC,
+        Continuation::Resume,
+        /* stride */ 5,
+    );
 }
 
 #[test]

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Simulates a node: its member manager, and the container in which a recovery works.
 
-//! A stand-in for a node: its member manager, and the container in which a recovery works.
-
 use std::io;
 use std::sync::Arc;
 
@@ -200,13 +198,10 @@ impl MemberManager for SimulatedNode {
         else {
             panic!("the stand-in did not plan this change");
         };
-        let quota: u64 = if direction == Direction::Apply {
-            after
-        } else {
-            before
-        }
-        .parse()
-        .unwrap();
+        let quota: u64 = match direction {
+            Direction::Apply => after.parse().unwrap(),
+            Direction::Undo => before.parse().unwrap(),
+        };
         self.change::<_, NodeError>(|node| node.quota = quota)
             .await?;
         self.change::<_, NodeError>(|node| node.is_started = false)

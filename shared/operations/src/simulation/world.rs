@@ -175,7 +175,7 @@ impl World {
                 restarts_automatically: true,
                 ..Node::default()
             };
-            world.add_member(vec![node.peer_url()], false);
+            world.add_member(vec![node.peer_url()], /* is_learner */ false);
             world.nodes.push(node);
             world.boot(number - 1);
         }
@@ -260,17 +260,11 @@ impl World {
 
     /// `None` without a quorum.
     pub fn leader(&self) -> Option<MemberId> {
-        let (voters, listed) = (
-            self.serving_voters(),
-            self.entries.iter().filter(|entry| !entry.is_learner),
-        );
-        let leader = voters
-            .iter()
-            .find(|id| **id == self.leader)
-            .or(voters.first());
-        leader
-            .copied()
-            .filter(|_| voters.len() > listed.count() / 2)
+        let serving = self.serving_voters();
+        let voters = self.entries.iter().filter(|entry| !entry.is_learner);
+        let has_quorum = serving.len() > voters.count() / 2;
+        let leader = serving.iter().find(|id| **id == self.leader);
+        leader.or(serving.first()).copied().filter(|_| has_quorum)
     }
 
     pub fn corrupt(&mut self, position: usize) {

@@ -81,7 +81,7 @@ impl<O: MemberOperation> Step<O> for Stop {
 
 pub struct RemoveMembers {
     /// The earlier step that stopped the member. It is repeated if its effect has been undone.
-    pub after: Option<Stop>,
+    pub earlier_stop: Option<Stop>,
 }
 
 #[async_trait(?Send)]
@@ -109,7 +109,9 @@ impl<O: MemberOperation> Step<O> for RemoveMembers {
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
         operation.recheck().await?;
         // Somebody may have started the member again, or the helper that held its database may be gone.
-        if let Some(stop) = self.after.as_ref().filter(|stop| !stop.is_done(operation)) {
+        if let Some(stop) = &self.earlier_stop
+            && !stop.is_done(operation)
+        {
             stop.stop(operation).await?;
             if !stays_down(operation.node_view()) {
                 let place = &operation.node_view().place;
