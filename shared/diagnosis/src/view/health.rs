@@ -189,8 +189,7 @@ pub(crate) fn listens_only_on_loopback(member: &MemberObservation) -> bool {
     let Some(listed) = &member.listed else {
         return false;
     };
-    let loopbacks = ["://127.", "://localhost", "://[::1]"];
-    let is_loopback = |url: &String| loopbacks.iter().any(|host| url.contains(host));
+    let is_loopback = |url: &String| super::host(url).is_some_and(super::addresses::is_loopback);
     // A member that was queried at a loopback address is on this machine.
     let is_here = member.endpoint.as_ref().is_some_and(is_loopback);
     !is_here && !listed.client_urls.is_empty() && listed.client_urls.iter().all(is_loopback)

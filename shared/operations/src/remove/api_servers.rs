@@ -273,7 +273,7 @@ async fn read_hosts_files(context: &Context) -> String {
         let text = machine.read_text("/etc/hosts").await.unwrap_or_default();
         lines.extend(
             text.lines()
-                .filter(|line| !line.starts_with("127."))
+                .filter(|line| !line.starts_with("127.") && !line.starts_with("::1"))
                 .map(str::to_owned),
         );
     }

@@ -163,8 +163,8 @@ async fn detect_rancher(
     };
     let tls_directory = server.data_path("server/tls/etcd");
     let sqlite_file = server.data_path("server/db/state.db");
-    let is_etcd_enabled =
-        server.get("datastore-endpoint").is_none() && server.get("disable-etcd").is_none();
+    let is_etcd_enabled = server.get("datastore-endpoint").is_none()
+        && matches!(server.get("disable-etcd"), None | Some("false"));
     let config = match server.etcd_config(machine).await {
         Some(config) => config,
         // Certificates without etcd's data mean that the data was deleted or moved, unless the server uses
