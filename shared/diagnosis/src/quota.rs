@@ -159,7 +159,7 @@ impl ClusterView<'_> {
         let seems_live = |it: &MemberView<'_>| it.was_just_compacted() && !is_sparse(it);
         let reason = match contents.and_then(Contents::live_share) {
             Some(live_share) if self.voters().any(|it| it.stays_full(live_share)) => {
-                "Current values fill the quota, so a defragmentation is not enough."
+                "Current values fill the quota, so a defragmentation is unlikely to be enough."
             }
             None if self.voters().any(|it| it.stays_full(1.0) && seems_live(it)) => {
                 "The database is full although it was just compacted, so a defragmentation is unlikely to be enough."

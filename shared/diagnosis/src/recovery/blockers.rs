@@ -178,8 +178,10 @@ impl Evidence {
             let is_unread = requested.is_some_and(|member| !member.presence.is_reached());
             let (sentence, remedy) = match requested.map(|member| &member.name) {
                 Some(name) if is_unread => (
-                    format!("the files of {name} were not read, because its node was not reached"),
-                    "make its node reachable with `--ssh` or `--docker-host`, or omit `--source`",
+                    format!(
+                        "the files of {name} were not read, because its node was not reached or no etcd was found there"
+                    ),
+                    "check that `--ssh` or `--docker-host` reaches its node. If etcd's container or service was deleted there, create it again without starting it. To use another member's data, omit `--source`",
                 ),
                 Some(name) if self.snapshot.is_some() => (
                     format!("the log of {name} does not continue the snapshot"),

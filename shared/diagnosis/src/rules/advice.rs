@@ -31,9 +31,10 @@ impl<'a> ClusterView<'a> {
         if !self.belongs_to_cluster(member) {
             return finding.with_remedy(format!(
                 "{NOT_YET}: its settings and its log do not show that it belonged to this \
-                 cluster. If you know that it did, run the `node` command of etcd-replace with its name \
-                 and `--dry-run`, which checks its files. If it belongs to another cluster, select that \
-                 one with `--endpoints`."
+                 cluster. On its node, `kubectl etcd-health db DIRECTORY` shows what its files hold. If you \
+                 know that it was a member, run the `node` command of etcd-replace with its name and \
+                 `--dry-run`. If it belongs to another cluster, keep its data, and leave its node out of \
+                 the access flags for this one."
             ));
         }
         // An unreachable member may still be working, with two exceptions. If its node's kubelet depends on

@@ -96,8 +96,17 @@ impl Recovery {
             .position(|member| member.matches_name(name))
             .ok_or_else(|| {
                 let names: Vec<_> = self.members.iter().map(Member::name).collect();
-                ShownError::usage(format!("there is no member \"{name}\""))
-                    .with_hint(format!("the members are {}", names.join(", ")))
+                let error = ShownError::usage(format!("no member \"{name}\" was found"))
+                    .with_hint(format!(
+                        "The names found are {}. A machine that is not in the member list is only found \
+                         if `--ssh` or `--docker-host` reaches it.",
+                        names.join(", ")
+                    ));
+                let nodes = self.context.cluster.settings().nodes.all().into_iter();
+                let failures = nodes.filter_map(|node| node.machine.err());
+                failures.fold(error, |error, failure| {
+                    error.with_hint(format!("A node was not reached: {}", failure.message()))
+                })
             })
     }
 

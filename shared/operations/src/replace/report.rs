@@ -50,6 +50,15 @@ impl Replacement {
         }
         let mut notes = node.notes.clone();
         notes.extend(self.state.comparison_note.map(str::to_owned));
+        if let Some(why) = &node.data.identity_error
+            && state.entry().is_none()
+            && state.unfinished_run.is_none()
+        {
+            notes.push(format!(
+                "It is not in the member list, and it is unknown which cluster its data belongs to: \
+                 {why}. Make sure that nothing needs that data."
+            ));
+        }
         if state.observation.has_cluster_api() {
             notes.push(CLUSTER_API_WARNING.to_owned());
         }

@@ -97,6 +97,10 @@ fn describe_separate_writes(
         Some(0) | None => Some(format!(
             "{name} has data of a separate cluster ({cluster}), and nothing shows that the running cluster has all of it"
         )),
+        Some(count) if Some(cluster) != state.observation.cluster_id => Some(format!(
+            "{name} has data of a separate cluster ({cluster}), which may be unrelated to this one; its log has {} in all, and it is unknown whether the running cluster lacks any",
+            pluralize(count as u64, "write")
+        )),
         Some(count) => Some(format!(
             "{name} ran apart from this cluster; its log has {} in all, and it is unknown whether the running cluster lacks any",
             pluralize(count as u64, "write")
