@@ -127,10 +127,11 @@ impl<'a> Variant<'a> {
             .filter(|(_, evidence)| *evidence >= RecordEvidence::Backup)
             .map(database);
         let member_files = linking_files.clone().filter(|db| !db.is_backup());
-        let voters = member_files.map(|db| db.voter);
+        let origins = member_files.map(|db| db.origin);
         // A member can have several files, but votes only once.
-        let is_first_vote =
-            |(position, voter): &(usize, u64)| !voters.clone().take(*position).any(|v| v == *voter);
+        let is_first_vote = |(position, origin): &(usize, u64)| {
+            !origins.clone().take(*position).any(|it| it == *origin)
+        };
         let has_several_offsets = copies.iter().any(|(copy, _)| copy.offset != record.offset);
         let has_whole_last_commit =
             |db: &Database| db.verified.tree.is_whole() && db.last_commit_lists().next().is_some();
@@ -151,7 +152,7 @@ impl<'a> Variant<'a> {
                 Flaw::Likely => is_logged,
                 Flaw::Certain => false,
             },
-            votes: voters.clone().enumerate().filter(is_first_vote).count(),
+            votes: origins.clone().enumerate().filter(is_first_vote).count(),
             has_several_offsets,
             copy_count: copies.len(),
         }

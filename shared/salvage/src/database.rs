@@ -40,7 +40,7 @@ pub(crate) struct Database {
     pub path: PathBuf,
     pub kind: DatabaseKind,
     /// Identifies the file's member, so that its files count only once when inputs are compared.
-    pub voter: u64,
+    pub origin: u64,
     pub bolt: BoltFile,
     pub pages: Pages,
     /// Whether the file passed the check of `kubectl etcd-health db`.

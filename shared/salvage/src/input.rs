@@ -56,10 +56,10 @@ impl Inputs {
         for (path, report) in paths.iter().zip(&reports) {
             let identity = report.wal.as_ref().and_then(|wal| wal.identity);
             owners.extend(identity.map(|identity| (path.as_path(), identity)));
-            // Each member has one vote when copies differ. Without a WAL, the path identifies the member.
+            // A member's files count once when copies differ. Without a WAL, the path identifies the member.
             let position = paths.iter().take_while(|other| *other != path).count();
-            let voter = identity.map_or(position as u64, |identity| identity.member_id);
-            inputs.add(path, report, voter, &mut memory, progress)?;
+            let origin = identity.map_or(position as u64, |identity| identity.member_id);
+            inputs.add(path, report, origin, &mut memory, progress)?;
         }
         inputs.log_member_ids = owners.iter().map(|(_, owner)| owner.member_id).collect();
         inputs.log_member_ids.sort_unstable();
@@ -76,19 +76,21 @@ impl Inputs {
         let has_member_files = !inputs.raft_snapshots.is_empty()
             || !inputs.empty_logs.is_empty()
             || inputs.databases.iter().any(|db| !db.is_backup());
-        for backup in inputs.databases.iter_mut().filter(|db| db.is_backup()) {
-            backup.has_comparable_indexes &= !(has_member_files && inputs.logs.is_empty());
+        if has_member_files && inputs.logs.is_empty() {
+            for backup in inputs.databases.iter_mut().filter(|db| db.is_backup()) {
+                backup.has_comparable_indexes = false;
+            }
         }
         inputs.check_cluster(&owners)?;
         Ok(inputs)
     }
 
-    /// Adds the databases, newest raft snapshot and WAL at `path`. `voter` identifies their member.
+    /// Adds the databases, newest raft snapshot and WAL at `path`. `origin` identifies their member.
     fn add(
         &mut self,
         path: &Path,
         report: &FilesReport,
-        voter: u64,
+        origin: u64,
         memory: &mut MemoryBudget,
         progress: ProgressCallback<'_>,
     ) -> Result<(), SalvageError> {
@@ -105,7 +107,7 @@ impl Inputs {
                 None if files.snap_dir.is_some() => DatabaseKind::Member,
                 None => DatabaseKind::Standalone,
             };
-            self.add_database(path, report, (kind, voter), memory, progress)?;
+            self.add_database(path, report, kind, origin, memory, progress)?;
         }
         if let Some(directory) = &files.snap_dir {
             for name in sorted_file_names(directory)? {
@@ -119,7 +121,7 @@ impl Inputs {
                     None => continue,
                 };
                 let report = check_file(&path, CheckOptions::for_this_machine(), progress)?;
-                self.add_database(&path, &report, (kind, voter), memory, progress)?;
+                self.add_database(&path, &report, kind, origin, memory, progress)?;
             }
         }
         // A raft snapshot is named `TERM-INDEX.snap` in hex, so its index survives a loss of its content.
@@ -145,7 +147,8 @@ impl Inputs {
         &mut self,
         path: &Path,
         report: &DbReport,
-        (kind, voter): (DatabaseKind, u64),
+        kind: DatabaseKind,
+        origin: u64,
         memory: &mut MemoryBudget,
         progress: ProgressCallback<'_>,
     ) -> Result<(), SalvageError> {
@@ -154,7 +157,7 @@ impl Inputs {
         self.databases.push(Database {
             path: path.to_owned(),
             kind,
-            voter,
+            origin,
             pages: scan_pages(&bolt, position, &mut self.keys, memory, progress)?,
             bolt,
             is_sound: report.can_be_restored_from,
@@ -205,7 +208,9 @@ impl Inputs {
             .filter(move |db| db.has_comparable_indexes || !has_comparable)
     }
 
-    /// The highest revision in a bbolt tree that `roots` accepted as real. At least 1, as in an empty etcd.
+    /// The highest revision in a verified bbolt tree: one that is large, holds many or the newest of the puts
+    /// that a WAL confirms, or belongs to the current meta page. `candidate_roots` in [`crate::roots`] has the
+    /// exact conditions. The result is at least 1, as in an empty etcd.
     pub fn verified_revision(&self) -> i64 {
         self.authoritative_databases()
             .map(|db| db.verified.highest_revision)

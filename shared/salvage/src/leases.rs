@@ -18,13 +18,9 @@ pub(crate) fn base_leases(
     records: &[BaseRecord],
 ) -> BTreeMap<LeaseId, i64> {
     let mut leases: BTreeMap<_, _> = inputs.buckets.leases().collect();
-    let mut not_needed = HashSet::new();
-    let mut requests = inputs.entries.iter().map(|entry| &entry.request);
-    // An alarm rejects grants. If the log disarms one before it raises one, it began with that alarm.
-    let mut has_alarm = match requests.find(|request| matches!(request, Request::Alarm { .. })) {
-        Some(Request::Alarm { is_raised }) => !is_raised,
-        _ => !inputs.buckets.get("alarm").is_empty(),
-    };
+    let mut revoked_in_base = HashSet::new();
+    let mut granted_by_replay = HashSet::new();
+    let mut has_alarm = alarm_active_at_log_start(inputs);
     let mut revoked_later = HashSet::new();
     for entry in inputs.entries.iter().skip(inputs.applied) {
         if let Request::Revoke(lease) = entry.request {
@@ -40,21 +36,24 @@ pub(crate) fn base_leases(
         let is_in_base = position < inputs.applied;
         match entry.request {
             Request::Alarm { is_raised } => has_alarm = is_raised,
+            // An alarm rejects grants.
             Request::Grant { .. } if has_alarm => {}
             Request::Grant { lease, ttl_seconds } if is_in_base => {
                 leases.entry(lease).or_insert(ttl_seconds);
-                not_needed.remove(&lease);
+                revoked_in_base.remove(&lease);
             }
             Request::Revoke(lease) if is_in_base => {
                 leases.remove(&lease);
-                not_needed.insert(lease);
+                revoked_in_base.insert(lease);
             }
-            // The replay grants it, so the base does not need it.
-            Request::Grant { lease, .. } => drop(not_needed.insert(lease)),
+            Request::Grant { lease, .. } => {
+                granted_by_replay.insert(lease);
+            }
             Request::Writes(_) if !is_in_base && inputs.can_replay => {
                 for write in entry.request.writes() {
                     if let Action::Put(Some(content)) = write.action
-                        && !not_needed.contains(&content.lease)
+                        && !revoked_in_base.contains(&content.lease)
+                        && !granted_by_replay.contains(&content.lease)
                         && may_exist(content.lease)
                     {
                         leases.entry(content.lease).or_insert(DEFAULT_TTL_SECONDS);
@@ -69,4 +68,15 @@ pub(crate) fn base_leases(
     }
     leases.remove(&LeaseId::NONE);
     leases
+}
+
+/// If the log disarms an alarm before it raises one, it began with that alarm. If it does neither, the stored
+/// alarms decide.
+fn alarm_active_at_log_start(inputs: &BaseKeyInputs<'_>) -> bool {
+    for entry in inputs.entries {
+        if let Request::Alarm { is_raised } = entry.request {
+            return !is_raised;
+        }
+    }
+    !inputs.buckets.get("alarm").is_empty()
 }

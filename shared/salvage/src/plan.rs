@@ -3,12 +3,14 @@
 //! Chooses the base of a salvage (the keys at one revision), and the WAL entries to replay on it.
 //!
 //! The planner prefers the last commit of a database with an undamaged tree. Lacking that, it builds a base
-//! from the records on all pages, or replays the WAL from its first entry. A base from the pages ends at an
-//! *anchor*, which is a revision whose WAL entry is known. A *bucket list* is one version of bbolt's root
-//! bucket. A `Log` is a part of a WAL without gaps, and the *best* has the highest last term and index.
+//! from the records on all pages, or replays the WAL from its first entry.
 //!
-//! A `History` merges the records of all files, and the tree of its `primary` database shows which must
-//! exist. A record is *confirmed* if a WAL entry or a tree that etcd evidently wrote vouches for it.
+//! For example, the pages hold every record up to revision 90, but only some later ones. The put at revision
+//! 90 matches WAL entry 120. Such a revision, whose WAL entry is known, is an *anchor*. The plan takes the keys
+//! at revision 90 as its base, and replays the entries after 120.
+//!
+//! The records come from a [`History`], which merges those of all files. The tree of its `primary` database
+//! shows which records must exist.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -37,7 +39,7 @@ use crate::salvage::Replay;
 const MAX_DROPPED_REVISIONS: i64 = 1000;
 /// The most bases that are tried in one WAL. Each has a different version of the authentication data.
 const MAX_BASES: usize = 32;
-/// The position of the most advanced WAL in [`Inputs::logs`].
+/// The position in [`Inputs::logs`] of the *best* log: the gapless WAL part with the highest last term and index.
 const BEST_LOG: usize = 0;
 
 #[derive(Default)]
@@ -57,11 +59,14 @@ pub(crate) struct Plan {
     pub auth: AuthState,
     /// A raft index at which authentication was off, or 0.
     pub auth_off_index: u64,
-    /// Whether the evidence shows that no key of the base is missing or outdated.
+    /// An input of the key selection: whether it starts by assuming that no record of the base is lost.
+    assumes_all_records: bool,
+    /// The result: whether the evidence shows that no key of the base is missing or outdated.
     pub is_complete: bool,
     /// The position in [`Inputs::databases`] of the backup that the cluster was presumably restored from.
     pub assumed_backup: Option<usize>,
-    /// The confirmed records after the base, which the replay must reproduce.
+    /// The confirmed records after the base, which the replay must reproduce. A record is *confirmed* if a
+    /// WAL entry or a tree that etcd evidently wrote vouches for it.
     pub later_records: Vec<(Revision, KeyId)>,
     /// The newest record that is probably real, even if unconfirmed. It shows how far the cluster got.
     pub last_plausible_record: Option<Record>,
@@ -133,9 +138,9 @@ impl Planner<'_> {
         Ok(base.map(|base| self.add_keys_and_leases(&history, base)))
     }
 
-    /// Takes the commit that wrote `list` as the base. If the commit may lack writes, prefers the last anchor
-    /// at or before its revision. Returns `None` if the commit is too old, or if the WAL contradicts the
-    /// list's consistent index, which can be damaged or come from another commit.
+    /// Takes the commit that wrote `list`, a version of bbolt's root bucket, as the base. If the commit may lack
+    /// writes, prefers the last anchor at or before its revision. Returns `None` if the commit is too old, or if
+    /// the WAL contradicts the list's consistent index, which can be damaged or come from another commit.
     fn base_at_commit(&self, history: &History<'_>, list: &BucketList) -> Option<Plan> {
         let (database, index) = (history.primary, list.consistent_index);
         let revision = database.revision();
@@ -149,16 +154,18 @@ impl Planner<'_> {
         if revision < self.inputs.verified_revision() && !continuing_log.is_some_and(catches_up) {
             return None;
         }
-        let is_complete = history.complete_until() >= Some(revision);
-        if let Some(log) = best_log
-            && let IndexCheck::ExtraWrites { anchor, entries } = check_index(history, log, index)?
-        {
+        let has_all_records = history.complete_until() >= Some(revision);
+        let index_check = best_log.map(|log| check_index(history, log, index));
+        if matches!(index_check, Some(IndexCheck::Rejected)) {
+            return None;
+        }
+        if let Some(IndexCheck::ExtraWrites { anchor, entries }) = index_check {
             // The extra writes either failed or lost their records. A replay from the anchor shows which.
             let mut base = self.base_at_anchor(history, BEST_LOG, anchor);
             let is_replayable = anchor.revision >= history.compact_revision
                 && !entries.iter().any(|entry| entry.is_force_removed);
             if can_replay && is_replayable && base.auth != AuthState::Lost {
-                base.is_complete = is_complete;
+                base.assumes_all_records = has_all_records;
                 return Some(base);
             }
             // Without a replay, assume that the writes failed, unless the commit is damaged or past the WAL.
@@ -169,9 +176,11 @@ impl Planner<'_> {
         }
         // If the file has a later commit whose tree is lost, only a WAL can make the result complete. Another
         // list shows such a commit if a meta page points to it, or if it is at least as trusted as `list`.
-        let has_later_commit = database.bucket_lists.iter().any(|other| {
-            other.trust >= list.trust.min(Trust::PreviousMeta) && other.consistent_index > index
-        });
+        let trust_to_show_commit = list.trust.min(Trust::PreviousMeta);
+        let has_later_commit = database
+            .bucket_lists
+            .iter()
+            .any(|other| other.trust >= trust_to_show_commit && other.consistent_index > index);
         let auth_data = self.auth_at_commit(history, index, continuing_log);
         let (auth, auth_buckets) = auth_data.unwrap_or((AuthState::Lost, SmallBuckets::default()));
         let buckets = list.small_buckets(&database.bolt);
@@ -179,7 +188,7 @@ impl Planner<'_> {
             revision,
             applied_index: index,
             log_position: continuing_log.map(|_| BEST_LOG),
-            is_complete: is_complete && (continuing_log.is_some() || !has_later_commit),
+            assumes_all_records: has_all_records && (continuing_log.is_some() || !has_later_commit),
             auth,
             buckets: buckets.with_auth_data_of(&auth_buckets),
             ..Plan::default()
@@ -221,7 +230,6 @@ impl Planner<'_> {
             revision: 1,
             log_position: Some(log_position),
             auth: AuthState::AtIndex(0),
-            is_complete: true,
             ..Plan::default()
         };
         if !log.is_restored {
@@ -232,6 +240,7 @@ impl Planner<'_> {
                 }
                 self.add_evidence(&history, &mut base);
             }
+            base.is_complete = true;
             let is_long_enough = self.nears_verified_revision(1, &log.entries);
             return Ok(is_long_enough.then(|| self.flag_force_removed_writes(base)));
         }
@@ -251,12 +260,12 @@ impl Planner<'_> {
             revision: database.revision(),
             buckets,
             assumed_backup: Some(backup_position),
+            assumes_all_records: true,
             ..base
         };
         let history = History::build(self.inputs, Some(database), Some(log))?;
         let mut plan = self.add_keys_and_leases(&history, base);
-        // `is_complete` was set only to select the keys. The result counts as incomplete, because the cluster
-        // may have been restored from another backup.
+        // The cluster may have been restored from another backup.
         plan.is_complete = false;
         Ok(Some(plan))
     }
@@ -275,21 +284,9 @@ impl Planner<'_> {
             let complete = usable
                 .clone()
                 .filter(|anchor| Some(anchor.revision) <= complete_until);
-            // Try one anchor for each version of the authentication data, because some may be lost.
-            let mut tried_auth_range = 0..0;
-            let anchors = complete.chain(usable).filter(|anchor| {
-                if tried_auth_range.contains(&anchor.entry) {
-                    return false;
-                }
-                tried_auth_range = auth::unchanged_auth_range(&log.entries, anchor.entry);
-                self.nears_verified_revision(anchor.revision, &log.entries[anchor.entry + 1..])
-            });
-            let bases = anchors
-                .take(MAX_BASES)
-                .map(|anchor| self.base_at_anchor(&history, log_position, *anchor));
-            // Take the first base whose authentication data survives, or else the first of all.
-            if let Some(mut base) = bases.min_by_key(|base| base.auth == AuthState::Lost) {
-                base.is_complete = Some(base.revision) <= complete_until;
+            let anchors = complete.chain(usable).copied();
+            if let Some(mut base) = self.choose_base(&history, log_position, anchors) {
+                base.assumes_all_records = Some(base.revision) <= complete_until;
                 return Ok(self.add_keys_and_leases(&history, base));
             }
         }
@@ -299,6 +296,37 @@ impl Planner<'_> {
             Some(plan) => Ok(plan),
             None => self.plan_without_log(),
         }
+    }
+
+    /// Returns the first base at one of `anchors` whose authentication data survives, or else the first tried.
+    fn choose_base(
+        &self,
+        history: &History<'_>,
+        log_position: usize,
+        anchors: impl Iterator<Item = Anchor>,
+    ) -> Option<Plan> {
+        let entries = &self.inputs.logs[log_position].entries;
+        let mut bases_without_auth = Vec::new();
+        // Try one anchor for each version of the authentication data, because some may be lost.
+        let mut tried_auth_range = 0..0;
+        for anchor in anchors {
+            if tried_auth_range.contains(&anchor.entry) {
+                continue;
+            }
+            tried_auth_range = auth::unchanged_auth_range(entries, anchor.entry);
+            if !self.nears_verified_revision(anchor.revision, &entries[anchor.entry + 1..]) {
+                continue;
+            }
+            let base = self.base_at_anchor(history, log_position, anchor);
+            if base.auth != AuthState::Lost {
+                return Some(base);
+            }
+            bases_without_auth.push(base);
+            if bases_without_auth.len() == MAX_BASES {
+                break;
+            }
+        }
+        bases_without_auth.into_iter().next()
     }
 
     /// Takes the state after the entry of `anchor` as the base.
@@ -385,7 +413,7 @@ impl Planner<'_> {
             revision: plan.revision,
             entries: log.map_or(&[], |log| &log.entries),
             applied: applied_count.unwrap_or(0),
-            is_complete: plan.is_complete,
+            is_complete: plan.assumes_all_records,
             can_replay: self.replay == Replay::Possible,
         };
         plan.keys = select_base_keys(&key_inputs);
@@ -449,6 +477,8 @@ impl Planner<'_> {
 enum IndexCheck<'a> {
     /// The WAL gives no reason to doubt the index.
     Plausible,
+    /// The WAL contradicts the index or begins after it.
+    Rejected,
     /// The `entries` between `anchor` and the index have more writes than the commit has revisions for.
     ExtraWrites {
         anchor: Anchor,
@@ -456,27 +486,33 @@ enum IndexCheck<'a> {
     },
 }
 
-/// Checks a commit's consistent `index` against the anchors on both sides of its revision. Returns `None` if
-/// the WAL contradicts the index or begins after it.
-fn check_index<'a>(history: &History<'_>, log: &'a Log, index: u64) -> Option<IndexCheck<'a>> {
+/// Checks a commit's consistent `index` against the anchors on both sides of its revision.
+fn check_index<'a>(history: &History<'_>, log: &'a Log, index: u64) -> IndexCheck<'a> {
     let (anchors, revision) = (&history.timeline.anchors, history.primary.revision());
-    let applied = log.count_until(index.min(log.last_index()))?;
+    let Some(applied) = log.count_until(index.min(log.last_index())) else {
+        return IndexCheck::Rejected;
+    };
     let (before, after) = anchors.split_at(anchors.partition_point(|a| a.revision <= revision));
     if after.first().is_some_and(|next| next.entry < applied) {
-        return None;
+        return IndexCheck::Rejected;
     }
     let Some(&anchor) = before.last() else {
-        return Some(IndexCheck::Plausible);
+        return IndexCheck::Plausible;
     };
-    let entries = log.entries.get(anchor.entry + 1..applied)?;
+    let Some(entries) = log.entries.get(anchor.entry + 1..applied) else {
+        return IndexCheck::Rejected;
+    };
     let (logged_writes, stored_revisions) = (count_writes(entries), revision - anchor.revision);
     if logged_writes < stored_revisions || has_unlogged_put(history, &anchor, revision) {
         // Only a database that is ahead of the WAL can have records that the WAL lacks.
-        (index > log.last_index()).then_some(IndexCheck::Plausible)
+        match index > log.last_index() {
+            true => IndexCheck::Plausible,
+            false => IndexCheck::Rejected,
+        }
     } else if logged_writes > stored_revisions {
-        Some(IndexCheck::ExtraWrites { anchor, entries })
+        IndexCheck::ExtraWrites { anchor, entries }
     } else {
-        Some(IndexCheck::Plausible)
+        IndexCheck::Plausible
     }
 }
 

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Interrupts every operation at every point, and then resumes it or rolls it back.
+//!
+//! A *point* is a place where the [`Simulator`] can pause a run: before and after each change, and before the
+//! first read after a new journal line. Points are numbered in the order in which the run passes them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -108,7 +111,7 @@ impl Trial {
         }
     }
 
-    fn run(&self) -> Run {
+    fn load_journal(&self) -> Run {
         load_runs(&self.simulator.environment().options.runs_dir)
             .unwrap()
             .remove(0)
@@ -129,7 +132,7 @@ impl Trial {
     }
 
     fn proceed(&self, continuation: Continuation) -> Result<(), Failure> {
-        let run = self.run();
+        let run = self.load_journal();
         let process = Process {
             simulator: &self.simulator,
             continuation,
@@ -145,7 +148,7 @@ impl Trial {
 
     /// Checks what must hold after any finished run.
     fn assert_finished(&self) {
-        let (world, outcome) = (self.simulator.world().clone(), self.run().outcome);
+        let (world, outcome) = (self.simulator.world().clone(), self.load_journal().outcome);
         for (node, before) in world.nodes.iter().zip(&self.before.nodes) {
             let is_kept = |old| node.files.values().any(|file| file == old);
             assert!(before.files.values().all(is_kept), "data was deleted");
@@ -154,6 +157,7 @@ impl Trial {
                 outcome,
                 Some(Outcome::RolledBack | Outcome::ClosedIncomplete)
             );
+            // 0 is the default quota. Only defrag incidents set another, and `start` then asks to raise it.
             let quota = if is_undone || before.quota == 0 {
                 before.quota
             } else {
@@ -161,7 +165,9 @@ impl Trial {
             };
             assert_eq!((node.quota, node.running_quota), (quota, quota));
         }
-        assert!(outcome != Some(Outcome::Moved) || world.leader != self.before.leader);
+        if outcome == Some(Outcome::Moved) {
+            assert_ne!(world.leader, self.before.leader, "the leader did not move");
+        }
         match outcome.expect("the run is unfinished") {
             Outcome::RolledBack => {
                 let members = |world: &World| -> Vec<_> {
@@ -179,9 +185,10 @@ impl Trial {
                         .collect()
                 };
                 assert_eq!(members(&world), members(&self.before));
-                assert!(
-                    world.cluster != self.before.cluster || world.entries == self.before.entries
-                );
+                if world.cluster == self.before.cluster {
+                    let has_same_members = world.entries == self.before.entries;
+                    assert!(has_same_members, "the member list was not restored");
+                }
             }
             Outcome::ClosedIncomplete => {
                 assert_eq!(world.entries.len(), world.serving_voters().len())
@@ -220,12 +227,12 @@ fn check_interruptions(interruption: Interruption, continuation: Continuation, s
         let uninterrupted = Trial::new(kind, &incident);
         uninterrupted.start(None).unwrap().unwrap();
         uninterrupted.assert_finished();
-        let done_steps = uninterrupted.run().done;
+        let done_steps = uninterrupted.load_journal().done;
         let mut untested: BTreeSet<StepId> = done_steps.iter().map(|(step, _)| *step).collect();
         for point in (0..).step_by(stride) {
             let trial = Trial::new(kind, &incident);
             let result = trial.start(Some((interruption, point)));
-            let run = trial.run();
+            let run = trial.load_journal();
             println!(
                 "{kind:?}: {interruption:?} at point {point}, in {:?}",
                 run.step
@@ -255,10 +262,9 @@ fn check_interruptions(interruption: Interruption, continuation: Continuation, s
         untested.remove(&StepId::Replay);
         // This step only reads the snapshot.
         untested.remove(&StepId::Analyze);
-        assert!(
-            stride > 1 || interruption == Interruption::CtrlC || untested.is_empty(),
-            "{kind:?}: {untested:?}"
-        );
+        if stride == 1 && interruption == Interruption::Kill {
+            assert!(untested.is_empty(), "{kind:?}: no kill in {untested:?}");
+        }
     }
 }
 

@@ -13,16 +13,22 @@ pub type Write = u32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub term: u64,
-    /// Unique for a request, and the same in every cluster for any other entry.
+    /// Stands for the entry's checksum. It is unique for a request. A bootstrap entry or a no-op has 0, and a
+    /// forced removal derives it from the member's id, so those can be equal in different clusters.
     pub id: u32,
     pub action: Action,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    Nothing,
+    /// The empty entry that a new leader appends.
+    LeaderNoOp,
     Write,
-    Start(u64),
+    /// A member announces that it has started.
+    Start {
+        member_id: u64,
+    },
+    /// A change of the member list, and the member that it affects.
     Change(ChangeKind, Peer),
 }
 
@@ -34,7 +40,7 @@ pub struct Peer {
 
 #[derive(Clone, Copy, Debug)]
 pub enum Record {
-    Entry(u64, Entry),
+    Entry { index: u64, entry: Entry },
     State { term: u64, vote: u64, commit: u64 },
     Snapshot(EntryPosition),
 }
@@ -54,7 +60,7 @@ pub struct Disk {
     pub applied: u64,
     /// The latest raft snapshot. A leader can no longer send the entries up to it.
     pub compacted: u64,
-    pub records: Vec<Record>,
+    pub wal: Vec<Record>,
     pub is_purged: bool,
 }
 
@@ -106,27 +112,29 @@ impl Disk {
 
     pub fn append(&mut self, entry: Entry) {
         self.log.push(entry);
-        self.records.push(Record::Entry(self.end(), entry));
+        let index = self.end();
+        self.wal.push(Record::Entry { index, entry });
     }
 
     pub fn save_state(&mut self) {
         let (term, vote, commit) = (self.term, self.vote, self.commit);
-        self.records.push(Record::State { term, vote, commit });
+        self.wal.push(Record::State { term, vote, commit });
     }
 
     pub fn save_snapshot(&mut self, index: u64) {
         (self.applied, self.compacted) = (self.applied.max(index), index);
         let term = self.term_at(index);
-        self.records
+        self.wal
             .push(Record::Snapshot(EntryPosition { index, term }));
         self.save_state();
     }
 
-    /// Drops the records before the entry of the latest snapshot.
+    /// Drops the WAL records before the entry of the latest snapshot.
     pub fn purge(&mut self) {
-        let is_needed = |r: &Record| matches!(r, Record::Entry(at, _) if *at == self.compacted);
-        if let Some(first) = self.records.iter().rposition(is_needed) {
-            self.records.drain(..first);
+        let is_needed =
+            |r: &Record| matches!(r, Record::Entry { index, .. } if *index == self.compacted);
+        if let Some(first) = self.wal.iter().rposition(is_needed) {
+            self.wal.drain(..first);
             self.is_purged = true;
         }
     }
@@ -166,12 +174,14 @@ impl Disk {
 impl fmt::Display for Disk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "member {} of cluster {}:", self.id, self.cluster)?;
-        for record in &self.records {
+        for record in &self.wal {
             match record {
-                Record::Entry(index, entry) => match entry.action {
-                    Action::Nothing => write!(f, " {index}@{}", entry.term),
+                Record::Entry { index, entry } => match entry.action {
+                    Action::LeaderNoOp => write!(f, " {index}@{}", entry.term),
                     Action::Write => write!(f, " {index}@{}=w{}", entry.term, entry.id),
-                    Action::Start(id) => write!(f, " {index}@{}=start:{id}", entry.term),
+                    Action::Start { member_id: id } => {
+                        write!(f, " {index}@{}=start:{id}", entry.term)
+                    }
                     Action::Change(kind, peer) => {
                         write!(f, " {index}@{}={kind:?}:{}", entry.term, peer.id)
                     }

@@ -138,13 +138,13 @@ impl World {
         }
         if votes > voters.len() / 2 {
             self.leaders.insert(node, BTreeMap::new());
-            self.propose(node, Action::Nothing);
+            self.propose(node, Action::LeaderNoOp);
             self.announce(node, own.id);
         }
     }
 
     fn announce(&mut self, leader: usize, id: u64) {
-        let action = Action::Start(id);
+        let action = Action::Start { member_id: id };
         if self.disk(leader).log.iter().all(|e| e.action != action) {
             self.propose(leader, action);
         }
@@ -152,7 +152,7 @@ impl World {
 
     fn propose(&mut self, leader: usize, action: Action) {
         self.last_id += 1;
-        let id = self.last_id * u32::from(action != Action::Nothing);
+        let id = self.last_id * u32::from(action != Action::LeaderNoOp);
         let disk = self.disk(leader);
         let term = disk.term;
         disk.append(Entry { term, id, action });

@@ -52,7 +52,7 @@ impl World {
                 _ => Some(Ending::Clean),
             };
             if matches!(ending, Some(Ending::Cut | Ending::Damaged)) {
-                disk.records.truncate(self.rng.usize(..=disk.records.len()));
+                disk.wal.truncate(self.rng.usize(..=disk.wal.len()));
             }
             log = ending.map(|ending| (history(disk), ending));
         }
@@ -71,17 +71,17 @@ fn history(disk: &Disk) -> WalHistory {
         true => WalHistory::default(),
         false => WalHistory::from_first_segment(),
     };
-    for record in &disk.records {
+    for record in &disk.wal {
         match *record {
             Record::State { term, vote, commit } => {
                 history.add_state(term, vote != 0 && vote != disk.id, commit);
             }
             Record::Snapshot(position) => history.add_snapshot(position),
-            Record::Entry(index, entry) => {
+            Record::Entry { index, entry } => {
                 let (term, checksum) = (entry.term, entry.id);
                 let kind = match entry.action {
                     _ if term == BOOTSTRAP_TERM => EntryKind::Generic,
-                    Action::Nothing => EntryKind::Generic,
+                    Action::LeaderNoOp => EntryKind::Generic,
                     Action::Write => EntryKind::Write,
                     _ => EntryKind::Internal,
                 };
@@ -92,7 +92,7 @@ fn history(disk: &Disk) -> WalHistory {
                 };
                 history.add_entry(index, summary);
                 match entry.action {
-                    Action::Start(id) => history.add_member_start(id, term),
+                    Action::Start { member_id: id } => history.add_member_start(id, term),
                     Action::Change(kind, peer) => history.add_member_change(MemberChange {
                         position: EntryPosition { index, term },
                         member_id: peer.id,
