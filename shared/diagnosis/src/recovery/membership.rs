@@ -23,7 +23,7 @@ pub(super) struct Membership<'s> {
     /// The members that a quorum removed.
     removed: Vec<MemberId>,
     /// Whether the list is final. That requires that no membership change is in progress, and that the list
-    /// comes from a database whose member has a WAL of this history that reaches the last applied entry.
+    /// comes from a sound database whose member has a WAL of this history that reaches its applied index.
     pub is_settled: bool,
     /// The WALs of that history.
     logs: Vec<&'s WalHistory>,
@@ -77,7 +77,7 @@ impl<'s> Membership<'s> {
             database,
             entries: listed.clone(),
             removed: database.map_or_else(Vec::new, |db| db.removed.clone()),
-            is_settled: best_database.is_some_and(|(is_verified, _)| is_verified),
+            is_settled: best_database.is_some_and(|(is_verified, db)| is_verified && db.is_sound),
             logs,
             listed_elsewhere: Vec::new(),
         };
@@ -92,7 +92,7 @@ impl<'s> Membership<'s> {
         let cluster = lineages
             .reference
             .and_then(|member| cluster_of(&survey.members[member]));
-        // The members of a cluster on other nodes are not part of this recovery.
+        // Clusters are related if all were created for these nodes. A cluster on other nodes is left out.
         let are_related = survey.are_clusters_related();
         let is_this_cluster = |id| are_related || Some(id) == cluster;
         std::iter::zip(&survey.members, &lineages.by_member)
@@ -137,8 +137,8 @@ impl<'s> Membership<'s> {
                 (ChangeKind::Update, Some(entry)) if is_committed(change) => {
                     entry.peer_urls.clone_from(&change.peer_urls);
                 }
-                // The database also lists the members that `--force-new-cluster` removed. No quorum agreed to
-                // that, so they do not belong in `removed`.
+                // The database's removed ids include those that `--force-new-cluster` dropped. No quorum agreed
+                // to that, so they do not belong in `removed`.
                 (ChangeKind::ForcedRemove, _) => self.removed.retain(|removed| *removed != id),
                 (ChangeKind::AddVoter | ChangeKind::AddLearner, None)
                     if is_pending && !self.removed.contains(&id) =>
@@ -170,10 +170,11 @@ impl<'s> Membership<'s> {
         match change.kind {
             ChangeKind::Update => true,
             ChangeKind::AddLearner => is_applied,
+            // The second voter joined a sole voter, which is in every quorum before and after the change.
             ChangeKind::AddVoter if self.entries.len() <= 2 => {
                 is_applied || self.joined_sole_member(MemberId(change.member_id))
             }
-            // Until a later entry is committed, a quorum of the previous voters can still elect a leader.
+            // Until a later raft index is committed, a quorum of the previous voters can still elect a leader.
             _ => is_applied && commit.is_some_and(|commit| commit > change.position.index),
         }
     }
