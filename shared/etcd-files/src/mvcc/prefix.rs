@@ -95,19 +95,13 @@ fn prefix_of(key: &[u8]) -> &[u8] {
         .enumerate()
         .filter(|&(_, &byte)| byte == b'/')
         .map(|(index, _)| index);
-    let first = slashes.next();
-    let Some(first) = first else { return b"" };
-    let Some(second) = slashes.next() else {
-        return key.get(..=first).unwrap_or_default();
-    };
-    let Some(third) = slashes.next() else {
-        return key.get(..=second).unwrap_or_default();
-    };
-    let second_segment = key.get(second + 1..third).unwrap_or_default();
-    let end = if second_segment.contains(&b'.') {
-        slashes.next().unwrap_or(third)
-    } else {
-        third
+    let end = match [slashes.next(), slashes.next(), slashes.next()] {
+        [None, ..] => return b"",
+        [Some(last), None, _] | [_, Some(last), None] => last,
+        [_, Some(second), Some(third)] => {
+            let is_api_group = key.get(second..third).is_some_and(|it| it.contains(&b'.'));
+            slashes.next().filter(|_| is_api_group).unwrap_or(third)
+        }
     };
     key.get(..=end.min(MAX_PREFIX_BYTES)).unwrap_or(key)
 }

@@ -35,6 +35,8 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
         ),
         ("signed by unknown authority", ProbeErrorKind::UnknownCa),
         ("bad certificate", ProbeErrorKind::ClientCertificate),
+        ("certificate required", ProbeErrorKind::ClientCertificate),
+        ("expired certificate", ProbeErrorKind::ClientCertificate),
         ("etcdserver: no leader", ProbeErrorKind::NoLeader),
         ("etcdserver: request timed out", ProbeErrorKind::NoLeader),
         ("etcdserver: ", ProbeErrorKind::Server),
