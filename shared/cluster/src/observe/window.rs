@@ -46,7 +46,8 @@ pub(super) async fn add(
     if let Some(measurement_began) = &options.investigate {
         measurement_began.notify_one();
     }
-    let tests_links = may_investigate && measurement_triggers::needs_link_test(&view);
+    let tests_links =
+        may_investigate && measurement_triggers::needs_link_test(&view, options.sample.is_some());
     let all_members = &observation.members;
     let limit = window.saturating_add(listeners.prober.call_timeout);
     let results = join_all(all_members.iter().map(async |member| {

@@ -38,9 +38,9 @@ pub fn needs_measurement(view: &ClusterView<'_>) -> bool {
 }
 
 /// Whether to test the peer connections too. The test adds lines to etcd's log, so it runs only if a member
-/// seems to lag.
-pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
-    has_sign_of_lag(view) && !has_known_fault(view)
+/// seems to lag, or if the user asked for the measurement.
+pub fn needs_link_test(view: &ClusterView<'_>, is_requested: bool) -> bool {
+    (is_requested || has_sign_of_lag(view)) && !has_known_fault(view)
 }
 
 /// Returns the members to keep sampling after the measurement. They may be in the middle of a long disk sync,
@@ -125,7 +125,10 @@ fn has_sign_of_lag(view: &ClusterView<'_>) -> bool {
         consistency::NO_LEADER.id,
         load::PEER_DISCONNECTED.id,
     ];
-    let is_lag = |finding: &Finding| lag_rules.contains(&finding.id.as_str());
+    let is_lag = |finding: &Finding| {
+        lag_rules.contains(&finding.id.as_str())
+            || (finding.id == load::PEER_SLOW.id && finding.severity > Severity::Info)
+    };
     findings.iter().any(is_lag)
         || view.listed().any(|(_, member)| {
             !member.health.is_healthy()

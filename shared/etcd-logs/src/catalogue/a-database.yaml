@@ -386,15 +386,16 @@ signatures:
     severity: warning
     rank: 19
     origin: other
-    title: "the database file is locked by another process"
+    title: "the database file is locked by another process, or is slow to open"
     meaning: >-
       etcd has waited more than ten seconds for the lock on member/snap/db: a second etcd or another
       process holds the file, or the disk is so slow that opening takes that long. Port 2379 does
       not respond during the wait.
     remedy: >-
-      Find the process with `fuser -v DATA_DIR/member/snap/db` and stop it. A backup manifest in
-      the static pod directory can start a second etcd. If no process has the file open, check
-      disk latency.
+      Run `fuser -v DATA_DIR/member/snap/db`, and stop any process that it lists besides this etcd.
+      A backup manifest in the static pod directory can start a second etcd. If there is no other
+      process, the database is large or the node is slow. Check again after the start, which can
+      still find damage.
     references:
       - "kubernetes/kubeadm#2823"
       - "kubernetes/kubernetes#129364"

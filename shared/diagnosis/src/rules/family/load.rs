@@ -39,7 +39,7 @@ pub(crate) const PEER_DISCONNECTED: Rule = Rule {
 };
 pub(crate) const PEER_SLOW: Rule = Rule {
     id: "peer-slow",
-    title: "the network between two members is slow",
+    title: "the round trip between two members is slow",
     severity: Severity::Warning,
     rank: rank::INDEPENDENT,
     condition: "the round trip to a peer exceeds 150 ms in a test of the link, between two \
@@ -170,6 +170,11 @@ fn slow_peers(
         ),
         trips => (window(metrics), trips),
     };
+    let is_link_tested = super::links::are_tested(view, member);
+    let next_step = match is_link_tested {
+        true => "If the test of the links found a fault, it is a separate finding.",
+        false => "To test the network itself, check again with `--ssh USER@HOST --sample 5s`.",
+    };
     for (labels, seconds) in trips {
         if seconds <= SLOW_ROUND_TRIP_SECONDS {
             continue;
@@ -180,6 +185,8 @@ fn slow_peers(
             .find(|(l, _)| l.id.to_string() == to)
             .map_or(to, |(_, m)| m.label());
         let (severity, state) = match window {
+            // etcd's figure is a moving average, so a direct test of the link is better evidence.
+            Window::Seconds(_) if is_link_tested => (Severity::Info, "has been slow recently"),
             Window::Seconds(_) => (Severity::Warning, "is slow"),
             Window::Lifetime => (Severity::Info, "has been slow at times since etcd started"),
         };
@@ -192,6 +199,9 @@ fn slow_peers(
         let finding = PEER_SLOW
             .finding(member.subject(), cause)
             .with_severity(severity)
+            .with_remedy(format!(
+                "etcd's figure also stays high for minutes after a member was paused or busy. {next_step}"
+            ))
             .with_member_evidence("metrics", member, evidence);
         findings.push(finding);
     }

@@ -29,7 +29,7 @@ const PAUSED: Rule = Rule {
     rank: rank::CAUSE + 15,
     condition: "the runtime reports that the process is paused",
     authority: "container runtime",
-    meaning: "A paused process accepts connections but does not respond. Its data is intact.",
+    meaning: "A paused process accepts connections but does not respond. A pause does not damage its data.",
     remedy: "Unpause it; it catches up by itself.",
     reference: "https://docs.docker.com/reference/cli/docker/container/unpause/",
 };
@@ -81,14 +81,14 @@ pub(crate) const OOM: Rule = Rule {
 /// Only the log reveals the lock, so the `logs` family reports this rule. Clients just see a silent port.
 pub(super) const DB_LOCKED: Rule = Rule {
     id: "db-locked",
-    title: "the database is locked by another process",
+    title: "the database is locked or slow to open",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 10,
     condition: "the log reports that the database file is locked or takes more than 10 s to open",
     authority: "etcd (server/storage/backend.go)",
     meaning: "A second etcd or a backup tool holds the lock on member/snap/db, or the disk is \
-              very slow. The data is intact.",
-    remedy: "Find that process with `fuser -v DATA_DIR/member/snap/db` on the node, and stop it.",
+              very slow. It is not yet known whether the data is sound.",
+    remedy: "Run `fuser -v DATA_DIR/member/snap/db` on the node, and stop any process besides this etcd.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
 const DISPLACED: Rule = Rule {

@@ -4,8 +4,8 @@
 //! real members. Causes that the lab cannot produce are edited into those recordings.
 
 use crate::model::{
-    Finding, LinkResult, Measurement, Metrics, NodeLoad, Observation, Probe, ProbeErrorKind,
-    ReadTimes, Severity, Via,
+    Finding, LinkResult, Measurement, Metrics, NodeLoad, Observation, PeerLink, Probe,
+    ProbeErrorKind, ReadTimes, Severity, Via,
 };
 use crate::rules::{ClusterView, measurement_triggers, recheck};
 use crate::testing::*;
@@ -48,6 +48,42 @@ fn metrics(observation: &mut Observation) -> &mut Metrics {
 
 fn needs_measurement(observation: &Observation) -> bool {
     measurement_triggers::needs_measurement(&ClusterView::new(observation))
+}
+
+fn needs_link_test(observation: &Observation) -> bool {
+    measurement_triggers::needs_link_test(&ClusterView::new(observation), false)
+}
+
+#[test]
+fn a_test_of_the_links_overrules_etcds_average_round_trip() {
+    for is_tested in [true, false] {
+        let mut observation = recorded("busy");
+        let ids = Vec::from_iter(observation.listed().map(|(entry, _)| entry.id));
+        for (member, own_id) in observation.members.iter_mut().zip(&ids) {
+            let peers = ids.iter().filter(|id| is_tested && *id != own_id);
+            let links = peers.map(|&to| PeerLink {
+                to,
+                address: String::new(),
+                result: LinkResult::Connected {
+                    round_trip_microseconds: 100,
+                    mtu_bytes: 1500,
+                    sent_packets: Some(150),
+                    lost_packets: Some(0),
+                    carries_large_packets: Some(true),
+                },
+            });
+            member.measurement.as_mut().unwrap().links = links.collect();
+        }
+        for (le, count) in [("0.1024", 0.0), ("0.2048", 2.0), ("+Inf", 2.0)] {
+            let name =
+                format!(r#"etcd_network_peer_round_trip_time_seconds_bucket{{To="a1",le="{le}"}}"#);
+            if let Probe::Answered { value, .. } = &mut observation.members[0].metrics {
+                value.now.values.insert(name, count);
+            }
+        }
+        let is_warned = warnings(observation).iter().any(|it| it.id == "peer-slow");
+        assert_eq!(is_warned, !is_tested);
+    }
 }
 
 #[test]
@@ -227,18 +263,14 @@ fn only_unexplained_trouble_is_measured() {
         .values
         .insert("etcd_server_proposals_pending".to_owned(), 4.0);
     assert!(needs_measurement(&observation));
-    assert!(!measurement_triggers::needs_link_test(&ClusterView::new(
-        &observation
-    )));
+    assert!(!needs_link_test(&observation));
     isolate(member_mut(&mut observation, 3));
     assert!(
         !needs_measurement(&observation),
         "only the nodes can show why"
     );
     observation.access.via = Via::Ssh;
-    assert!(measurement_triggers::needs_link_test(&ClusterView::new(
-        &observation
-    )));
+    assert!(needs_link_test(&observation));
     for kind in [ProbeErrorKind::Refused, ProbeErrorKind::DialTimeout] {
         fail_all_probes(member_mut(&mut observation, 2), kind);
         assert!(!needs_measurement(&observation));
