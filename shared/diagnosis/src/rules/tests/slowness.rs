@@ -57,7 +57,7 @@ fn needs_link_test(observation: &Observation) -> bool {
 #[test]
 fn a_test_of_the_links_overrules_etcds_average_round_trip() {
     for is_tested in [true, false] {
-        let mut observation = recorded("busy");
+        let mut observation = edited("busy", |it| it.seconds = 30.0);
         let ids = Vec::from_iter(observation.listed().map(|(entry, _)| entry.id));
         for (member, own_id) in observation.members.iter_mut().zip(&ids) {
             let peers = ids.iter().filter(|id| is_tested && *id != own_id);
