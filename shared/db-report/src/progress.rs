@@ -8,8 +8,8 @@ use indicatif::ProgressBar;
 /// Returns a callback that shows each phase of a check in `bar`.
 pub fn progress_callback(bar: &ProgressBar) -> impl Fn(Progress) + Sync {
     move |progress| match progress {
-        Progress::PhaseStarted { part, bytes } => {
-            bar.set_message(phase_label(part));
+        Progress::PhaseStarted { phase, bytes } => {
+            bar.set_message(phase_label(phase));
             bar.set_length(bytes);
             bar.set_position(0);
         }
@@ -17,16 +17,16 @@ pub fn progress_callback(bar: &ProgressBar) -> impl Fn(Progress) + Sync {
     }
 }
 
-fn phase_label(part: CheckPhase) -> &'static str {
-    match part {
+fn phase_label(phase: CheckPhase) -> &'static str {
+    match phase {
         CheckPhase::Pages => "reading the pages",
         CheckPhase::PagesAgain => "reading the pages again, in etcd's order",
         CheckPhase::Keys => "counting the keys",
         CheckPhase::Hash => "computing the hash",
-        CheckPhase::Lost => "searching for lost keys",
-        CheckPhase::Readable => "comparing with the readable keys",
+        CheckPhase::FindLostCopies => "searching for lost keys",
+        CheckPhase::CompareCopies => "comparing with the readable keys",
         CheckPhase::OlderState => "reading the state before the last commit",
-        CheckPhase::Unlinked => "searching the unlinked pages",
+        CheckPhase::FindMissingRevisions => "searching the unlinked pages",
         CheckPhase::Log => "reading the WAL",
         CheckPhase::AllPages => "searching every page",
         CheckPhase::Writing => "writing the database",

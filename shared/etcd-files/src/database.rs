@@ -71,14 +71,14 @@ pub fn check_source(
     };
     let mut newest_walk = None;
     let bytes = source.len();
-    let begin_phase = |part| progress(Progress::PhaseStarted { part, bytes });
+    let begin_phase = |phase| progress(Progress::PhaseStarted { phase, bytes });
     if let Some(newest) = valid_metas.first() {
         begin_phase(CheckPhase::Pages);
         let mut walk = walk_state(source, newest, options.hash, options.threads, progress);
         let is_damaged = walk.faults.is_damaged();
         faults.merge(std::mem::take(&mut walk.faults));
         if is_damaged {
-            begin_phase(CheckPhase::Lost);
+            begin_phase(CheckPhase::FindLostCopies);
             report.lost = Some(find_lost_data(&walk, options.threads));
             report.older_state = valid_metas.get(1).map(|older| {
                 begin_phase(CheckPhase::OlderState);

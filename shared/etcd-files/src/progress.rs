@@ -6,7 +6,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// A phase starts, and will read at most `bytes`.
-    PhaseStarted { part: CheckPhase, bytes: u64 },
+    PhaseStarted { phase: CheckPhase, bytes: u64 },
     /// This many more bytes were read.
     Bytes(u64),
 }
@@ -22,14 +22,14 @@ pub enum CheckPhase {
     Keys,
     /// Rereading records for the hash.
     Hash,
-    /// Searching for copies of unreachable records.
-    Lost,
+    /// After damage to the tree: searching for copies of the records that it no longer reaches.
+    FindLostCopies,
     /// Comparing those copies with the reachable records.
-    Readable,
+    CompareCopies,
     /// Checking the state before the last commit.
     OlderState,
-    /// Searching unused pages for records that the tree has lost.
-    Unlinked,
+    /// For a well-formed tree: searching the unused pages for revisions that it lacks.
+    FindMissingRevisions,
     /// Checking the write-ahead log.
     Log,
     /// Reading every page, whether or not the tree references it, to rebuild a damaged database.

@@ -57,7 +57,7 @@ pub(crate) fn walk_state<'a>(
         .any(|name| walk.faults.has_kind(name));
     if threads > 1 && depends_on_walk_order {
         progress(Progress::PhaseStarted {
-            part: CheckPhase::PagesAgain,
+            phase: CheckPhase::PagesAgain,
             bytes: source.len(),
         });
         return walk_once(source, meta, hash, /* threads */ 1, progress);

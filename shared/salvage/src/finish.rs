@@ -110,7 +110,7 @@ impl Salvage {
         progress: ProgressCallback<'_>,
     ) -> io::Result<ReplayedRecords> {
         progress(Progress::PhaseStarted {
-            part: CheckPhase::Writing,
+            phase: CheckPhase::Writing,
             bytes: bolt.source.len(),
         });
         let mut written = ReplayedRecords::new();

@@ -79,7 +79,7 @@ impl Log {
         for (position, path) in segments.iter().enumerate() {
             let file = FileSource::open(path).map_err(SalvageError::reading(path))?;
             progress(Progress::PhaseStarted {
-                part: CheckPhase::Log,
+                phase: CheckPhase::Log,
                 bytes: file.len(),
             });
             reader.read_segment(position, &file, memory)?;

@@ -53,7 +53,7 @@ pub(crate) fn scan_pages(
 ) -> Result<Pages, SalvageError> {
     let file_bytes = bolt.source.len();
     progress(Progress::PhaseStarted {
-        part: CheckPhase::AllPages,
+        phase: CheckPhase::AllPages,
         bytes: file_bytes,
     });
     let mut scan = Scan {

@@ -32,7 +32,7 @@ pub fn write_bumped_snapshot(
     let bolt = BoltFile::open(from).map_err(SalvageError::reading(from))?;
     let buckets = bolt.buckets().map_err(SalvageError::reading(from))?;
     progress(Progress::PhaseStarted {
-        part: CheckPhase::Writing,
+        phase: CheckPhase::Writing,
         bytes: bolt.source.len(),
     });
     let bump = Revision::first_of(revision).to_bytes();

@@ -195,7 +195,7 @@ impl Salvage {
             Origin::Log { .. } => 0,
         });
         progress(Progress::PhaseStarted {
-            part: CheckPhase::Writing,
+            phase: CheckPhase::Writing,
             bytes: sizes.sum(),
         });
         let databases = self.inputs.databases.iter();

@@ -56,7 +56,7 @@ fn changing_files_suppress_all_other_advice() {
         if matches!(
             progress,
             Progress::PhaseStarted {
-                part: CheckPhase::Log,
+                phase: CheckPhase::Log,
                 ..
             }
         ) {

@@ -68,8 +68,8 @@ impl<'a> WalkContext<'a> {
         self.high_water.min(self.file_pages)
     }
 
-    pub(crate) fn begin_phase(&self, part: CheckPhase, bytes: u64) {
-        (self.progress)(Progress::PhaseStarted { part, bytes });
+    pub(crate) fn begin_phase(&self, phase: CheckPhase, bytes: u64) {
+        (self.progress)(Progress::PhaseStarted { phase, bytes });
     }
 
     pub(crate) fn page_offset(&self, page: u64) -> u64 {

@@ -170,7 +170,7 @@ fn check_wal_from_snapshot(
     // The starting index is unknown if only a WAL was given, and 0 if the member has no snapshot.
     let start = (files.kind != FilesKind::Wal).then_some(snapshot_index.unwrap_or(0));
     progress(Progress::PhaseStarted {
-        part: CheckPhase::Log,
+        phase: CheckPhase::Log,
         bytes: total_segment_bytes(dir),
     });
     let check = |start| check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error));

@@ -63,7 +63,7 @@ pub(super) fn find_readable(
         found,
         readable: ReadableRecords::default(),
     };
-    context.begin_phase(CheckPhase::Readable, context.source.len());
+    context.begin_phase(CheckPhase::CompareCopies, context.source.len());
     context.revisited.clear();
     let mut walker = Walker::new(context, Mode::Reread);
     let sinks = if bucket.is_inline() {

@@ -14,7 +14,7 @@ pub(crate) fn visit_unlinked_records(
     first_revision: i64,
     mut visit: impl FnMut(u64, Revision, KeyValue<'_>),
 ) {
-    context.begin_phase(CheckPhase::Unlinked, context.source.len());
+    context.begin_phase(CheckPhase::FindMissingRevisions, context.source.len());
     let mut reader = LeafReader::new(context);
     let is_wanted =
         |key: &[u8]| Revision::parse(key).is_some_and(|revision| revision.main >= first_revision);

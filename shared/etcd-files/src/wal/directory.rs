@@ -55,7 +55,7 @@ fn check_segments<S: Source>(
                 found: segment.sequence,
             };
             let fault = FileFault::new(kind).in_file(&segment.name);
-            // The message depends on the release and on whether the member starts before or after the gap.
+            // etcd's error depends on the release and on whether the member starts before or after the gap.
             checker.faults.push(fault.with_messages(&[
                 "wal: file not found",
                 "do not increase continuously",
@@ -65,8 +65,8 @@ fn check_segments<S: Source>(
             checker.is_stopped = true;
         }
         expected = segment.sequence.checked_add(1);
-        // No segment precedes position 0, so there are no faults to mark. `start_segment` is also 0 if that
-        // segment is missing, and its `StartMissing` fault must not be marked as preceding the start.
+        // etcd starts reading at `start_segment`, so mark the faults so far as preceding its start. Position 0
+        // also stands for a missing start segment, whose `StartMissing` fault must not be marked.
         if position > 0 && position == start_segment {
             checker.mark_start_segment();
         }

@@ -192,7 +192,7 @@ fn a_log_that_grows_meanwhile_makes_the_verdict_unknown() {
         if matches!(
             progress,
             Progress::PhaseStarted {
-                part: CheckPhase::Log,
+                phase: CheckPhase::Log,
                 ..
             }
         ) {

@@ -31,7 +31,7 @@ impl Scanner<'_> {
         };
         let event = self.catalogue.event(index);
         event.is_some_and(|event| event.event == EventKind::Consistent)
-            && self.run.active.by_index.is_empty()
+            && self.run.active.by_signature.is_empty()
             && self.run.resolution(ResolvingEvent::Consistent).is_some()
     }
 
@@ -223,7 +223,7 @@ impl Scanner<'_> {
     /// At a shutdown, drops a "no quorum" problem that has only just begun. A leader that stops hands over
     /// its role, so the unfinished election does not show a lost quorum.
     fn forget_unfinished_election(&mut self) {
-        let active = &mut self.run.active.by_index;
+        let active = &mut self.run.active.by_signature;
         let no_quorum = self.catalogue.no_quorum_index;
         if let Some(since) = active.get(&no_quorum).and_then(Tally::first_time)
             && let Some(now) = self.time
@@ -282,7 +282,7 @@ impl Scanner<'_> {
         {
             leadership.leaderless_term = leadership.leaderless_term.max(Some(term));
         }
-        let active = &mut self.run.active.by_index;
+        let active = &mut self.run.active.by_signature;
         let time = self.time;
         let entry = active.entry(self.catalogue.no_quorum_index);
         let tally = entry.or_insert_with(|| Tally::new(line, time, self.file.clone()));
@@ -293,7 +293,7 @@ impl Scanner<'_> {
     /// among those that one start prints.
     fn apply_start(&mut self, step: u8, line_number: u64, record: &Record<'_>) {
         self.has_rancher_starts |= step == Event::RANCHER_START_STEP;
-        if !self.run.start_continues_with(step) {
+        if !self.run.is_starting_before_step(step) {
             if self.stats.starts == 0 {
                 self.first_start_step = step;
             }

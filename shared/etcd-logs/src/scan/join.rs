@@ -4,7 +4,10 @@
 //!
 //! Each `Scanner` has read one *segment*: a chronological part of one member's log. It holds the current
 //! `run` (from a start of etcd to its exit), the `previous_run`, and the problems of `older_runs`.
-//! A start logs several lines, numbered as *steps*. These lines can be split between two segments.
+//! Once it has seen a start, `run_before_start` holds the lines before that start.
+//!
+//! A start logs several lines, numbered as *steps*: for example, "Running: " is step 2, and "starting an etcd
+//! server" is step 4. These lines can be split between two segments.
 
 use std::mem;
 
@@ -29,7 +32,10 @@ impl Scanner<'_> {
 
     /// Whether this segment also shows the exit and the active problems of `other`.
     pub(crate) fn shows_problems_of(&self, other: &Self) -> bool {
-        let (active, resolved) = (&self.run.active.by_index, &self.run.resolved.by_index);
+        let (active, resolved) = (
+            &self.run.active.by_signature,
+            &self.run.resolved.by_signature,
+        );
         let has_signature = |index| active.contains_key(&index) || resolved.contains_key(&index);
         other.run.active.signature_indexes().all(has_signature)
             && (self.has_exited() || !other.has_exited())
@@ -77,7 +83,7 @@ impl Scanner<'_> {
         }
         let mut replaced_run = mem::replace(&mut self.run, later.run);
         self.run.inherit_alarms(self.catalogue, &mut replaced_run);
-        if replaced_run.start_continues_with(later.first_start_step) {
+        if replaced_run.is_starting_before_step(later.first_start_step) {
             // One start is split between the segments, and both have counted it.
             self.stats.starts -= 1;
         } else {
@@ -142,7 +148,7 @@ impl Scanner<'_> {
     /// a start. A start in progress therefore belongs to the other member, and moves to the new scanner.
     pub(crate) fn split_off_start(&mut self) -> Self {
         let mut other = self.empty_clone();
-        if !self.run.start_continues_with(Event::NAME_STEP) {
+        if !self.run.is_starting_before_step(Event::NAME_STEP) {
             return other;
         }
         // The previous run becomes the current one again, so undo what `archive_run` counted.
@@ -161,6 +167,7 @@ impl Scanner<'_> {
         self.stats.last_time = self.run.active.last_time().or(self.stats.last_time);
         other.run.summary.number = 1;
         other.stats.starts = 1;
+        // The new segment begins with its start, so no lines precede it.
         other.run_before_start = Some(Run::default());
         other
     }

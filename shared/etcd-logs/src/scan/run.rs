@@ -106,7 +106,7 @@ impl Run {
     }
 
     /// Whether a start message at `step` continues this run's start, instead of beginning a new run.
-    pub(super) fn start_continues_with(&self, step: u8) -> bool {
+    pub(super) fn is_starting_before_step(&self, step: u8) -> bool {
         self.start_step > 0 && step > self.start_step && !self.has_start_ended()
     }
 
@@ -155,11 +155,16 @@ impl Run {
             }
         }
         let is_alarm = |index: &usize| catalogue.signatures()[*index].is_alarm();
-        let (alarms, rest) = std::mem::take(&mut earlier.active.by_index)
+        let (alarms, rest) = std::mem::take(&mut earlier.active.by_signature)
             .into_iter()
             .partition(|(index, _)| is_alarm(index));
-        earlier.active.by_index = rest;
-        let newer_tallies = std::mem::replace(&mut self.active, Tallies { by_index: alarms });
+        earlier.active.by_signature = rest;
+        let newer_tallies = std::mem::replace(
+            &mut self.active,
+            Tallies {
+                by_signature: alarms,
+            },
+        );
         self.active.absorb(newer_tallies);
         // If the earlier run freed space but logged no disarm, its NOSPACE alarm may still be active too.
         self.summary.awaits_disarm |= earlier.summary.awaits_disarm;
@@ -314,7 +319,7 @@ impl Run {
             _ => {}
         }
         let mut ended = Vec::new();
-        for (&index, tally) in &mut self.active.by_index {
+        for (&index, tally) in &mut self.active.by_signature {
             let signature = &catalogue.signatures()[index];
             let is_ended_by_event = signature.resolved_by.contains(&event) && !signature.persists;
             let has_recurred = until.is_some() && tally.last_time() > until;
@@ -330,7 +335,7 @@ impl Run {
             }
         }
         for index in ended {
-            if let Some(tally) = self.active.by_index.remove(&index) {
+            if let Some(tally) = self.active.by_signature.remove(&index) {
                 self.resolved.merge(index, tally);
                 // Freed space does not prove that the NOSPACE alarm was disarmed.
                 self.summary.awaits_disarm |= event == ResolvingEvent::Defragmented;

@@ -407,8 +407,8 @@ impl<'c> Scanner<'c> {
         earlier.absorb(self.older_runs);
         earlier.absorb_run(self.previous_run);
         // Every start and every election begins without a leader, so that is not worth listing.
-        earlier.by_index.remove(&catalogue.no_quorum_index);
-        run.resolved.by_index.remove(&catalogue.no_quorum_index);
+        earlier.by_signature.remove(&catalogue.no_quorum_index);
+        run.resolved.by_signature.remove(&catalogue.no_quorum_index);
         let active = run.active.into_hits(catalogue, /* is_resolved */ false);
         let resolved = run.resolved.into_hits(catalogue, /* is_resolved */ true);
         let earlier = earlier.into_hits(catalogue, /* is_resolved */ true);

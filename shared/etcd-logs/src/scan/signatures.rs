@@ -253,7 +253,7 @@ impl Scanner<'_> {
                 &mut self.run.active
             };
             let tally = tallies
-                .by_index
+                .by_signature
                 .entry(matched.signature_index)
                 .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
             tally.add(line, self.time, matched.text_index, peer);

@@ -203,21 +203,21 @@ impl Tally {
 /// Tallies by the index of their signature in the catalogue.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tallies {
-    pub(super) by_index: BTreeMap<usize, Tally>,
+    pub(super) by_signature: BTreeMap<usize, Tally>,
 }
 
 impl Tallies {
     pub(super) fn merge(&mut self, signature: usize, tally: Tally) {
-        match self.by_index.get_mut(&signature) {
+        match self.by_signature.get_mut(&signature) {
             Some(known) => known.merge(tally),
             None => {
-                self.by_index.insert(signature, tally);
+                self.by_signature.insert(signature, tally);
             }
         }
     }
 
     pub(super) fn absorb(&mut self, later: Self) {
-        for (signature, tally) in later.by_index {
+        for (signature, tally) in later.by_signature {
             self.merge(signature, tally);
         }
     }
@@ -227,16 +227,19 @@ impl Tallies {
         catalogue: &Catalogue,
         is_resolved: bool,
     ) -> impl Iterator<Item = Hit> {
-        self.by_index
+        self.by_signature
             .into_iter()
             .filter_map(move |(signature, tally)| tally.into_hit(catalogue, signature, is_resolved))
     }
 
     pub(super) fn signature_indexes(&self) -> impl Iterator<Item = usize> {
-        self.by_index.keys().copied()
+        self.by_signature.keys().copied()
     }
 
     pub(super) fn last_time(&self) -> Option<Timestamp> {
-        self.by_index.values().filter_map(Tally::last_time).max()
+        self.by_signature
+            .values()
+            .filter_map(Tally::last_time)
+            .max()
     }
 }

@@ -73,8 +73,8 @@ impl Command {
         self.words.iter().any(|word| as_c_str(*word) == name)
     }
 
-    /// Returns the words from `index` as an argv for execve. This is valid only for the last
-    /// command, because only that one is followed by NULL.
+    /// Returns the words from `index` as an argv for execve. It continues past this command, up to the
+    /// NULL that ends the kernel's argv.
     pub fn pointers(self, index: usize) -> Option<*const *const u8> {
         self.words.get(index..).map(|words| words.as_ptr().cast())
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! `exec PROGRAM ARG…`: executes a program without inheriting the environment, so that no `ETCD_*`
-//! variable affects `etcd --version`. It must be the last command.
+//! variable affects `etcd --version`. All remaining words are its arguments, even a `--`.
 
 use crate::arguments::Command;
 use crate::line::Line;
@@ -13,7 +13,7 @@ pub fn run(args: Command) -> i32 {
     // etcd refuses to start on unlisted architectures without this, even for its version.
     let arch = c"ETCD_UNSUPPORTED_ARCH=arm64";
     let environment = [arch.as_ptr().cast::<u8>(), core::ptr::null()];
-    // SAFETY: both arrays end with NULL. For `argv`, that is because this is the last command.
+    // SAFETY: both arrays end with NULL. `argv` extends to the end of the kernel's argv.
     let error = unsafe { crate::system::execve(program, argv, environment.as_ptr()) };
     Line::new("exec")
         .text("path", program.to_bytes())

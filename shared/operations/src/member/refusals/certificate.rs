@@ -41,8 +41,11 @@ fn issuer_problem(certificate: &OwnCertificate, state: &TargetState) -> Option<S
         true => &healthy_member.peer_tls,
         false => &healthy_member.client_tls,
     };
-    // This tool may have been given the wrong CA. Go on only if that CA verified a healthy member's port.
-    tls.value()?.verified.as_ref().ok()?;
+    // This tool may have been given another CA than the one for this port. The check is then skipped.
+    let ca_verified_port = tls.value().is_some_and(|tls| tls.verified.is_ok());
+    if !ca_verified_port {
+        return None;
+    }
     let chain = Vec::from_iter(certificate.chain.iter().cloned().map(CertificateDer::from));
     let (leaf, intermediates) = chain.split_first()?;
     let ca = state.ca_verifier.as_ref()?;
@@ -87,7 +90,7 @@ pub(crate) fn validity_problem(
         let date = format_date(facts.not_before);
         return Some(format!("{path} is valid only from {date} on"));
     }
-    // A certificate without alternative names was never checked against an address.
+    // Without alternative names, it can only have worked in a cluster that does not check them.
     if facts.dns_names.is_empty() && facts.ip_addresses.is_empty() {
         return None;
     }
