@@ -14,7 +14,6 @@ use node::CONTAINER_LABEL;
 const MAX_PASSES: u32 = 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// The numbers of removed resources.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Removed {
     pub containers: usize,
@@ -130,7 +129,6 @@ pub fn belongs_to(entry: &Value, id: &str) -> bool {
             .is_some_and(|run| run.contains(&format!("-{}", names::prefix(id))))
 }
 
-/// Returns the docker commands that remove a rehearsal manually.
 pub fn removal_commands(engine: &Engine, id: &str) -> Vec<String> {
     let docker = format!("docker -H {}", engine.host());
     let filter = format!("--filter label={}", names::label(id));

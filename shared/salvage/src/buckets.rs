@@ -55,7 +55,7 @@ pub(crate) struct BucketList {
     pub compact_revision: i64,
 }
 
-/// The readable buckets of a [`BucketList`], by name.
+/// The readable buckets of a [`BucketList`] other than `key`, by name.
 #[derive(Clone, Default)]
 pub(crate) struct SmallBuckets(BTreeMap<&'static str, BucketRecords>);
 
@@ -121,6 +121,7 @@ fn is_valid_record(bucket: &str, key: &[u8], value: &[u8]) -> bool {
     }
 }
 
+/// Returns protobuf field 1 as bytes. The `KeyValue` parser is reused because its `key` is also field 1.
 fn first_field(message: &[u8]) -> Option<&[u8]> {
     Some(KeyValue::parse(message, message.len() as u64)?.key)
 }

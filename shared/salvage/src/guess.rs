@@ -4,8 +4,7 @@
 //!
 //! Kubernetes makes each update conditional on the key's revision, and a client can only expect a revision
 //! that the key has had. So among the writes that expect the highest revision, the first one succeeded and is
-//! the key's last write. Other clients need not work this way, so a guess is certain only if the WAL proves
-//! it.
+//! the key's last write. Other clients may differ, so a guess is certain only if the WAL proves it.
 
 use std::collections::HashMap;
 
@@ -46,7 +45,7 @@ pub(crate) struct Guess {
 }
 
 struct Guesser<'a> {
-    newest: &'a [Option<FoundRecord<'a>>],
+    newest_records: &'a [Option<FoundRecord<'a>>],
     guesses: HashMap<KeyId, Guess>,
     /// Each revoked lease, with an exclusive lower bound for the revision of its revocation.
     revoked: HashMap<LeaseId, i64>,
@@ -73,7 +72,7 @@ pub(crate) fn guess_key_states(
     keys: &KeyInterner,
 ) -> HashMap<KeyId, Guess> {
     let mut guesser = Guesser {
-        newest,
+        newest_records: newest,
         guesses: HashMap::new(),
         revoked: HashMap::new(),
     };
@@ -123,7 +122,7 @@ impl Guesser<'_> {
     /// Returns the guess so far, or a deletion if the key's lease has been revoked.
     fn current_guess(&self, key: KeyId) -> Guess {
         let guess = self.guesses.get(&key).copied().unwrap_or_default();
-        let newest = self.newest[key.position()];
+        let newest = self.newest_records[key.position()];
         let stored_lease = newest.map_or(LeaseId::NONE, |f| f.record.content.lease);
         let (lease, is_certain) = match guess.outcome {
             Outcome::Put(put) => (put.lease, guess.is_certain),
@@ -150,7 +149,7 @@ impl Guesser<'_> {
     /// Returns the guess for a key after one more write. The default guess means "unknown".
     fn guess_after(&self, key: KeyId, key_write: &KeyWrite<'_>) -> Guess {
         let guess = self.current_guess(key);
-        let newest = self.newest[key.position()];
+        let newest = self.newest_records[key.position()];
         let record_revision = newest.map_or(0, |found| found.record.revision.main);
         let stored_put = newest.filter(FoundRecord::is_put);
         let content = match key_write.action {
@@ -159,11 +158,11 @@ impl Guesser<'_> {
             Action::Put(content) => *content,
             Action::Delete | Action::DeleteUntil(_) => None,
         };
-        // A write from before the key's newest record cannot be its last one.
+        // A write from before the key's newest record cannot be its last one, so the outcome is unknown.
         if key_write.upper_bound <= record_revision {
             return Guess::default();
         }
-        // A put with the record's content and a fitting revision is taken to have written it.
+        // A put with the record's content and bounds that include its revision is taken to have written it.
         if key_write.lower_bound < record_revision
             && stored_put.is_some_and(|found| Some(found.record.content) == content)
         {
@@ -192,42 +191,42 @@ impl Guesser<'_> {
 }
 
 impl KeyWrite<'_> {
-    /// Returns a guess with `outcome` if the write's condition is taken to have held, `before` if
+    /// Returns a guess with `outcome` if the write's condition is taken to have held, `prior` if
     /// it failed, and the default guess if only etcd can tell. `newest` is the key's newest record.
     fn evaluate_condition(
         &self,
-        before: Guess,
+        prior: Guess,
         outcome: Outcome,
         newest: Option<FoundRecord<'_>>,
     ) -> Guess {
         let record_revision = newest.map_or(0, |found| found.record.revision.main);
         let stored_put = newest.filter(FoundRecord::is_put);
         let has_live_record = stored_put.is_some_and(|found| !found.is_compacted());
-        let follows_record =
-            self.lower_bound >= record_revision || before.outcome == Outcome::MatchesNewestRecord;
-        let is_absent = matches!(before.outcome, Outcome::Deleted { .. })
-            || (before.outcome == Outcome::Unknown && !has_live_record);
+        let is_after_record =
+            self.lower_bound >= record_revision || prior.outcome == Outcome::MatchesNewestRecord;
+        let is_absent = matches!(prior.outcome, Outcome::Deleted { .. })
+            || (prior.outcome == Outcome::Unknown && !has_live_record);
         let creates_key = is_absent && matches!(outcome, Outcome::Put(_));
         let succeeded = |min_revision: i64, is_certain: bool| Guess {
             outcome,
-            min_revision: min_revision.max(before.min_revision),
-            is_certain: is_certain || before.is_certain,
+            min_revision: min_revision.max(prior.min_revision),
+            is_certain: is_certain || prior.is_certain,
         };
-        match (self.condition, before.outcome) {
+        match (self.condition, prior.outcome) {
             (Condition::Other, _) => Guess::default(),
-            (Condition::None, _) => succeeded(self.lower_bound + 1, follows_record),
-            (Condition::Absent, _) if creates_key => succeeded(before.min_revision, follows_record),
-            (Condition::Absent, _) => before,
+            (Condition::None, _) => succeeded(self.lower_bound + 1, is_after_record),
+            (Condition::Absent, _) if creates_key => succeeded(prior.min_revision, is_after_record),
+            (Condition::Absent, _) => prior,
             // After an unconditional deletion, the key has no revision to match.
-            (_, Outcome::Deleted { is_unconditional }) if is_unconditional => before,
+            (_, Outcome::Deleted { is_unconditional }) if is_unconditional => prior,
             (Condition::Revision(expected), _) => {
                 // A write that expects a revision before the newest record's is stale, unless that record is
                 // a deletion and the write may have come before it.
-                let may_precede_deletion = stored_put.is_none() && !follows_record;
+                let may_precede_deletion = stored_put.is_none() && !is_after_record;
                 let is_stale = expected < record_revision && !may_precede_deletion;
-                let is_possible = (before.min_revision..self.upper_bound).contains(&expected);
+                let is_possible = (prior.min_revision..self.upper_bound).contains(&expected);
                 if is_stale || !is_possible {
-                    return before;
+                    return prior;
                 }
                 // If it expects the live record's revision, this write or an earlier one changed the key.
                 succeeded(expected + 1, expected == record_revision && has_live_record)

@@ -56,7 +56,7 @@ impl Inputs {
         for (path, report) in paths.iter().zip(&reports) {
             let identity = report.wal.as_ref().and_then(|wal| wal.identity);
             owners.extend(identity.map(|identity| (path.as_path(), identity)));
-            // A member's files count once when copies differ. Without a WAL, the path identifies the member.
+            // Files with one `origin` count once in a comparison. A path without a WAL is its own origin.
             let position = paths.iter().take_while(|other| *other != path).count();
             let origin = identity.map_or(position as u64, |identity| identity.member_id);
             inputs.add(path, report, origin, &mut memory, progress)?;
@@ -208,9 +208,8 @@ impl Inputs {
             .filter(move |db| db.has_comparable_indexes || !has_comparable)
     }
 
-    /// The highest revision in a verified bbolt tree: one that is large, holds many or the newest of the puts
-    /// that a WAL confirms, or belongs to the current meta page. `candidate_roots` in [`crate::roots`] has the
-    /// exact conditions. The result is at least 1, as in an empty etcd.
+    /// The highest revision in the versions of the bucket `key` that etcd evidently wrote, judging by their
+    /// size, the WALs and the meta page (see [`crate::roots`]). It is at least 1, as in an empty etcd.
     pub fn verified_revision(&self) -> i64 {
         self.authoritative_databases()
             .map(|db| db.verified.highest_revision)

@@ -38,9 +38,9 @@ pub trait Procedures {
         let text = "Take it out of your load balancers and of the configuration from which the nodes \
                     are installed, and shut it down.";
         let mut steps = vec![text.to_owned()];
-        // Without a known distribution, the machine may not be a Kubernetes Node.
+        // Add the step that deletes the Kubernetes Node. Without a known distribution, there may be no Node.
         if removal.view.observation.distribution().is_some() {
-            steps.extend(removal.after_deleting_node([]));
+            steps.extend(removal.after_deleting_node(/* steps */ []));
         }
         steps
     }
@@ -110,7 +110,7 @@ pub trait Procedures {
             .map(|_| "\nWe have not run these steps on this distribution.".to_owned())
     }
 
-    /// Returns a sentence if the nodes have no etcdctl.
+    /// Returns a sentence to append to remedies that use etcdctl, if the nodes lack it.
     fn etcdctl_note(&self) -> Option<&'static str> {
         None
     }

@@ -111,7 +111,6 @@ fn defer_to_recovery(remedy: &mut Remedy, view: &ClusterView<'_>) {
     }
 }
 
-/// Appends what the user has to know before running the commands of a remedy.
 fn add_caveats(remedy: &mut Remedy, observation: &Observation) {
     #[cfg(test)]
     crate::evidence::tests::assert_known(&remedy.text, remedy.all_commands());

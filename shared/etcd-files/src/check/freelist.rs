@@ -69,7 +69,8 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
     Some(count)
 }
 
-/// Checks that each page is either in use or listed once.
+/// Checks that each page is either in use (`visited`) or listed once. bbolt has allocated `high_water` pages,
+/// the file holds `file_pages`, and `page_limit()` is the smaller number.
 fn check_entries(
     context: &WalkContext<'_>,
     reader: &mut ReadAheadBuffer<'_>,

@@ -18,7 +18,7 @@ const BATCH_BYTES: usize = 96 * 1024;
 
 /// A *clock* is one source of timestamps. Times are compared only within one clock, because formats differ in
 /// zone and precision. Clocks 0 to 3 are etcd's own log formats (see `clock_index`). Clocks 4 and 5 are the
-/// times that a log collector added.
+/// times that a log collector (the *wrapper*) added. An undated one counts seconds since midnight or boot.
 const ETCD_CLOCKS: usize = 4;
 const UNDATED_COLLECTOR_CLOCK: usize = ETCD_CLOCKS;
 const DATED_COLLECTOR_CLOCK: usize = ETCD_CLOCKS + 1;
@@ -196,6 +196,7 @@ impl<'c> Timeline<'c> {
     #[cold]
     fn change_member(&mut self, other: OtherMember, line: &Line<'_>) {
         let next = match other {
+            // etcd logs its name during a start, so a start in progress moves to the new scanner.
             OtherMember::Name => self.current.split_off_start(),
             OtherMember::Id(id) => {
                 let segment_index = self.finished.iter().rposition(|segment| {
@@ -215,7 +216,6 @@ impl<'c> Timeline<'c> {
             .scan_line(line, /* reject_other_members */ false);
     }
 
-    /// Finishes the current segment, and continues with an empty scanner.
     #[cold]
     fn end_segment(&mut self) {
         let empty = self.current.empty_clone();

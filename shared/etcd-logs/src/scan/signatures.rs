@@ -21,8 +21,9 @@ use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
 
-/// A fatal signature with a `rank` up to this value always ends etcd, whatever the line's log level.
-const LAST_EXIT_RANK: u8 = 20;
+/// Of several matching signatures, the one with the lowest `rank` is the cause. A fatal signature with a rank
+/// up to this value always ends etcd, whatever the line's log level.
+const MAX_EXIT_RANK: u8 = 20;
 /// The catalogue's group of signatures about member and cluster IDs.
 const IDENTITY_GROUP: char = 'E';
 /// The catalogue's group of signatures about TLS, the network and the operating system.
@@ -101,7 +102,7 @@ impl Scanner<'_> {
                 continue;
             }
             facts.has_problem_that_ends_etcd |=
-                signature.severity == Severity::Fatal && signature.rank <= LAST_EXIT_RANK;
+                signature.severity == Severity::Fatal && signature.rank <= MAX_EXIT_RANK;
             match matches.iter_mut().find(|it| it.signature_index == index) {
                 Some(known) => known.is_generic &= text.is_generic,
                 None => matches.push(SignatureMatch {
@@ -173,7 +174,7 @@ impl Scanner<'_> {
         }
         self.forget_superseded_failure(matches);
         // Under systemd, etcd 3.4 logs its fatal error without a level. When systemd reports the exit, the
-        // message on the previous line is therefore taken as the error.
+        // bare message on the previous line is therefore taken as the error.
         let message = &self.last_bare_message;
         let follows_message =
             reporter == ExitReporter::Supervisor && self.last_bare_line + 1 == self.stats.lines;
@@ -275,7 +276,6 @@ impl Scanner<'_> {
         }
     }
 
-    /// Stores the IDs from a line about a cluster ID mismatch or a removed member.
     fn record_member_and_cluster_ids(&mut self, signature: &Signature, record: &Record<'_>) {
         let values = || captured_values(&signature.texts, record);
         let update = |slot: &mut Option<String>, value: Option<&String>| {

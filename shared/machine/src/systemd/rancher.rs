@@ -32,7 +32,7 @@ const RANCHER_CONFIG: &str = "50-rancher.yaml";
 const RKE2_JOIN_PORT: u16 = 9345;
 const K3S_DEFAULT_JOIN_PORT: u16 = 6443;
 
-/// Where a setting is made. A later variant overrides an earlier one.
+/// Where a setting is made. A later variant overrides an earlier one. Files sort by path, their load order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SettingSource {
     Environment,
@@ -212,7 +212,6 @@ impl RancherServer {
         }
     }
 
-    /// The port on which servers accept a join.
     pub fn join_port(&self) -> u16 {
         if self.distribution == Distribution::Rke2 {
             return RKE2_JOIN_PORT;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Sets a Docker member's `--quota-backend-bytes`, in etcd's config file or by re-creating the container.
+//! A [`Template`] holds the container's inspect data and settings. `kept` is the old container's new name.
 
 use containers::recreate::create;
 use diagnosis::quota::FLAG;
@@ -16,7 +17,6 @@ use crate::transport::HelperRunner as _;
 use crate::{JoinSettings, MemberDefinition, MemberManager as _, NodeError};
 
 impl DockerNode {
-    /// Plans an edit of etcd's config file if it has one, and otherwise a new container.
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         let template = self.template().await?;
         let change = match &template.settings_file {
@@ -59,7 +59,7 @@ impl DockerNode {
         direction: Direction,
     ) -> Result<(), NodeError> {
         let template = self.template().await?;
-        let (old, backup_name, bytes) = match change {
+        let (old, kept_name, bytes) = match change {
             QuotaChange::File(edit) => {
                 return self.restart_with_file(&template, edit, direction).await;
             }
@@ -69,7 +69,7 @@ impl DockerNode {
         let new_id = template
             .current_id()
             .filter(|id| Some(*id) != old.id.as_deref());
-        let is_old_kept = template.containers.newest_set_aside_name.as_ref() == Some(backup_name);
+        let is_old_kept = template.containers.newest_set_aside_name.as_ref() == Some(kept_name);
         let has_new_quota = template.config.get(FLAG) == Some(bytes.to_string().as_str());
         let is_created_by_this_run = is_old_kept && has_new_quota;
         if new_id.is_some() && !is_created_by_this_run {
@@ -90,7 +90,7 @@ impl DockerNode {
                 .map_err(|error| self.unexpected(error))?;
             self.stop_container(&template).await?;
             if let Some(id) = template.current_id() {
-                self.engine.rename_container(id, backup_name).await?;
+                self.engine.rename_container(id, kept_name).await?;
             }
             let all_networks = source.engine.can_create_with_all_networks();
             create(&self.engine, &self.container, &request, all_networks).await?;

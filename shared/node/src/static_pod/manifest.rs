@@ -10,7 +10,6 @@ use crate::command_line::CommandLine;
 use crate::data::DataPaths;
 use crate::paths::{file_name, is_at_or_below};
 
-/// A manifest of a pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
     /// The file's content. Empty if the pod was read from the Kubernetes API.

@@ -3,6 +3,7 @@
 //! Chooses the source and the first member, and builds the plan that the user confirms.
 //!
 //! The source is the database and WAL to restore. The first member starts the new cluster alone.
+//! `source.log` and `record.first` are positions in `members`, and `record.choices` holds the user's flags.
 
 use base::error::ShownError;
 use diagnosis::blockers::CLUSTER_API_DIRECTORY;
@@ -28,7 +29,7 @@ pub(crate) struct Plan {
     pub candidates: Vec<Candidate>,
     /// The data that is restored, in words.
     pub source: Option<String>,
-    /// The expected result. It is worked out again once the members are stopped.
+    /// The expected data loss. It is worked out again once the members are stopped.
     pub loss: Option<Loss>,
     pub salvage: Option<Salvaged>,
     /// The members of the new cluster, in the order in which they start.

@@ -3,6 +3,7 @@
 //! The steps that bring the new member (the *successor*) into the cluster. `state.entry()` is its
 //! node's entry in etcd's member list, and the *survivors* are the other healthy voters.
 //! `state.id_to_remove()` is `None` if there is no such entry, or if the new member can use it.
+//! For messages, a node's `place` describes where etcd runs, and `terms` is its member manager's wording.
 
 use std::time::{Duration, Instant};
 
@@ -280,13 +281,14 @@ async fn stop_if_foreign(replacement: &Replacement) -> Result<(), Failure> {
 
 /// Whether the cluster has a quorum, or will have one when the new voter starts.
 fn may_have_quorum(state: &TargetState) -> bool {
-    let awaits_vote = state
+    let is_unstarted_voter = state
         .entry()
         .is_some_and(|e| !e.is_started() && !e.is_learner);
-    awaits_vote || !state.survivors().is_empty() || majority_leader(&state.observation).is_some()
+    is_unstarted_voter
+        || !state.survivors().is_empty()
+        || majority_leader(&state.observation).is_some()
 }
 
-/// Describes the condition that the new member has not yet met.
 pub(crate) fn waiting_message(state: &TargetState) -> String {
     let Some(entry) = state.entry() else {
         return match state.node.joins_itself {

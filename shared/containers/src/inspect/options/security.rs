@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! The `docker run` options for privileges, namespaces and kernel settings. A loss is a setting
-//! that no option can reproduce.
+//! that no option can reproduce. `view.facts` describes the engine, and `client` has the docker CLI's rules.
 
 use serde_json::Value;
 
@@ -106,7 +106,8 @@ fn add_security_option(value: &str, spec: &mut RunSpec) {
 }
 
 /// Adds `systempaths=unconfined` if `MaskedPaths` and `ReadonlyPaths` are both empty lists, which is how
-/// the CLI sends it. Any other change to those lists is recorded as a loss.
+/// the CLI sends it. Any other change to those lists is a loss. It is harmless if it only adds paths that a
+/// newer engine may have added by default (`extended_fields`).
 fn add_system_paths(view: &RequestView<'_>, spec: &mut RunSpec) {
     let paths = system_paths_of(&view.request.host_config);
     if paths.unconfined {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Rules for etcd's alarms, such as NOSPACE and CORRUPT.
+//! The number added to a [`rank`] only orders the findings within that class. The higher one comes first.
 
 use crate::model::{Alarm, AlarmKind, Finding, RefusalId, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -81,7 +82,6 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Advises a defragmentation or a larger quota, or says what must be repaired before that.
 fn nospace_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {
     let finding = NOSPACE.finding(subject, "its database reached the quota");
     match view.defrag_blockers().into_iter().next() {
