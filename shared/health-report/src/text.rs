@@ -259,7 +259,7 @@ fn evidence_lines(finding: &Finding, limit: usize, text_width: TextWidth) -> Vec
         } else {
             one_line(&format!("{source}: {text}"))
         };
-        // Leaves space for the indentation and the ellipsis.
+        // Leave two columns for a continuation's indentation, and one for the ellipsis.
         let mut lines = text_width.wrap(&text, EVIDENCE_PREFIX.len() + 3);
         for continuation in lines.iter_mut().skip(1) {
             continuation.insert_str(0, "  ");

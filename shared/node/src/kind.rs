@@ -39,6 +39,7 @@ pub struct NodeRequest<'a> {
     pub target_name: &'a str,
     /// The target's process, if an engine or the API reports one.
     pub process: Option<&'a ProcessObservation>,
+    /// `--aside-dir`: a directory on another file system of the node, to which the old data is moved.
     pub aside_dir: Option<&'a str>,
     pub run_id: &'a str,
 }
@@ -52,16 +53,17 @@ impl NodeRequest<'_> {
     /// matches, or if several reachable nodes do.
     pub fn discovered_node(&self) -> Option<DiscoveredNode> {
         let peers = self.target.peer_urls.iter();
-        let mut names: Vec<String> = peers.filter_map(|url| url_host(url)).collect();
+        let mut peer_hosts: Vec<String> = peers.filter_map(|url| url_host(url)).collect();
         let mut nodes = self.settings.nodes.all();
-        // Midway through a replacement the target has neither a member entry nor a process.
-        if names.is_empty() {
-            names.push(self.target_name.to_owned());
+        // Midway through a replacement the target has no member entry or process, and so no peer URL.
+        if peer_hosts.is_empty() {
+            peer_hosts.push(self.target_name.to_owned());
         }
-        // `machine` is an error for a node that could not be reached. Such a node may also match by name.
+        // `machine` is an error for a node that could not be reached. Its etcd settings were not read, so
+        // its peer host may be unknown, and the name that the user gave also counts as a match.
         nodes.retain(|node| {
             let is_unreached_target = node.machine.is_err() && node.has_name(self.target_name);
-            is_unreached_target || names.iter().any(|name| node.has_name(name))
+            is_unreached_target || peer_hosts.iter().any(|host| node.has_name(host))
         });
         // Prefer a node that was reached. Those sort last.
         nodes.sort_by_key(|node| node.machine.is_ok());
@@ -76,6 +78,7 @@ impl NodeRequest<'_> {
         listed.find(|(listed, _)| listed.peer_urls.iter().any(is_target_url))
     }
 
+    /// Whether the target is in the member list and healthy.
     pub fn is_healthy(&self) -> bool {
         let entry = self.listed_member();
         entry.is_some_and(|(_, observed)| member_health(self.observation, observed).is_healthy())

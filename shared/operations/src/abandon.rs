@@ -43,8 +43,9 @@ pub async fn abandon(
     let unlocked_count = match context.cluster.observe_fully().await {
         Ok(observation) => {
             check_not_running(&context, &observation).await?;
-            // If the release fails, the lock key in etcd expires with its lease.
+            // An empty target excludes no member, so any healthy voter may receive the release.
             context.set_peers(&observation, &Target::default());
+            // If the release fails, the lock key in etcd expires with its lease.
             let _ = context.release_etcd_lock().await;
             unlock_nodes(&context, &observation).await?
         }
@@ -107,8 +108,8 @@ async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<us
     if !locks_nodes {
         return Ok(0);
     }
-    // A replacement or removal locks only its member's node, so try that first. Use the name that the user
-    // gave, because the member may be neither listed nor running. Only that node may get a helper pod.
+    // A replacement (`Kind::Node`) or removal locks only its member's node, so try that first. Use the user's
+    // name for it, because the member may be neither listed nor running. Only that node may get a helper pod.
     if run.operation != Kind::Recover
         && let Ok(resolved) = target::find(observation, &run.named, /* is_node */ true)
     {

@@ -64,6 +64,7 @@ pub(crate) struct BaseKeyInputs<'a> {
     pub history: &'a History<'a>,
     pub keys: &'a KeyInterner,
     pub buckets: &'a SmallBuckets,
+    /// The last revision that the base contains.
     pub revision: i64,
     pub entries: &'a [Entry],
     /// How many of `entries` the base already contains.
@@ -205,8 +206,8 @@ impl<'a> RecordSelector<'a> {
     /// Estimates a logged put's revision: that of the key's damaged record, or else the lowest possible.
     fn revision_of_put(&self, key: KeyId, guess: Guess, put: LoggedPut) -> i64 {
         let anchors = &self.inputs.history.timeline.anchors;
-        let (lower_bound, _) = revision_bounds(anchors, self.end, put.entry);
-        let lowest = guess.min_revision.max(lower_bound + 1);
+        let (exclusive_min, _) = revision_bounds(anchors, self.end, put.entry);
+        let lowest = guess.min_revision.max(exclusive_min + 1);
         let main = *self.on_pages.damaged_revisions.get(&key).unwrap_or(&lowest);
         main.clamp(1, self.inputs.revision)
     }
@@ -231,11 +232,11 @@ impl<'a> RecordSelector<'a> {
 
     /// Whether `entry` can have written a revision whose records may be lost.
     fn may_be_lost(&self, entry: usize) -> bool {
-        let (lower_bound, upper_bound) =
+        let (exclusive_min, exclusive_max) =
             revision_bounds(&self.inputs.history.timeline.anchors, self.end, entry);
         let lost = &self.lost_revisions;
-        let next_range = lost.get(lost.partition_point(|range| *range.end() <= lower_bound));
-        next_range.is_some_and(|range| *range.start() < upper_bound)
+        let next_range = lost.get(lost.partition_point(|range| *range.end() <= exclusive_min));
+        next_range.is_some_and(|range| *range.start() < exclusive_max)
     }
 }
 

@@ -14,7 +14,6 @@ use super::redact::{mask_command, mask_field};
 /// Appended to the field of a variable that is set more than once.
 const DUPLICATE_SUFFIX: &str = " again";
 
-/// A field in which two containers differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
     /// The field, such as `HostConfig.Memory` or `Config.Env[PATH]`.

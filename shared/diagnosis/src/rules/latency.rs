@@ -39,7 +39,6 @@ pub(super) struct Latency<'v, 'a> {
 }
 
 impl<'v, 'a> Latency<'v, 'a> {
-    /// Returns `None` if the member was not measured.
     pub fn from_member(member: &'v MemberView<'a>) -> Option<Self> {
         let measurement = member.observed.measurement.as_ref()?;
         let sampled = member.observed.metrics.value();
@@ -71,8 +70,8 @@ impl<'v, 'a> Latency<'v, 'a> {
         Some(self.counter_increase("etcd_network_client_grpc_sent_bytes_total")? / self.seconds)
     }
 
-    /// Returns the WAL syncs if their mean was slow, or they stalled for a third of the time. A measurement
-    /// has too few syncs for a percentile. One short stall is normal, so both tests need a minimum total.
+    /// Returns the WAL syncs if their mean was slow, or stalls (syncs over 128 ms) took a third of the time.
+    /// There are too few syncs for a percentile. One short stall is normal, so both tests need a minimum sum.
     pub fn slow_fsync(&self) -> Option<Timing> {
         self.fsync.filter(|syncs| {
             (syncs.mean() >= SLOW_FSYNC_SECONDS && syncs.seconds >= 0.5)
@@ -82,7 +81,8 @@ impl<'v, 'a> Latency<'v, 'a> {
 
     /// Returns the backend commits if they averaged at least 250 ms and took a second in total.
     pub fn slow_commit(&self) -> Option<Timing> {
-        timing(self.metrics?, COMMIT_METRIC, "").filter(|it| it.mean() >= 0.25 && it.seconds >= 1.0)
+        timing(self.metrics?, COMMIT_METRIC, /* labels */ "")
+            .filter(|it| it.mean() >= 0.25 && it.seconds >= 1.0)
     }
 
     /// How long each linearizable read took, minus the network time. The fastest serializable read serves

@@ -17,10 +17,11 @@ impl ClusterView<'_> {
     /// repair could let it start, and then form an empty cluster or mix its data with the other members'.
     pub(crate) fn repair_precaution(&self, member: &MemberView<'_>) -> Option<Remedy> {
         let process = member.observed.process.as_ref()?;
+        let lacks_quorum = !self.may_start_members();
         let is_joining = member.listed().is_some_and(|entry| !entry.is_started());
         let danger = if member.observed.answered() {
             return None;
-        } else if member.has_no_data() && !is_joining && !self.may_start_members() {
+        } else if member.has_no_data() && !is_joining && lacks_quorum {
             "has no data, and could form an empty cluster if it starts"
         } else if self.files_differ {
             "must not start, because the members hold different data"
@@ -43,6 +44,7 @@ impl ClusterView<'_> {
     /// start by itself after the repair, which is not always safe.
     pub fn with_repair_precaution(&self, member: &MemberView<'_>, mut refusal: Refusal) -> Refusal {
         let precaution = self.repair_precaution(member);
+        // `start_precaution` covers the hazards of `unsafe_start`, which checks the member's own files.
         if let Some(precaution) = precaution.or_else(|| self.start_precaution(member)) {
             refusal.remedy.insert_str(0, &precaution.text);
             refusal.commands.splice(..0, precaution.commands);
@@ -115,10 +117,10 @@ fn warn_if_data_is_doubtful(
     member: &MemberView<'_>,
     findings: &mut [Finding],
 ) {
-    let has_node_fault = would_fail(view, member).is_some();
+    let start_would_fail = would_fail(view, member).is_some();
     let is_member_fault = |it: &Finding| {
-        let is_node_fault = has_node_fault && it.rank >= super::rank::CAUSE && !is_outage_cause(it);
-        it.subject == member.subject() && (is_storage_fault(it) || is_node_fault)
+        let is_cause = it.rank >= super::rank::CAUSE && !is_outage_cause(it);
+        it.subject == member.subject() && (is_storage_fault(it) || (start_would_fail && is_cause))
     };
     if findings.iter().any(is_member_fault)
         && let Some(warning) = view.doubtful_data_warning(member)

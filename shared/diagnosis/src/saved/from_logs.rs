@@ -58,9 +58,8 @@ fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
 fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
     let lists_as_voter =
         |log: &MemberLog, id: Option<u64>| id.is_some_and(|id| log.voters.contains(&id));
-    // The logs must overlap in time, or they may just show an ordinary membership change. So `peer` must go
-    // on after `log` last showed a leader, and `log` after `peer` lost the connection or last showed a
-    // leader.
+    // The logs must overlap in time, or they may just show an ordinary membership change. So each must end
+    // after the other last showed a leader. For `log`, ending after `peer` lost the connection is enough.
     let log_ends_after = |time| is_after(end_time(log), time, MAX_LOG_SKEW);
     let are_concurrent = |loss: &Finding| {
         is_after(end_time(peer), log.leader_seen_at, SignedDuration::ZERO)
@@ -127,7 +126,7 @@ impl Roster {
         // Prefer a log that shows a leader: a starting member may have replayed only some membership changes.
         let best_log =
             logs_with_voters.max_by_key(|log| (log.leader_seen_at.is_some(), end_time(log)));
-        // Take the voters from a log only if etcdctl's output had no member list.
+        // Take the voters from a log only if etcdctl's output had no member list (`is_complete` is false).
         if !self.is_complete
             && let Some(log) = best_log
         {

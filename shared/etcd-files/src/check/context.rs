@@ -33,7 +33,7 @@ const MAX_PAGES: u64 = 1 << 36;
 const MAX_SHOWN_HEX_BYTES: usize = 64;
 const MAX_SHOWN_CHARS: usize = 256;
 
-/// An unreachable range of a bucket's keys.
+/// An unreachable range of a bucket's keys. `from` is inclusive, `to` is exclusive, and `None` is unbounded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LostRange {
     pub(crate) bucket: String,

@@ -130,13 +130,13 @@ fn salvage_note(scan: &Scan, cause: Option<&Signature>) -> Option<Note> {
 /// Warns that the log cannot show whether an alarm is still active.
 fn alarm_note(scan: &Scan) -> Option<Note> {
     let shows_any = |ids: &[&str]| scan.hits.iter().any(|hit| ids.contains(&hit.id.as_str()));
-    let has_unlogged_alarm = shows_any(&["nospace", "corrupt-cluster", "hash-divergence"])
+    let is_alarm_only_implied = shows_any(&["nospace", "corrupt-cluster", "hash-divergence"])
         && !shows_any(&["alarm-raised"]);
     let is_rancher = scan.stats.platform == Some(Platform::Rancher);
     // `awaits_disarm` means that space was freed after NOSPACE, but no line shows that the alarm ended. An
-    // unlogged alarm needs no note on k3s and RKE2. They log when they accept their etcd member, and that
+    // implied alarm needs no note on k3s and RKE2. They log when they accept their etcd member, and that
     // line shows that the alarm has ended.
-    let is_uncertain = scan.run.awaits_disarm || (has_unlogged_alarm && !is_rancher);
+    let is_uncertain = scan.run.awaits_disarm || (is_alarm_only_implied && !is_rancher);
     let text = "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:";
     is_uncertain.then(|| note(text, check_cluster_command(scan)))
 }

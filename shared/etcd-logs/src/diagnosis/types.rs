@@ -126,7 +126,6 @@ pub struct DiagnosedWindow {
 pub struct LogDiagnosis {
     pub verdict: Verdict,
     pub state: MemberState,
-    /// The root cause.
     pub cause: Option<Finding>,
     /// Symptoms of the cause, or of another member's problem.
     #[serde(rename = "echoes")]
@@ -137,7 +136,6 @@ pub struct LogDiagnosis {
     pub noted: Vec<Finding>,
     /// Problems that have been resolved.
     pub earlier: Vec<Finding>,
-    /// The questions that the log cannot answer, each with a command that helps to answer it.
     #[serde(default)]
     pub notes: Vec<Note>,
     /// The panics of the run that was judged.

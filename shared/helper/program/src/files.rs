@@ -8,7 +8,6 @@ use rustix::fd::{AsFd, OwnedFd};
 use rustix::fs::{AtFlags, Mode, OFlags, RenameFlags};
 use rustix::io::{Errno, Result};
 
-/// The longest path the kernel takes (PATH_MAX).
 pub const PATH_MAX: usize = 4096;
 
 /// A path on the stack, always ending in NUL.
@@ -79,7 +78,6 @@ pub fn parent(path: &[u8]) -> &[u8] {
     }
 }
 
-/// Returns what follows the last slash.
 pub fn file_name(path: &[u8]) -> &[u8] {
     path.rsplit(|byte| *byte == b'/').next().unwrap_or(path)
 }
@@ -200,7 +198,6 @@ pub fn parse_number(text: &CStr, radix: u64) -> Option<u64> {
     })
 }
 
-/// Writes all of `bytes` to stdout.
 pub fn print(bytes: &[u8]) -> Result<()> {
     // SAFETY: descriptor 1 is never closed by this program.
     write_all(unsafe { rustix::stdio::stdout() }, bytes)

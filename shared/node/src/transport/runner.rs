@@ -70,7 +70,6 @@ pub trait HelperRunner {
     /// Whether a lock holder is running, even one that an earlier process started.
     async fn is_database_locked_by_us(&self) -> Result<bool, NodeError>;
 
-    /// Ends the lock holder, if there is one.
     async fn stop_lock_holder(&self) -> Result<(), NodeError>;
 }
 

@@ -50,6 +50,7 @@ impl Step<Defrag> for RaiseQuota {
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
+        // `checked_changes` holds the planned changes, and `quota.changes` those that have begun.
         let checked = defrag.checked_changes.iter().map(|checked| &checked.change);
         let mut changes = checked.chain(&defrag.quota.changes);
         let change = changes.find(|change| change.member.id == self.0.id);

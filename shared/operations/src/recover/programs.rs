@@ -211,7 +211,7 @@ async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Progra
         let help = program
             .output_text(workspace, &["snapshot", "restore", "--help"])
             .await?;
-        // From 3.6, etcdctl cannot restore.
+        // Only a tool that can restore lists this flag. From 3.6, etcdctl cannot.
         if help.contains("--initial-cluster-token") {
             let version =
                 parse_version_output(&program.output_text(workspace, &["version"]).await?);
