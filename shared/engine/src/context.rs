@@ -58,7 +58,7 @@ impl Environment {
         Ok(runs)
     }
 
-    /// Returns the unfinished run with the operation, cluster and member (`old_id`) of `new`, or else `new`.
+    /// Returns the unfinished run with the same operation, cluster and member ID as `new`, or else `new`.
     pub fn resume_or_begin(&self, new: Run) -> Result<Run, ShownError> {
         let mut runs = self.unfinished_runs(new.operation)?.into_iter();
         let earlier = runs.find(|run| run.cluster == new.cluster && run.old_id == new.old_id);
@@ -173,7 +173,7 @@ impl Context {
 
     /// The context of an operation that runs as one step of this run, with a journal of its own.
     pub fn nested(&self, cluster: Cluster, options: Options, mut run: Run) -> Self {
-        // A token identifies a process. The nested run may take over locks left by the outer run's processes.
+        // `tokens` identifies the processes whose locks a run may take over. Include the outer run's.
         run.tokens.extend(self.run().tokens);
         Self {
             lock_holder: self.lock_holder.clone(),
@@ -206,6 +206,7 @@ impl Context {
         }
         let journal = Journal::open(&self.options.runs_dir, &self.lock_holder.run)?;
         let (run, stored_run) = (self.run.get_mut(), Run::load(journal.directory()));
+        // `last_at` is the time of the last entry in this machine's journal, if there is one.
         // The user may have resumed the run in another terminal while this one showed a prompt.
         if run.last_at.is_some() && run.last_at != stored_run.as_ref().and_then(|run| run.last_at) {
             return Err(ShownError::refused(format!(
@@ -227,7 +228,6 @@ impl Context {
         let (run, options) = (self.run(), &self.options);
         let (token, aside_dir) = (self.lock_holder.token.clone(), options.aside_dir.clone());
         let (choices, furthest) = (Some(Box::new(options.choices.clone())), run.furthest);
-        // `last_at` is the time of the last entry in this machine's journal, if there is one.
         self.write_event(match run.last_at {
             Some(_) => Event::Resumed {
                 token,

@@ -22,7 +22,6 @@ pub struct ContextReport {
 
 #[derive(Debug)]
 pub enum Outcome {
-    /// The members were found and assessed.
     Assessed(Box<Assessment>),
     /// A cloud provider runs the control plane. The sentence names the provider.
     Managed(String),

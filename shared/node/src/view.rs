@@ -35,16 +35,15 @@ pub struct LockHolder {
     pub token: String,
 }
 
-/// The result of inspecting a member's node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeView {
     /// A description for messages, such as `container "etcd" on ssh://root@10.0.0.2`.
     pub place: String,
+    /// The words that messages use for this kind of node. They are unrelated to raft terms.
     pub terms: NodeWording,
     pub runtime: RuntimeState,
     /// Details of the state: status text, exit code and restart count.
     pub runtime_text: String,
-    /// Whether the runtime would restart the process.
     pub restarts_by_itself: bool,
     pub settings: EtcdConfig,
     pub etcd_version: Option<Version>,
@@ -111,7 +110,7 @@ pub struct DataView {
     pub wal_dir: Option<String>,
     /// The node's paths of the directories to set aside.
     pub paths_on_node: Vec<String>,
-    /// Whether the directory with the member's data exists.
+    /// Whether the data directory holds `member` (`etcd` on RKE2 and k3s). Assumed if `in_container_layer`.
     pub member_present: bool,
     /// `None` unless the member's data directory exists and has a readable WAL.
     #[serde(skip)]
@@ -125,16 +124,15 @@ pub struct DataView {
     pub disk_bytes: u64,
     /// This and `total_bytes` describe the file system of the data directory.
     pub free_bytes: u64,
-    /// Bytes free on the file system of a separate WAL.
     pub wal_free_bytes: Option<u64>,
     pub total_bytes: u64,
     /// Whether the data is in the container's own layer, in which case it stays with the old container.
     pub in_container_layer: bool,
     /// Whether a helper holds etcd's exclusive lock on the database.
     pub locked_by_us: bool,
-    /// The paths that earlier runs set aside here.
+    /// The paths of the data that earlier runs have already set aside here, as `NAME.before-STAMP`.
     pub set_aside: Vec<String>,
-    /// Where the old data goes, with `--aside-dir`.
+    /// The directory to which data is moved once it is set aside. `None` without `--aside-dir`.
     #[serde(default)]
     pub aside: Option<AsideView>,
     /// etcd's own certificates, if their files are readable.
@@ -300,7 +298,9 @@ pub struct RunRecord {
     pub who: String,
     /// The start of the run, in RFC 3339 format.
     pub since: String,
+    /// The member's name.
     pub member: String,
+    /// The cluster ID in hexadecimal.
     pub cluster: String,
     /// The member to remove. `None` if it was already removed or had never started.
     pub old_id: Option<MemberId>,

@@ -33,7 +33,7 @@ type ReplayedRecords = BTreeMap<Revision, Option<KeyId>>;
 
 impl Salvage {
     /// Writes the result as a snapshot. `replayed` is the database or a snapshot of the etcd that ran
-    /// on the staged directory. With `bump`, the revision is raised by that much above the highest
+    /// on the output of `stage`. With `bump`, the revision is raised by that much above the highest
     /// one found, and marked as compacted.
     ///
     /// # Errors
@@ -80,7 +80,7 @@ impl Salvage {
             for name in AUTH_BUCKETS {
                 writer.write_small_bucket(name.as_bytes(), &auth_buckets.get(name))?;
             }
-            self.write_small_buckets(writer, replayed.as_ref(), bumped_revision)
+            self.write_leases_and_metadata(writer, replayed.as_ref(), bumped_revision)
         })?;
         for &key in &unsure_keys {
             let doubts = &mut self.plan.keys.doubts;
@@ -135,7 +135,7 @@ impl Salvage {
     /// Writes the leases and metadata. The members and versions come from the cluster, not from the replay.
     /// Alarms are dropped: they name members that a restore replaces, and would block the restored cluster's
     /// writes.
-    fn write_small_buckets(
+    fn write_leases_and_metadata(
         &self,
         writer: &mut BoltWriter<'_>,
         replayed: Option<&BoltFile>,
@@ -215,15 +215,15 @@ impl Salvage {
             exists_by_key.extend(key.map(|key| (key, !record_revision.is_tombstone)));
         }
         for (key, exists) in exists_by_key {
-            let change = i64::from(exists) - i64::from(in_base.contains(&key));
-            tally.add(self.inputs.keys.name(key), change);
+            let count_change = i64::from(exists) - i64::from(in_base.contains(&key));
+            tally.add(self.inputs.keys.name(key), count_change);
         }
         let planned = self.summary();
         let case = match differing.is_empty() {
             true => planned.case,
             false => SalvageCompleteness::Incomplete,
         };
-        // A faulty or incomplete replay can end at the wrong revision, so use the predicted one.
+        // A faulty or incomplete replay can end at the wrong revision, so assume one revision for each write.
         let reached = match case {
             SalvageCompleteness::Complete => revision,
             SalvageCompleteness::Incomplete => self.plan.revision + planned.replayed_writes as i64,

@@ -23,7 +23,6 @@ pub(crate) enum Request {
     Compact {
         revision: i64,
     },
-    /// Raises or disarms an alarm.
     Alarm {
         is_raised: bool,
     },
@@ -50,10 +49,11 @@ pub(crate) enum Action {
     /// `None` if the put sets etcd's `ignore_value` or `ignore_lease`, so the WAL lacks its content.
     Put(Option<ContentDigest>),
     Delete,
-    /// Deletes the keys up to this one, or all further keys if it is `[0]`.
+    /// Deletes the keys from `Write::key` to this exclusive end, or all further keys if the end is `[0]`.
     DeleteUntil(Box<[u8]>),
 }
 
+/// What must be true for a write to take effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
     None,
@@ -65,6 +65,7 @@ pub(crate) enum Condition {
     Other,
 }
 
+/// A put or deletion as the WAL stores it. A [`Write`] is its compact form, with a key ID and no value.
 enum Change {
     Put(Box<Put>),
     Delete(Box<Delete>),
@@ -103,7 +104,7 @@ impl Request {
     pub fn from_entry(entry: &FullEntry, keys: &mut KeyInterner) -> (Self, u64) {
         let data = entry.data.as_slice();
         let envelope = Envelope::decode(data).unwrap_or_default();
-        let request = match Self::decode_change(entry, keys) {
+        let request = match Self::decode_data_request(entry, keys) {
             Self::Other if envelope.login.is_some() => Self::Login,
             Self::Other => {
                 // The v2 store keeps the cluster version under the path `/0/version`.
@@ -119,7 +120,7 @@ impl Request {
     }
 
     /// Decodes a compaction, or a change to keys, leases, alarms or authentication. The rest is `Other`.
-    fn decode_change(entry: &FullEntry, keys: &mut KeyInterner) -> Self {
+    fn decode_data_request(entry: &FullEntry, keys: &mut KeyInterner) -> Self {
         let Some(request) = decode(entry) else {
             return Self::Other;
         };
@@ -150,8 +151,8 @@ impl Request {
         let writes = changes(request).into_iter().map(|(change, condition)| {
             let (key, action) = match change {
                 Change::Put(put) => {
-                    let is_stated = !put.keeps_value && !put.keeps_lease;
-                    let content = is_stated.then(|| ContentDigest::new(&put.value, put.lease));
+                    let has_content = !put.keeps_value && !put.keeps_lease;
+                    let content = has_content.then(|| ContentDigest::new(&put.value, put.lease));
                     (put.key, Action::Put(content))
                 }
                 Change::Delete(delete) if delete.range_end.is_empty() => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Reconstructs the request that created a container, by removing from its inspect data everything
-//! that the image and the engine added.
+//! that the image and the engine added. *Saved output* is inspect data from a file, without a live engine.
 
 use serde_json::{Map, Value, json};
 
@@ -73,7 +73,7 @@ impl CreateRequest {
             request.publish_bare_ports();
         }
         request.subtract_image_defaults(source);
-        request.subtract_engine(source);
+        request.subtract_engine_defaults(source);
         request.anonymous_volumes = anonymous_volumes(container);
         request.endpoints = endpoints::requested(source);
         if source.engine.podman {
@@ -225,7 +225,7 @@ impl CreateRequest {
 
         self.subtract_env_and_command(image);
         for key in ["User", "WorkingDir"] {
-            // An inherited value was removed above, so it is null here.
+            // Null means inherited, because the first loop removed that key. An empty string means cleared.
             let value = map_get(&self.config, key);
             let is_cleared = is_empty(value) && !value.is_null();
             if is_cleared && !is_empty(&image[key]) {
@@ -267,7 +267,7 @@ impl CreateRequest {
     }
 
     /// Removes the settings that the engine adds, and those that the network mode forbids.
-    fn subtract_engine(&mut self, source: &InspectSource) {
+    fn subtract_engine_defaults(&mut self, source: &InspectSource) {
         let host = &mut self.host_config;
         let mode = text(map_get(host, "NetworkMode")).to_owned();
         let shares_network = mode.starts_with("container:");

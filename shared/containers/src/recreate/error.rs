@@ -42,7 +42,7 @@ pub enum RecreateError {
         name: String,
         /// The old container's current name.
         old: String,
-        /// The command that re-creates a container with `--rm`, which may no longer exist.
+        /// If the old container had `--rm`, it may no longer exist. This command then re-creates it.
         create_command: Option<String>,
         #[source]
         source: Box<EngineError>,

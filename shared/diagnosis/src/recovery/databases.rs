@@ -4,7 +4,8 @@
 //!
 //! For example, a member that is restored from a snapshot with the cluster's own settings rejoins, and applies
 //! the leader's whole log to a database that already has some of those writes. Each `usize` is an index in
-//! `Survey::members`.
+//! `Survey::members`. The *reference* is the member given with `--source`, or else the most advanced one.
+//! `Lineage::Same` means that a member's WAL overlaps the reference's and does not contradict it.
 
 use etcd_files::RecentRecords;
 
@@ -21,8 +22,9 @@ impl Survey<'_> {
         membership: &Membership<'_>,
     ) -> bool {
         // A CORRUPT alarm names member 0 if etcd cannot tell which database is wrong.
-        let has_alarm = (membership.database).is_some_and(|it| it.corrupt.contains(&MemberId(0)));
-        if has_alarm || candidates.iter().any(|it| it.was_restored_alone) {
+        let has_unattributed_alarm =
+            (membership.database).is_some_and(|it| it.corrupt.contains(&MemberId(0)));
+        if has_unattributed_alarm || candidates.iter().any(|it| it.was_restored_alone) {
             return true;
         }
         let compared = self.member_indexes_where(|at, _| {
@@ -94,10 +96,10 @@ impl Survey<'_> {
         let (Some(ours), Some(theirs)) = (member.sound_database(), other.sound_database()) else {
             return false;
         };
-        let is_trusted = candidate.history == Lineage::Same && candidate.database.is_some();
+        let is_comparable = candidate.history == Lineage::Same && candidate.database.is_some();
         member.differs_from.contains(&reference)
             || have_conflicting_revisions(ours.state, theirs.state)
-            || (is_trusted && have_impossible_revisions(member, other))
+            || (is_comparable && have_impossible_revisions(member, other))
     }
 
     /// Among members that were restored as one cluster, returns those that may have been restored from
@@ -108,7 +110,8 @@ impl Survey<'_> {
         });
         restored.sort_by_key(|&at| self.members[at].applied_state().map(|it| it.applied_index));
         if let Some(newest) = restored.pop() {
-            restored.retain(|&at| !have_same_origin(&self.members[at], &self.members[newest]));
+            restored
+                .retain(|&at| !began_at_same_revision(&self.members[at], &self.members[newest]));
         }
         restored
     }
@@ -123,7 +126,7 @@ impl MemberFacts<'_> {
 }
 
 /// Whether two restored members that share a log can be shown to have begun at the same revision.
-fn have_same_origin(older: &MemberFacts<'_>, newer: &MemberFacts<'_>) -> bool {
+fn began_at_same_revision(older: &MemberFacts<'_>, newer: &MemberFacts<'_>) -> bool {
     let (Some(old), Some(new), Some(wal)) =
         (older.applied_state(), newer.applied_state(), newer.wal())
     else {

@@ -66,7 +66,7 @@ pub struct LogFacts<'a> {
     pub history: &'a WalHistory,
     /// Whether the WAL ends cleanly, in a half-written record, or in damage.
     pub ending: Ending,
-    /// See [`Log::replayable_from`](super::Log::replayable_from).
+    /// The lowest applied index that a database needs for a replay. `None` if the WAL cannot be replayed.
     pub replayable_from: Option<u64>,
     /// Whether the WAL holds every write ever made, so that a replay needs no database.
     pub has_full_history: bool,
@@ -134,11 +134,11 @@ impl MemberFacts<'_> {
 
     /// The last entry that its WAL, its database or its running process shows to be committed.
     pub(super) fn committed_index(&self) -> u64 {
-        let databases = self.sound_database().map(|database| database.state);
-        let applied = databases.iter().chain(&self.live);
+        let on_disk = self.sound_database().map(|database| database.state);
+        let applied = on_disk.iter().chain(&self.live);
         let commit = self.wal().map_or(0, |wal| wal.commit().index);
         applied
-            .map(|database| database.applied_index)
+            .map(|state| state.applied_index)
             .fold(commit, u64::max)
     }
 

@@ -84,6 +84,7 @@ impl<'a> ClusterView<'a> {
             quorum,
             files_differ: false,
         };
+        // The tolerance is the number of further failures that the cluster survives.
         if view.quorum.tolerance > 0 {
             // Two followers that cannot reach each other count as one failure, because a quorum can avoid the
             // broken link by leaving out either of them.
@@ -148,8 +149,8 @@ impl<'a> ClusterView<'a> {
         alarms
     }
 
-    /// Whether it is certain that there is no quorum, which is stronger than `!quorum_holds()`. Unreachable
-    /// members may still form a quorum, unless a running member reports that it has no leader.
+    /// Whether it is certain that there is no quorum, which is stronger than `!quorum_holds()`. If a majority
+    /// of the voters is in an unknown state, it may be a quorum, unless a member reports having no leader.
     pub(crate) fn quorum_is_lost(&self) -> bool {
         let quorum = &self.quorum;
         !self.quorum_holds()
@@ -324,8 +325,8 @@ fn says_no_leader(member: &MemberView<'_>) -> bool {
     let read = member.observed.linearizable_read.error();
     let no_leader_on_read = read.is_some_and(|e| {
         // A timeout inside etcd does not show that the reported leader is gone.
-        let is_late = e.message.contains("request timed out") && status.is_some();
-        e.kind == ProbeErrorKind::NoLeader && !is_late
+        let has_only_timed_out = e.message.contains("request timed out") && status.is_some();
+        e.kind == ProbeErrorKind::NoLeader && !has_only_timed_out
     });
     member.is_voter() && (no_leader_in_status || no_leader_on_read)
 }

@@ -25,7 +25,6 @@ pub struct Meta {
     pub page_size: u32,
     /// The root bucket, which lists the top-level buckets.
     pub root: BucketHeader,
-    /// The page of the free list, [`NO_FREELIST`] when it is not stored.
     pub freelist: u64,
     /// The high-water mark: no page at or past this number is in use.
     pub high_water: u64,

@@ -11,7 +11,6 @@ const MAX_PREFIXES: usize = 2048;
 const MAX_PREFIX_BYTES: usize = 128;
 const OTHER_PREFIXES: &[u8] = b"(others)";
 
-/// The space used by the keys with one prefix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PrefixUse {
     /// For Kubernetes, the prefix of one resource, such as `/registry/pods/`.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Loads the embedded YAML files of signatures (known problems) and events, and builds their prefilter.
-//! The prefilter is a fast search for literal strings that selects the patterns worth trying on a line.
+//! Loads the embedded YAML files of signatures (known problems) and events (such as a start or a new leader).
+//! Their prefilter is a fast search for literal strings that selects the patterns worth trying on a line.
 
 use std::sync::OnceLock;
 
@@ -16,7 +16,7 @@ pub struct Catalogue {
     groups: Vec<(&'static str, Group)>,
     signatures: Vec<Signature>,
     events: Vec<Event>,
-    /// Maps the index of a prefilter key to its candidate. A key is the longest literal of a pattern.
+    /// The candidate for each prefilter key, in the same order. A key is the longest literal of a pattern.
     key_candidates: Vec<Candidate>,
     /// The index of the signature that counts the lines of a member without a leader.
     pub(crate) no_quorum_index: usize,

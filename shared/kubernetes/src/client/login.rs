@@ -184,7 +184,6 @@ impl KubeLogin {
 }
 
 impl KubeTarget {
-    /// Classifies a failed request for `what`.
     pub(crate) fn request_error(&self, what: &str, error: &kube::Error) -> KubeError {
         KubeError::from_request(&self.server, what, error)
     }

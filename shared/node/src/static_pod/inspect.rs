@@ -21,7 +21,6 @@ use crate::{JoinSettings, NodeError};
 
 /// Enough log lines to include the previous exit of a process that has just restarted.
 const LONG_LOG_LINES: u32 = 1000;
-
 /// The number of log lines that are searched for the reason of an exit.
 const LOG_LINES: u32 = 60;
 
@@ -38,7 +37,7 @@ impl StaticPodNode {
             runtime_text,
             restarts_by_itself: !manifests.active.is_empty(),
             obstacles: manifests.obstacles.clone(),
-            // An earlier replacement's manifest may be years old, so it does not count as a stopped member.
+            // A backup from an earlier replacement may be years old, so it is not reported as set aside.
             set_aside_definition: None,
             has_current_definition: manifests.current().is_some(),
             dependent_api_server: manifests.api_servers.dependent_address(&self.host_name),
@@ -100,6 +99,7 @@ impl StaticPodNode {
         if !restarted_recently(&pod.process, Timestamp::now()) {
             return None;
         }
+        // Unlike `exit_log_line`, `fatal_line` does not fall back to the last line, which may be routine.
         let lines = self.observer.log(LONG_LOG_LINES).await.ok()?;
         fatal_line(lines.iter().map(String::as_str))
     }

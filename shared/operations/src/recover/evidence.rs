@@ -49,8 +49,8 @@ impl Recovery {
             if unread_members.is_empty() {
                 break;
             }
-            // A member that has moved appears again at its earlier address. That entry is named by its id, so
-            // that `--destroyed` can tell the two apart.
+            // A stored member list can show a known member at an earlier address. Use the id as that entry's
+            // name, so that `--destroyed NAME` can tell the two apart.
             for entry in &mut unread_members {
                 if self.members.iter().any(|m| m.name() == entry.name) {
                     entry.name = entry.id.to_string();
@@ -172,7 +172,7 @@ impl Recovery {
 
     pub(crate) fn evidence(&self) -> Result<Evidence, ShownError> {
         if let Some(name) = &self.record.choices.source {
-            // Called only to reject an unknown name.
+            // Reject an unknown `--source` here, because `survey` ignores it.
             self.member_index(name)?;
         }
         Ok(self.survey().evidence())

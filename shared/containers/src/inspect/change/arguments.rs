@@ -13,7 +13,6 @@ use crate::inspect::{InspectError, InspectSource};
 /// The entrypoint followed by the command.
 struct CommandLine {
     words: Vec<String>,
-    /// The number of words that belong to the entrypoint.
     entrypoint_len: usize,
     /// Whether `Config.Cmd` was not null originally.
     had_cmd: bool,
@@ -48,7 +47,6 @@ fn store_command_line(source: &mut InspectSource, command: &CommandLine) {
     }
 }
 
-/// One occurrence of an argument in the command line.
 struct Occurrence {
     /// The index of its first word.
     index: usize,

@@ -15,7 +15,7 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 const MIN_RESTARTS: u64 = 3;
-/// Three times the kubelet's longest back-off.
+/// An older stop is ignored. This is three times the kubelet's longest back-off between restarts.
 const RECENT_SECONDS: i64 = 900;
 /// A container that ran for longer was probably stopped by a reboot or an upgrade.
 const SHORT_RUN_SECONDS: i64 = 3600;
@@ -155,7 +155,7 @@ fn was_stopped_recently(view: &ClusterView<'_>, termination: &Termination) -> bo
     })
 }
 
-/// Returns a probe's port on which etcd is not configured to listen.
+/// Returns a probe's port on which etcd is not configured to listen. `None` if no listen URL is known.
 fn unserved_port(process: &ProcessObservation, facts: &KubeletFacts) -> Option<u16> {
     let flags = [
         "listen-metrics-urls",

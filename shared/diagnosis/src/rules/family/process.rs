@@ -174,7 +174,8 @@ impl ClusterView<'_> {
     /// The finding that says why the runtime could not start the member's process, or has killed it.
     pub(crate) fn runtime_failure(&self, member: &MemberView<'_>) -> Option<Finding> {
         let process = member.observed.process.as_ref()?;
-        // `pod_failure` covers pods, and a service's `error` is a reason not to start it, not a failure.
+        // Pods are left to `Self::pod_failure`. For a service, `error` holds its `start_hazard` instead.
+        // That is a reason not to start it, and does not mean that a start failed.
         let start_failed = process.kind == ProcessKind::DockerContainer
             && process.error.as_deref().is_some_and(|e| !e.is_empty());
         match process.state {
@@ -404,7 +405,7 @@ fn frequent_restarts(
 ) -> Option<Finding> {
     let count = process.restart_count?;
     let is_recent = process.state == ProcessState::Running && restarted_lately(view, process);
-    // The count alone cannot show a crash loop, because a static pod's never resets and includes reboots.
+    // A static pod's count never resets and includes reboots, so it alone cannot show a crash loop.
     let ran_long = previous_run_seconds(process).is_some_and(|seconds| seconds > LONG_RUN_SECONDS);
     if !is_recent || count < MANY_RESTARTS || ran_long {
         return None;
