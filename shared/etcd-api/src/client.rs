@@ -39,7 +39,6 @@ pub struct EtcdClient {
 }
 
 impl EtcdClient {
-    /// Connects to `endpoint`; each later call has `call_timeout`.
     pub async fn connect(
         dialer: &Dialer,
         endpoint: &Endpoint,

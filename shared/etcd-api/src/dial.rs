@@ -19,7 +19,6 @@ use tonic::transport::Channel;
 use super::error_recorder::{ErrorRecorder, FirstError};
 use super::{Endpoint, EtcdError};
 
-/// A byte stream to a member.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -27,7 +26,6 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 /// Makes byte streams to endpoints: plain TCP, or a tunnel such as the Kubernetes port-forward.
 #[async_trait]
 pub trait StreamFactory: Send + Sync {
-    /// Opens a stream to the endpoint's host and port.
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError>;
 
     /// Returns the time needed to set up the tunnel, which is added to the dial timeout.

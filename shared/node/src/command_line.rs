@@ -140,7 +140,6 @@ pub fn flags_to_remove(config: &EtcdConfig) -> Vec<String> {
         .collect()
 }
 
-/// Whether a forbidden setting is present and has an effect.
 fn is_in_effect(settings: &BTreeMap<String, String>, flag: &str) -> bool {
     settings.get(flag).is_some_and(|value| match flag {
         // These are Go's spellings of true. A boolean flag without a value is true as well.

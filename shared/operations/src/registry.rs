@@ -16,6 +16,7 @@ use crate::replace::Replacement;
 use crate::replace::promote::Promotion;
 
 pub struct Unfinished<'a> {
+    /// The argument of `resume` or `rollback`: a run's id, or the name of its member.
     pub name: &'a str,
     /// `None` if this machine has no journal of the run. A replacement can still be continued, because it
     /// also keeps a record on the member's node.
@@ -56,6 +57,7 @@ impl Unfinished<'_> {
         environment: Environment,
         continuation: Continuation,
     ) -> Result<u8, ShownError> {
+        // The continuation affects how the run is opened, and is also the `Driver` that runs it.
         let driver = continuation;
         self.reopen(environment, continuation, driver).await
     }
@@ -88,6 +90,7 @@ impl Unfinished<'_> {
             environment.options.aside_dir = None;
         }
         match run.map(|run| (run.operation, run)) {
+            // `Kind::Node` is a replacement, named after the command `node`.
             None | Some((Kind::Node, _)) => {
                 let replacement = Replacement::reopen(environment, name, continuation);
                 driver.drive(replacement).await

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Compares the result of a salvage with every input file, and names the files that show writes which the
-//! result lacks. A `Log` is a part of a WAL without gaps, and `inputs.logs[0]` is the most advanced.
+//! result lacks. A `Log` is a part of a WAL without gaps. `inputs.logs[0]` is the most advanced. A restore
+//! restarts the raft indexes and begins another *history*. A *comparable* database shares the WALs' history.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
@@ -60,13 +61,13 @@ impl Salvage {
     /// Returns how many logged writes a result at `revision` may lack, and the files that show a
     /// loss. Each file gets one reason, so a later check overwrites an earlier one.
     pub(crate) fn omissions(&self, revision: i64) -> (u64, Vec<Omission>) {
-        let (inputs, last_index) = (&self.inputs, self.last_index());
+        let (inputs, result_index) = (&self.inputs, self.last_index());
         let mut reasons = BTreeMap::new();
         // Most entries change no key, so a higher index counts as a loss only if no WAL holds its entry. The
         // entries that a WAL holds are examined below.
-        let mut readable_until = last_index;
+        let mut readable_until = result_index;
         for log in &inputs.logs {
-            if log.index_before_first <= last_index {
+            if log.index_before_first <= result_index {
                 readable_until = readable_until.max(log.last_index());
             }
         }
@@ -89,9 +90,9 @@ impl Salvage {
         for log in &inputs.logs {
             // The result contains no entry of a WAL from another history.
             let shares_history = self.shares_history(log);
-            let applied = if shares_history { last_index } else { 0 };
+            let applied = if shares_history { result_index } else { 0 };
             let best_log = &inputs.logs[0];
-            // An unused WAL with low indexes may still be newer, because a restore restarts the indexes.
+            // A WAL outside the result may be newer despite low indexes, because a restore restarts them.
             if applied == 0 && log.is_restored && log.last_index() < best_log.index_before_first {
                 let reason = "begins with a restore, which may be newer than the result";
                 reasons.insert(&log.directory, reason.to_owned());

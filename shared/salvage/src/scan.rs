@@ -108,7 +108,7 @@ impl Scan<'_> {
         claimed_bytes: usize,
         overlap_reader: &mut ReadAheadBuffer<'_>,
     ) -> Result<(), SalvageError> {
-        let first_position = self.pages.records.len();
+        let first_record = self.pages.records.len();
         let file_offset = page * self.page_bytes as u64;
         let mut node = run.get(..claimed_bytes);
         // If another header cut the run short, read the node's full size from the file.
@@ -117,7 +117,7 @@ impl Scan<'_> {
             node = overlap_reader.read(file_offset, claimed_bytes).ok();
         }
         self.read_node(page, node.unwrap_or(run));
-        let records = &self.pages.records[first_position..];
+        let records = &self.pages.records[first_record..];
         self.memory
             .reserve(records.len() * RECORD_BYTES, self.keys)?;
         // Search from the page after the last record that may be intact.
@@ -196,7 +196,7 @@ impl Scan<'_> {
         let count =
             verified_count(bytes, LeafElement::parse(bytes, 0)?.key_offset).unwrap_or(header_count);
         let file_offset = page * self.page_bytes as u64 + offset_in_page;
-        let first_position = self.pages.records.len();
+        let first_record = self.pages.records.len();
         let mut previous_end = 0;
         // The index of the element after the last readable one.
         let mut expected_index = 0;
@@ -207,7 +207,7 @@ impl Scan<'_> {
             let Some(revision) = element.key(bytes).and_then(parse_plausible_revision) else {
                 continue;
             };
-            let previous = self.pages.records[first_position..].last();
+            let previous = self.pages.records[first_record..].last();
             let is_in_order = previous.is_none_or(|it| is_before(it.revision, revision));
             if !is_in_order || element.key_offset < previous_end {
                 continue;
@@ -226,7 +226,7 @@ impl Scan<'_> {
                 self.pages.records.push(record);
             }
         }
-        let records = first_position..self.pages.records.len();
+        let records = first_record..self.pages.records.len();
         if !records.is_empty() {
             let lacks_end = expected_index < count || packed_end(bytes, count).is_err();
             let leaf = Node::Leaf(Leaf { records, lacks_end });
@@ -246,6 +246,7 @@ impl Scan<'_> {
         let Some(next) = next else {
             return ends_leaf(bytes, element.end_offset() as usize, self.page_bytes);
         };
+        // Returns the page of the last byte before `end`. The leaf's first page is 0.
         let page_of = |end: u64| (end - 1) / self.page_bytes as u64;
         // The next key is evidence only if it ends in the same overflow page as this record.
         let shares_page = page_of(next.key_offset) > 0
@@ -297,7 +298,7 @@ impl Scan<'_> {
 }
 
 /// Derives the number of elements from the position of the first key, which follows the element table.
-/// The header's count may be damaged, so the result is checked against the elements' offsets instead.
+/// The header's count may be damaged, so `packed_end` checks instead that the elements have no gaps.
 fn verified_count(page: &[u8], first_key_offset: u64) -> Option<u16> {
     let count = (first_key_offset - PAGE_HEADER_BYTES as u64) / LeafElement::BYTES as u64;
     u16::try_from(count)
@@ -339,8 +340,8 @@ fn repair_pointers(pages: &mut Pages) {
                         && Some(node.is_branch()) == child_is_branch
                         && pages.fits_parent_range(**page, child_start, child_end)
                 });
-                let only = fitting.next().filter(|_| fitting.next().is_none());
-                repairs.push((*parent, position, only.map_or(child, |(page, _)| *page)));
+                let sole_fit = fitting.next().filter(|_| fitting.next().is_none());
+                repairs.push((*parent, position, sole_fit.map_or(child, |(page, _)| *page)));
             }
         }
     }

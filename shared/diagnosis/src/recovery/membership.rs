@@ -16,7 +16,7 @@ use crate::model::{ListedMember, MemberId};
 /// is one uninterrupted raft log. A `Lineage` says whether a member's files belong to this one.
 pub(super) struct Membership<'s> {
     survey: &'s Survey<'s>,
-    /// The newest sound database of that history.
+    /// The sound database that provided the list. One that matches a WAL of this history is preferred.
     pub database: Option<&'s DatabaseFacts>,
     /// Everyone who may be a member, oldest first. A surplus entry only makes the checks stricter.
     entries: Vec<ListedMember>,
@@ -61,11 +61,11 @@ impl<'s> Membership<'s> {
         let best_database = possibly_same_history
             .clone()
             .filter_map(|(member, &lineage)| {
-                let is_verified = lineage == Lineage::Same && member.wal_reaches_database();
-                Some((is_verified, member.database.as_ref()?))
+                let matches_wal = lineage == Lineage::Same && member.wal_reaches_database();
+                Some((matches_wal, member.database.as_ref()?))
             })
             .filter(|(_, database)| !database.members.is_empty())
-            .max_by_key(|(is_verified, db)| (db.is_sound, *is_verified, db.state.applied_index));
+            .max_by_key(|(matches_wal, db)| (db.is_sound, *matches_wal, db.state.applied_index));
         let database = best_database.map(|(_, db)| db).filter(|db| db.is_sound);
         let logs: Vec<_> = possibly_same_history
             .filter(|(_, lineage)| **lineage == Lineage::Same)
@@ -77,7 +77,7 @@ impl<'s> Membership<'s> {
             database,
             entries: listed.clone(),
             removed: database.map_or_else(Vec::new, |db| db.removed.clone()),
-            is_settled: best_database.is_some_and(|(is_verified, db)| is_verified && db.is_sound),
+            is_settled: best_database.is_some_and(|(matches_wal, db)| matches_wal && db.is_sound),
             logs,
             listed_elsewhere: Vec::new(),
         };
@@ -195,8 +195,8 @@ impl<'s> Membership<'s> {
         voters_changed && voters.count().is_multiple_of(2)
     }
 
-    /// Whether `added` joined a cluster of one member, and that member's WAL is whole. That member is part of
-    /// every quorum, before and after the change.
+    /// Whether `added` joined a cluster of one member, and that member has a WAL of this history with a clean
+    /// end. That member is part of every quorum, before and after the change.
     fn joined_sole_member(&self, added: MemberId) -> bool {
         let others = Vec::from_iter(self.entries.iter().filter(|entry| entry.id != added));
         let [sole_member] = others[..] else {
@@ -260,7 +260,7 @@ impl<'s> Membership<'s> {
         members.find(|member| member.wal_member_id() == Some(entry.id))
     }
 
-    /// Returns the indexes of the members that the reference history may have left behind when it was
+    /// Returns the positions of the members that the reference history may have left behind when it was
     /// created, or forced with `--force-new-cluster`. They may hold the cluster's real data, and a
     /// quorum of their own.
     pub(super) fn members_left_behind(&self, lineages: &[Lineage]) -> Vec<usize> {

@@ -6,8 +6,7 @@ use std::fmt::Write as _;
 
 use crate::catalogue::{Catalogue, Signature, TextKind};
 
-/// Width of the explanation's text, in characters.
-const WIDTH: usize = 88;
+const WRAP_COLUMNS: usize = 88;
 
 /// Returns the output of `explain ID`, or `None` if there is no such signature.
 pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
@@ -107,7 +106,7 @@ pub fn wrap(text: &str, indent: &str) -> String {
     });
     for word in words {
         let length = word.chars().count();
-        if column > 0 && column + 1 + length > WIDTH {
+        if column > 0 && column + 1 + length > WRAP_COLUMNS {
             out.push('\n');
             column = 0;
         }

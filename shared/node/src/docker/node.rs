@@ -27,6 +27,7 @@ pub struct DockerNode {
     /// The ID of the current operation, with which its helper containers are labelled.
     pub(super) run_id: String,
     helper: HelperSource,
+    /// `--aside-dir`: the directory on the node in which the old data is kept.
     aside_dir: Option<String>,
     pub(super) connections: Connections<HelperContainer>,
     pub(super) cache: RefCell<Cache>,
@@ -70,7 +71,7 @@ impl DockerNode {
         NodeError::unexpected(&self.display_name(), why)
     }
 
-    /// Discards the cached inspection of the data. Call it whenever the data changes.
+    /// Call this whenever the member's data changes.
     pub(super) fn invalidate_data_cache(&self) {
         self.cache.borrow_mut().data = None;
     }
@@ -78,8 +79,8 @@ impl DockerNode {
     /// Lists the member's containers. The slow search for their dependents is cached.
     pub(super) async fn containers(&self) -> Result<MemberContainers, NodeError> {
         let cached = self.cache.borrow().dependents.clone();
-        let with_references = cached.is_none();
-        let mut found = containers::find(&self.engine, &self.container, with_references).await?;
+        let with_dependents = cached.is_none();
+        let mut found = containers::find(&self.engine, &self.container, with_dependents).await?;
         match cached {
             Some(cached) => found.dependents = cached,
             None => self.cache.borrow_mut().dependents = Some(found.dependents.clone()),
@@ -231,7 +232,6 @@ pub(super) struct Template {
 }
 
 impl Template {
-    /// Whether the data is in the container's own layer instead of on a mount.
     pub(super) fn is_data_in_layer(&self) -> bool {
         let all_mounts = mounts::from_inspect(&self.inspect);
         mounts::data_mounts(&all_mounts, &self.paths).is_empty()

@@ -15,7 +15,7 @@ pub const MEMBER_DIR: &str = "/data/member";
 pub const SEGMENT: &str = "wal/0000000000000000-0000000000000000.wal";
 pub const CLIENT_PORT: u16 = 41489;
 pub const RESTORED_CLUSTER: ClusterId = ClusterId(0xc2);
-/// The members of [`SNAPSHOT`], which also have the same peer URLs.
+/// The member ids in [`SNAPSHOT`]. The first three nodes use these members' ids and peer URLs.
 const IDS: [u64; 3] = [
     0xdf37_cc6f_265c_e220,
     0x0153_5b2c_ef3d_7701,
@@ -28,9 +28,10 @@ pub struct World {
     /// etcd's member list.
     pub entries: Vec<ListedMember>,
     pub leader: MemberId,
-    /// How long the members have no leader after a removal, and when that last began.
+    /// How long the members have no leader after the last removal, which happened at `removed_at`.
     pub election_time: Duration,
     pub removed_at: Option<Instant>,
+    /// The number of calls of `add_member`, which determines the next member id.
     pub added_count: usize,
     /// The value of the lock's key in etcd.
     pub lock: Option<Vec<u8>>,
@@ -44,7 +45,6 @@ pub struct Node {
     pub files: BTreeMap<String, Vec<u8>>,
     /// The member whose data makes etcd crash on this node.
     pub corrupt_member: Option<MemberId>,
-    /// Whether its machine is gone.
     pub is_gone: bool,
     pub is_fragmented: bool,
     /// The quota in its settings, and the one with which it was started. 0 is the default.
@@ -54,6 +54,7 @@ pub struct Node {
     pub restarts_automatically: bool,
     /// The `--initial-cluster` with which it joins, once that has replaced its original settings.
     pub initial_cluster: Option<String>,
+    /// Whether the operation holds the lock on the database file.
     pub is_database_held: bool,
     pub lock: Option<LockHolder>,
     pub record: Option<RunRecord>,
@@ -72,12 +73,12 @@ pub fn wal_header(identity: WalIdentity) -> Vec<u8> {
         bytes::encode(3, &data, &mut record);
         // Records are aligned to 8 bytes, and the top byte of the length encodes the padding.
         let padding = (8 - record.len() % 8) % 8;
-        let flag = if padding > 0 {
+        let padding_bits = if padding > 0 {
             (0x80 | padding as u64) << 56
         } else {
             0
         };
-        let length = (record.len() as u64 | flag).to_le_bytes();
+        let length = (record.len() as u64 | padding_bits).to_le_bytes();
         [&length[..], &record, &vec![0; padding]].concat()
     };
     // Record type 4 is a checksum, and type 1 is metadata.
@@ -197,7 +198,7 @@ impl World {
         });
     }
 
-    /// Does what etcd does when it starts on a node.
+    /// Starts etcd on a node. Newly restored data replaces the cluster with one that has only this member.
     pub fn boot(&mut self, position: usize) {
         let node = &mut self.nodes[position];
         (node.is_started, node.running_quota) = (true, node.quota);
@@ -244,7 +245,6 @@ impl World {
         entry.filter(|_| node.is_started && node.corrupt_member != Some(id))
     }
 
-    /// The voters that are serving.
     pub fn serving_voters(&self) -> Vec<MemberId> {
         let serving = (0..self.nodes.len()).filter_map(|position| self.serving(position));
         serving

@@ -2,6 +2,7 @@
 
 //! The steps that take a member out of the cluster. Its successor is the new member that replaces
 //! it on the same node. A resumed operation must not stop the successor or move its data.
+//! A *survivor* is any other healthy voter. The *candidate* is the proposed change with the cluster's state.
 
 use std::rc::Rc;
 

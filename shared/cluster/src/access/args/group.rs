@@ -38,7 +38,6 @@ pub struct AccessArgs {
     pub helper_image: Option<String>,
 }
 
-/// `--via`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ViaArg {
     /// Connect to the endpoints given by --endpoints or ETCDCTL_ENDPOINTS

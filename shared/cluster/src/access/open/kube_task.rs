@@ -55,7 +55,6 @@ impl KubeTask {
         }
     }
 
-    /// Waits for the result without a timeout.
     pub async fn result(&mut self) -> Result<ApiResponse, KubeError> {
         (&mut self.task).await.unwrap_or_else(|error| {
             Err(KubeError::Other {

@@ -38,7 +38,6 @@ fn written_bytes(io: &str) -> Option<f64> {
     number_after(io, "\nwrite_bytes:")
 }
 
-/// Two readings of the counters, and the time between them.
 pub(super) struct CounterInterval {
     before: Counters,
     now: Counters,
@@ -108,7 +107,7 @@ impl CounterInterval {
         let number =
             |file, index| column(self.now.get(&path(file))?, index).filter(|value| *value > 0.0);
         // v2's `cpu.max` holds `QUOTA PERIOD`, and v1 has a file for each. No limit is `max` or -1.
-        let (file, period) = match number("cpu.max", 1) {
+        let (quota_file, period) = match number("cpu.max", 1) {
             Some(period) => ("cpu.max", period),
             None => ("cpu.cfs_quota_us", number("cpu.cfs_period_us", 0)?),
         };
@@ -116,14 +115,15 @@ impl CounterInterval {
             self.rate(&path("cpu.stat"), |text| number_after(text, "nr_throttled"))?;
         Some(CpuLimit {
             cgroup: group.name.clone(),
-            file: path(file),
-            cores: number(file, 0)? / period,
+            file: path(quota_file),
+            cores: number(quota_file, 0)? / period,
             throttled_share: (throttled_periods * period / 1e6).min(1.0),
         })
     }
 
     /// Computes a disk's load from the columns in the kernel's Documentation/block/stat.rst. Counted
     /// from 0, column 6 has the sectors written, and column 7 the milliseconds that writes have waited.
+    /// The seconds waited per second equal the mean number of writes in progress.
     fn device(&self, directory: &str) -> Option<DeviceLoad> {
         let rate = |index| self.rate(&format!("{directory}/stat"), |text| column(text, index));
         let mut uevent_lines = self.now.get(&format!("{directory}/uevent"))?.lines();

@@ -160,7 +160,7 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast>
 
 /// Returns the growth between two samples that are `seconds` apart. Over a short time, compactions and long
 /// reads distort the size in use. The result is then clamped to at least the bytes that clients wrote, and at
-/// most those bytes plus an estimate of etcd's overhead.
+/// most those bytes plus an estimate of etcd's overhead: 50 %, and `OVERHEAD_BYTES` for each put.
 fn growth_bytes(before: &MetricSample, now: &MetricSample, seconds: f64) -> Option<f64> {
     let growth = increase(before, now, USED_BYTES)?;
     match increase(before, now, PUT_BYTES) {
@@ -194,13 +194,13 @@ fn long_term_rate(before: &MetricSample, now: &MetricSample) -> Option<f64> {
 
 fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let now = &member.observed.metrics.value()?.now;
-    let compacted = value(now, COMPACT_REVISION)?.max(0.0);
-    let stored_revisions = value(now, REVISION)? - compacted;
+    let compact_revision = value(now, COMPACT_REVISION)?.max(0.0);
+    let stored_revisions = value(now, REVISION)? - compact_revision;
     let uptime_at_compaction = match value(now, COMPACTED_AT) {
         Some(compacted_at) => (compacted_at - now.process_start_seconds).max(0.0),
         // etcd 3.4 does not report the time. Assume that this process has not compacted if nothing was
-        // ever compacted, or if it stores far more revisions than it has written.
-        None if compacted == 0.0 || stored_revisions >= value(now, PUTS)? * 2.0 => 0.0,
+        // ever compacted, or if it stores at least two revisions for each put since its start.
+        None if compact_revision == 0.0 || stored_revisions >= value(now, PUTS)? * 2.0 => 0.0,
         None => return None,
     };
     // If this process has never compacted, the time counts from its start.
@@ -221,7 +221,8 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
     }
     let duration = format_duration(uncompacted_seconds);
     let cause = format!("nothing was compacted for at least {duration}");
-    let evidence = format!("{stored_revisions} revisions are stored after revision {compacted}");
+    let evidence =
+        format!("{stored_revisions} revisions are stored after revision {compact_revision}");
     let finding = NOT_COMPACTED.finding(Subject::Cluster, cause);
     Some(finding.with_member_evidence("metrics", member, evidence))
 }
