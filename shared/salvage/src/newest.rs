@@ -4,7 +4,7 @@
 //! deletes a confirmed one.
 //!
 //! A record is *confirmed* if a verified bbolt tree or the write-ahead log vouches for it. It counts as
-//! *compacted* if a tree or a leaf holds its neighbors but skips it.
+//! *compacted* if a tree or a leaf holds the revisions before and after it, but not the record itself.
 //! `RecordEvidence` rises from `Fragment` (outside any leaf) through `Unlinked` (in a leaf outside any tree)
 //! and `Backup` (in an older database) to the confirmed levels `Logged`, `Linked` and `Complete`.
 
@@ -52,14 +52,15 @@ impl<'a> NewestRecords<'a> {
             let record = found.record;
             // After the compact revision, an update or a deletion needs an existing key, and a creation
             // needs an absent one. An empty record only raises the revision.
-            let is_later_write =
+            let is_after_compaction =
                 record.revision.main > history.compact_revision && record.bytes > 0;
             let is_checkable =
-                is_complete && is_later_write && found.is_confirmed() && !found.is_damaged;
+                is_complete && is_after_compaction && found.is_confirmed() && !found.is_damaged;
             let is_update_or_deletion = record.has_predecessor;
             if is_checkable && is_update_or_deletion != newest.exists(record.key) {
                 lasting_doubts.push((record.key, ReviewReason::BrokenHistory));
             }
+            // `Dispute::Key` means that another copy of this revision has a different key.
             if found.dispute == Dispute::Key && found.is_confirmed() && !found.is_compacted() {
                 lasting_doubts.push((record.key, ReviewReason::Disputed));
             }

@@ -30,7 +30,6 @@ pub struct OldContainerName {
 /// copy's name has this in place of the restart policy.
 pub const AUTO_REMOVE: &str = "rm";
 
-/// The parts of the new container's temporary name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewContainerName {
     /// The name of the container to replace.

@@ -144,7 +144,7 @@ impl Evidence {
         let best_owner = (0..self.candidates.len())
             .filter(is_usable)
             .max_by_key(|&owner| (is_verified(owner), owner == member, applied_index(owner)));
-        // Prefer a database that its owner's WAL confirms, then a full replay, then any other.
+        // Prefer a database that its owner's WAL confirms, then an empty base, then an unconfirmed database.
         match best_owner {
             Some(owner) if is_verified(owner) => Some(source(BaseData::Member(owner))),
             _ if log.has_full_history => Some(source(BaseData::Empty)),
@@ -156,7 +156,7 @@ impl Evidence {
     /// may have replaced the entries after `log.commit`. They are trusted if `owner`'s WAL covers them and
     /// ends in the same term, or if `log` has every acknowledged write.
     fn log_agrees_with(&self, log: Log, owner: &Candidate, applied: u64) -> bool {
-        let confirms = |own: Log| own.end.term == log.end.term && applied <= own.end.index;
+        let confirms = |it: Log| it.end.term == log.end.term && applied <= it.end.index;
         applied <= log.commit || owner.log.is_some_and(confirms) || self.holds_every_write(log)
     }
 
@@ -342,7 +342,8 @@ impl Evidence {
 
     /// Whether `member` holds entries after `end` that may have been acknowledged.
     fn is_past_replay(&self, member: &Candidate, end: LogPosition) -> bool {
-        // If members are stopped together, one WAL can end with an extra election, which adds no write.
+        // `is_log_in_source` means that the `--source` member's WAL has every write of this WAL. If members
+        // are stopped together, one WAL can still end with an extra election, which adds no write.
         if self.is_split() && member.is_log_in_source && has_complete_log(member) {
             return false;
         }
@@ -387,6 +388,7 @@ fn has_committed_past(member: &Candidate, index: u64) -> bool {
         || applied_states_of(member).any(|db| db.applied_index > index)
 }
 
+/// Returns the state of the sound database and the state that the running process reports, where known.
 fn applied_states_of(member: &Candidate) -> impl Iterator<Item = AppliedState> {
     member.database.into_iter().chain(member.live)
 }

@@ -23,7 +23,6 @@ const MAX_SPLIT_DEPTH: usize = 8;
 pub(crate) struct BucketTree {
     /// The name's bytes, for hashing.
     pub(crate) raw_name: Vec<u8>,
-    /// The name formatted for display.
     pub(crate) name: String,
     /// The bucket's position among the top-level buckets, starting at 1.
     pub(crate) order: u32,

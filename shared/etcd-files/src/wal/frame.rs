@@ -16,7 +16,6 @@ const MAX_RECORD_BYTES: u64 = 64 * 1024 * 1024;
 /// A torn write, which is one that a crash interrupted, ends at a sector boundary.
 const SECTOR_BYTES: u64 = 512;
 
-/// The result of decoding a segment at an offset.
 #[derive(Debug)]
 pub enum Frame {
     /// A record, and the offset of the next one.

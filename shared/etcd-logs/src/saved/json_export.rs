@@ -31,15 +31,13 @@ struct Container {
     /// The key that was just read, until its value is read too.
     key: Option<String>,
     entry: Entry,
-    /// The object may be a zap record that a tool has reformatted. `close_container` rebuilds that record
-    /// from `level`, `time` and `fields`. The last two hold JSON in the form `,"name":value`, and `msg` comes
-    /// first in `fields`.
+    // The object may be a zap record that a tool has reformatted. `close_container` rebuilds it from these
+    // three fields. `time` and `fields` hold JSON in the form `,"name":value`, with `msg` first in `fields`.
     level: String,
     time: String,
     fields: String,
 }
 
-/// A JSON document that is being read.
 #[derive(Debug, Default)]
 pub(super) struct JsonExport {
     /// The containers that are not closed yet, outermost first.
@@ -54,7 +52,7 @@ impl JsonExport {
         !self.stack.is_empty()
     }
 
-    /// Where a document starts in a line that holds no record.
+    /// Returns the offset at which a JSON document starts in a line that is not in a structured log format.
     pub(super) fn find_start(line: &str) -> Option<usize> {
         match line.strip_prefix(['{', '[']).map(str::trim_ascii_start) {
             Some(rest) => (rest.is_empty() || rest.starts_with(['"', '{', '['])).then_some(0),

@@ -234,6 +234,7 @@ pub(crate) struct Line<'l> {
 
 pub(super) struct SignatureMatch {
     pub(super) signature_index: usize,
+    /// The position of the matching pattern in the signature's `texts`.
     pub(super) text_index: usize,
     /// Whether the matched message only introduces another error.
     pub(super) is_generic: bool,

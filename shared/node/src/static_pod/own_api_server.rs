@@ -23,7 +23,6 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The API servers that the files on the target's node refer to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApiServers {
-    /// The server that the kubelet uses.
     pub kubelet_server: Option<String>,
     /// The server that runs on the node.
     pub local: LocalApiServer,
@@ -73,7 +72,6 @@ pub struct LocalApiServer {
     pub address: Option<String>,
     /// `--secure-port`.
     pub port: u16,
-    /// `--etcd-servers`.
     pub etcd_servers: Vec<String>,
 }
 

@@ -72,6 +72,7 @@ impl Recovery {
         self.snapshot_path(/* suffix */ "")
     }
 
+    /// Where to save a snapshot from the running member at `position`, if its database file was not read.
     pub(crate) fn live_snapshot_path(&self, position: usize) -> PathBuf {
         self.snapshot_path(&format!("-live-{position}"))
     }
@@ -132,6 +133,7 @@ impl Recovery {
             .chain(data.salvage.iter().map(|s| s.summary.highest_revision))
             .fold(self.record.highest_revision.max(data.revision), i64::max);
         let (path, revision) = (&data.snapshot, highest_seen + REVISION_BUMP);
+        // `replayed_summary` is set only if the replayed database was left on the node.
         match &self.replayed_summary {
             Some(summary) => self.restore_on_node(summary, path, revision).await?,
             None => self.upload_and_restore(path, revision).await?,

@@ -46,7 +46,7 @@ impl Removal {
         self.api_clients = self.find_api_clients().await;
     }
 
-    /// Replaces a DNS name of the member's node with the member's own host, so that URLs can be compared.
+    /// Replaces a DNS name of the member's node with a host from its URLs, so that URLs can be compared.
     async fn replace_alias(&self, url: &mut String, hosts_files: &str) {
         if let Ok(mut endpoint) = Endpoint::parse(url, /* default_tls */ true)
             && let Some(host) = self.member_hosts().pop()
@@ -95,10 +95,10 @@ impl Removal {
     }
 
     /// Returns the node and port of each API server that uses only this member.
-    fn dependents(&self) -> Vec<(NodeObservation, u16)> {
+    fn dependent_servers(&self) -> Vec<(NodeObservation, u16)> {
         let (hosts, mut dependents) = (self.member_hosts(), Vec::new());
-        let own_server = self.state.node.dependent_api_server;
-        if let Some(server) = own_server {
+        let member_node_server = self.state.node.dependent_api_server;
+        if let Some(server) = member_node_server {
             let mut node = self.member_node();
             node.addresses.push(server.ip().to_string());
             dependents.push((node, server.port()));
@@ -107,8 +107,8 @@ impl Removal {
             let node = self.node_of(server);
             let is_on_member_node =
                 node.name == self.record.node || node.addresses.iter().any(|it| hosts.contains(it));
-            if is_on_member_node && own_server.is_some() {
-                continue;
+            if is_on_member_node && member_node_server.is_some() {
+                continue; // This server was added above.
             }
             let used_hosts = hosts_of(&server.etcd_servers);
             let is_member =
@@ -122,7 +122,7 @@ impl Removal {
 
     async fn find_api_clients(&self) -> ApiClients {
         let mut clients = ApiClients::NoneFound;
-        for (node, port) in self.dependents() {
+        for (node, port) in self.dependent_servers() {
             match self.clients_of(&node, port).await {
                 all @ ApiClients::All { .. } => return all,
                 ApiClients::NoneFound => {}
@@ -132,7 +132,6 @@ impl Removal {
         clients
     }
 
-    /// Finds who uses the API server at `port` of `node`.
     async fn clients_of(&self, node: &NodeObservation, port: u16) -> ApiClients {
         let stored = kubeadm_endpoint(&self.context).await;
         let mut endpoints =
@@ -192,7 +191,11 @@ impl Removal {
                 "The whole server on {node_name} stops with its member, including the node's kubelet."
             ));
         }
-        let nodes = Vec::from_iter(self.dependents().into_iter().map(|(node, _)| node.name));
+        let nodes = Vec::from_iter(
+            self.dependent_servers()
+                .into_iter()
+                .map(|(node, _)| node.name),
+        );
         let effect = match &nodes[..] {
             [] => return None,
             [node] => format!(

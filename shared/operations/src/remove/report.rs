@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Builds the plan summary and the final report of a removal.
+//! Builds the plan summary and the final report of a removal. A `candidate` is the member to remove with a
+//! view of its cluster, and its `survivors` are the other voters that are healthy.
 
 use base::human::pluralize;
 use diagnosis::blockers::MachineAccess;

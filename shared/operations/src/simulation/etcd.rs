@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Simulates etcd's gRPC API on the state in a [`World`].
+//! Simulates etcd's gRPC API on the state in a [`World`]. A `position` is an index into `World::nodes`.
+//! The only stored key is the operation's lock. Revisions, raft indexes and hashes are fixed values.
 
 use std::time::Instant;
 
@@ -7,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use diagnosis::model::{AlarmKind, ListedMember, MemberId};
 use diagnosis::recovery::REVISION_BUMP;
-use engine::lock::KEY;
+use engine::lock::KEY as LOCK_KEY;
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory, wire};
 use prost::Message;
 
@@ -108,9 +109,9 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
     let Some(entry) = world.serving(position) else {
         return Some(Err("etcdserver: server stopped"));
     };
-    let is_local = matches!(method, "Status" | "MemberList" | "HashKV" | "Snapshot")
+    let works_without_leader = matches!(method, "Status" | "MemberList" | "HashKV" | "Snapshot")
         || (method == "Range" && decode::<wire::RangeRequest>(body).serializable);
-    if !is_local && (world.leader().is_none() || world.is_electing()) {
+    if !works_without_leader && (world.leader().is_none() || world.is_electing()) {
         return Some(Err("etcdserver: no leader"));
     }
     let header = Some(wire::Header {
@@ -148,7 +149,7 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
         }
         .encode_to_vec(),
         "Range" => {
-            let is_lock = decode::<wire::RangeRequest>(body).key == KEY.as_bytes();
+            let is_lock = decode::<wire::RangeRequest>(body).key == LOCK_KEY.as_bytes();
             let value = world.lock.clone().filter(|_| is_lock);
             let kvs = Vec::from_iter(value.map(|value| wire::KeyValue {
                 value,
@@ -214,7 +215,7 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
 fn handle_write(world: &mut World, position: usize, method: &str, body: &[u8]) -> Response {
     let member = || MemberId(decode::<wire::MemberIdRequest>(body).id);
     match method {
-        "Txn" => return Ok(transact(world, decode(body)).encode_to_vec()),
+        "Txn" => return Ok(apply_lock_txn(world, decode(body)).encode_to_vec()),
         "MemberAdd" => {
             let request: wire::MemberAddRequest = decode(body);
             if world
@@ -253,7 +254,7 @@ fn handle_write(world: &mut World, position: usize, method: &str, body: &[u8]) -
     Ok(Vec::new())
 }
 
-fn transact(world: &mut World, request: wire::TxnRequest) -> wire::TxnResponse {
+fn apply_lock_txn(world: &mut World, request: wire::TxnRequest) -> wire::TxnResponse {
     let succeeded = request.compare.iter().all(|compare| match &compare.union {
         Some(wire::CompareUnion::Value(value)) => world.lock.as_ref() == Some(value),
         _ => world.lock.is_none(),

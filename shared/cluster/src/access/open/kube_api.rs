@@ -31,6 +31,7 @@ enum NodeSource {
 pub(super) struct KnownNodes {
     /// The name and address of each node.
     pub nodes: Vec<(String, String)>,
+    /// Delivers the result of the Kubernetes query for the report.
     pub kubernetes: Option<KubeReceiver>,
     /// Set if `nodes` came from the cache instead of the API.
     pub cached: Option<Topology>,
@@ -65,11 +66,11 @@ impl Opener {
     /// Chooses a route to the members that the API listed, and starts reading their pods.
     async fn open_discovered(
         mut self,
-        (target, discovery): ApiResponse,
+        (kube, discovery): ApiResponse,
         tls: TlsMaterial,
     ) -> Result<Access, ShownError> {
-        let seeds = discovery.etcd.endpoints.clone();
-        if seeds.is_empty() {
+        let endpoints = discovery.etcd.endpoints.clone();
+        if endpoints.is_empty() {
             let why = discovery.observation.notes.join("; ");
             return Err(ShownError::unknown(format!(
                 "no etcd was found through the Kubernetes API at {}",
@@ -79,8 +80,8 @@ impl Opener {
             .with_hint("specify the members with `--endpoints` if you can reach them"));
         }
         let processes =
-            api::pods::spawn(&target, &discovery.etcd.pods, self.settings.command_timeout);
-        let api_access = api::open(&self.settings, &target, &discovery, tls).await?;
+            api::pods::spawn(&kube, &discovery.etcd.pods, self.settings.command_timeout);
+        let api_access = api::open(&self.settings, &kube, &discovery, tls).await?;
         self.notes.extend(api_access.notes);
         let source = format!(
             "{}, found through the Kubernetes API at {}",
@@ -94,7 +95,7 @@ impl Opener {
             streams: api_access.streams,
             etcdctl: api_access.etcdctl,
             manifest_folders: api_access.manifest_folders,
-            ..self.build_access(source, seeds, api_access.tls, /* cached */ None)
+            ..self.build_access(source, endpoints, api_access.tls, /* cached */ None)
         })
     }
 
