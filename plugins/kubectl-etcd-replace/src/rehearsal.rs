@@ -22,7 +22,6 @@ use operations::replace::Replacement;
 use crate::exit;
 use crate::show::{self, Format};
 
-/// The engine, directory and output settings of a rehearsal.
 pub struct RehearsalSetup {
     pub engine: Engine,
     pub address: DockerHostArg,

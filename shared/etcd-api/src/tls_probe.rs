@@ -25,7 +25,6 @@ pub enum Trust {
 pub struct TlsProbe {
     /// The chain that the server presented, and whether it is valid.
     pub facts: Result<TlsObservation, EtcdError>,
-    /// The connection, if the handshake succeeded.
     pub stream: Result<Box<dyn Stream>, EtcdError>,
 }
 

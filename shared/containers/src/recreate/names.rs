@@ -34,7 +34,6 @@ pub const AUTO_REMOVE: &str = "rm";
 pub struct NewContainerName {
     /// The name of the container to replace.
     pub name: String,
-    /// The start of the run.
     pub time: String,
     /// See [`OldContainerName::machine_id`]. It also distinguishes this name from a user's own `web-next-…`.
     pub machine_id: String,

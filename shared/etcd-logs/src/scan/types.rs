@@ -164,7 +164,6 @@ impl Identity {
     }
 }
 
-/// A Go crash.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PanicTrace {
     /// The first line of the crash.

@@ -24,7 +24,6 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApiServers {
     pub kubelet_server: Option<String>,
-    /// The server that runs on the node.
     pub local: LocalApiServer,
     /// The node's `/etc/hosts`. A name may resolve differently there than on the workstation.
     pub hosts_file: String,
