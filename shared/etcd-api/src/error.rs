@@ -47,7 +47,6 @@ pub enum EtcdError {
     /// Any other TLS failure.
     #[error("the TLS connection to {endpoint} failed: {why}")]
     Tls { endpoint: String, why: String },
-    /// The endpoint has the wrong scheme.
     #[error("{endpoint} uses {}", if *.server_is_plain { "plain HTTP, not TLS" } else { "TLS, not plain HTTP" })]
     Scheme {
         endpoint: String,
@@ -94,7 +93,6 @@ impl EtcdError {
         }
     }
 
-    /// Converts the error to the serialisable form that an observation holds.
     pub fn to_probe_error(&self) -> ProbeError {
         ProbeError {
             kind: self.probe_error_kind(),

@@ -58,7 +58,6 @@ pub struct SnapshotVerifier {
     bytes: u64,
 }
 
-/// The size and checksums of a completely received snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotSum {
     /// The size, including the trailer.

@@ -47,7 +47,6 @@ impl fmt::Debug for Pem {
     }
 }
 
-/// The certificates and key of a TLS client.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsMaterial {
     /// The CAs to trust. The default is the system's.
@@ -86,7 +85,7 @@ impl TlsMaterial {
     }
 }
 
-/// Builds a rustls client configuration (ring, TLS 1.2 and 1.3).
+/// Uses ring, with TLS 1.2 and 1.3.
 pub fn client_config(material: &TlsMaterial) -> Result<ClientConfig, TlsError> {
     let provider = Arc::new(ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)

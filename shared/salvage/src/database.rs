@@ -45,7 +45,7 @@ pub(crate) struct Database {
     pub pages: Pages,
     /// Whether the file passed the check of `kubectl etcd-health db`.
     pub is_sound: bool,
-    /// The versions of the list of buckets: the most trusted first, and then the newest.
+    /// Sorted by [`Trust`] (current meta page, previous one, verified tree, unlinked), and then newest first.
     pub bucket_lists: Vec<BucketList>,
     pub verified: VerifiedTrees,
     /// Whether the file's raft indexes can be compared with those of the WALs. They cannot if a restore came
@@ -135,7 +135,8 @@ impl Database {
         self.has_comparable_indexes = has_comparable_indexes(self, &put_indexes, evidence.logs);
     }
 
-    /// Returns the pages that begin inside `records` whose value seems to imitate a page (`Flaw::Likely`).
+    /// Returns the pages that begin inside the records at these positions. Only records with `Flaw::Likely`
+    /// count, because a value gets that flaw if it holds a page header with the right page number.
     fn pages_inside_values(&self, records: impl Iterator<Item = usize>) -> BTreeSet<u64> {
         let records = records
             .map(|position| &self.pages.records[position])

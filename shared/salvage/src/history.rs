@@ -7,6 +7,10 @@
 //! restore. A tree or leaf *skips* a record if it holds only the record's neighbors, as after a compaction.
 //! An *anchor* ties a WAL entry to a revision. The history shows up to which revision the data is complete,
 //! and which revisions may be lost.
+//!
+//! Evidence is ordered: `Fragment` (in no leaf) < `Unlinked` < `Backup` < `Logged` < `Linked` < `Complete`.
+//! A database is *authoritative* if no restore separates it from the WALs. If no such file has records, all
+//! are. A *run* is a series of records with none lost in between.
 
 use std::ops::RangeInclusive;
 
@@ -62,7 +66,7 @@ impl<'a> History<'a> {
             (!db.has_checksum_mismatch(), coverage, tree.intact_until())
         });
         let primary = primary.or(most_intact).ok_or(SalvageError::NoRecords)?;
-        // A sound file that ends before the compaction is merely old, so it counts as a backup.
+        // An undamaged (sound) file that ends before the compaction is merely old, so it counts as a backup.
         let evidence_of_linked = |database: &Database| {
             let mut authoritative = inputs.authoritative_databases().chain([primary]);
             let is_authoritative = authoritative.any(|db| std::ptr::eq(db, database));
@@ -280,8 +284,8 @@ impl<'a> History<'a> {
         }
         let later = self.records[start..].iter();
         for found in later.filter(|found| found.is_confirmed()) {
-            let is_usable =
-                !found.is_damaged && !found.replaces_damaged_copy && found.dispute < Dispute::Value;
+            let is_disputed = found.dispute >= Dispute::Value;
+            let is_usable = !found.is_damaged && !found.replaces_damaged_copy && !is_disputed;
             if !is_usable || is_before(expected, found.record.revision) {
                 break;
             }
@@ -341,7 +345,7 @@ impl<'a> History<'a> {
     }
 }
 
-/// The records with the `wanted` evidence that can be matched with WAL entries.
+/// The records with the `wanted` evidence to match with WAL entries, except the certainly damaged ones.
 fn anchor_records(inputs: &Inputs, wanted: RecordEvidence) -> impl Iterator<Item = &Record> {
     inputs
         .comparable_databases()

@@ -28,6 +28,7 @@ const MAX_INDEX: u64 = 1 << 60;
 
 pub(crate) struct Entry {
     pub term: u64,
+    /// The CRC-32C of the entry's data alone, unlike the WAL's running checksum.
     pub checksum: u32,
     pub request: Request,
     /// The revision of the authentication data that the sender had, or 0 without a user.
@@ -93,10 +94,11 @@ impl Log {
         }
         if let Some(last) = parts.last_mut() {
             let last_entry = last.entries.last();
-            let end = last_entry.map(|entry| (&names[entry.segment], entry.offset));
+            let last_location = last_entry.map(|entry| (&names[entry.segment], entry.offset));
             let mut faults = faults.iter().filter(|fault| hides_entries(fault));
             // `has_skipped_record` is reset at each entry, so here it means a skip after the last entry.
-            let follows_end = |fault: &FileFault| fault.file.as_ref().zip(fault.offset) > end;
+            let follows_end =
+                |fault: &FileFault| fault.file.as_ref().zip(fault.offset) > last_location;
             last.has_unreadable_end = faults.any(|it| reader.has_skipped_record || follows_end(it));
         }
         for part in &mut parts {
@@ -241,7 +243,7 @@ impl Reader<'_> {
             });
         }
         let (request, auth_revision) = Request::from_entry(entry, self.keys);
-        // A transaction fails if it reads a compacted revision.
+        // Such a transaction may have failed, because the revision that it reads may have been compacted.
         let reads_past_revision = request.changes_keys() && reads_past_revision(&entry.data);
         // The database may have applied a request that `--force-new-cluster` removed. Keep the removed
         // request at its index, unless the request of `entry` must be replayed.
@@ -306,7 +308,6 @@ impl Reader<'_> {
         self.commit = self.commit.max(snapshot.index);
     }
 
-    /// Drops the entries after `index`.
     fn truncate(&mut self, index: u64) {
         let begins_later = |part: &mut Log| part.index_before_first >= index;
         while self.parts.pop_if(begins_later).is_some() {}

@@ -39,7 +39,7 @@ use crate::salvage::Replay;
 const MAX_DROPPED_REVISIONS: i64 = 1000;
 /// The most bases that are tried in one WAL. Each has a different version of the authentication data.
 const MAX_BASES: usize = 32;
-/// The position in [`Inputs::logs`] of the *best* log: the gapless WAL part with the highest last term and index.
+/// The position in [`Inputs::logs`] of a *best* log: a gapless WAL part with the highest last term and index.
 const BEST_LOG: usize = 0;
 
 #[derive(Default)]
@@ -113,7 +113,7 @@ impl Planner<'_> {
         databases.into_iter()
     }
 
-    /// The WALs that end where the most advanced one does.
+    /// The WALs that end where [`BEST_LOG`] does. Several members can have one.
     fn best_logs(&self) -> impl Iterator<Item = (usize, &Log)> {
         let best = self.inputs.logs.first().map(Log::last_term_and_index);
         let logs = self.inputs.logs.iter().enumerate();
@@ -125,7 +125,7 @@ impl Planner<'_> {
         revision + count_writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.verified_revision()
     }
 
-    /// Plans from the last commit of `database`. Returns `None` if that commit cannot be a base.
+    /// Returns `None` if the last commit cannot be a base.
     fn plan_from_last_commit(&self, database: &Database) -> Result<Option<Plan>, SalvageError> {
         // A restore restarts the raft indexes, so those of an older file do not match the WALs.
         if !database.has_comparable_indexes || database.last_commit_lists().next().is_none() {
@@ -168,7 +168,8 @@ impl Planner<'_> {
                 base.assumes_all_records = has_all_records;
                 return Some(base);
             }
-            // Without a replay, assume that the writes failed, unless the commit is damaged or past the WAL.
+            // Without a replay, assume that the writes failed, unless the commit is past the WAL, or the file
+            // is damaged although its meta page is readable.
             let has_damaged_commit = !database.is_sound && database.bolt.meta.is_some();
             if continuing_log.is_none() || has_damaged_commit {
                 return None;
@@ -270,8 +271,8 @@ impl Planner<'_> {
         Ok(Some(plan))
     }
 
-    /// Builds the base from the records on all pages. `is_retry` chooses the newest base, even if
-    /// it is incomplete: a shorter replay has fewer transactions that may depend on a lost key.
+    /// Builds the base from the records on all pages. After a failed replay, `is_retry` chooses the newest
+    /// base, even if it is incomplete: a shorter replay has fewer transactions that may depend on a lost key.
     pub fn plan_from_pages(&self, is_retry: bool) -> Result<Plan, SalvageError> {
         for (log_position, log) in self.inputs.logs.iter().enumerate() {
             let history = History::build(self.inputs, /* primary */ None, Some(log))?;
@@ -331,19 +332,20 @@ impl Planner<'_> {
 
     /// Takes the state after the entry of `anchor` as the base.
     fn base_at_anchor(&self, history: &History<'_>, log_position: usize, anchor: Anchor) -> Plan {
-        let (log, min_applied) = (&self.inputs.logs[log_position], anchor.entry + 1);
+        let (log, min_entry_count) = (&self.inputs.logs[log_position], anchor.entry + 1);
         // The base may include entries that change no key or alarm, to reach readable authentication data.
         let keeps_keys_and_alarms = |entry: &&Entry| {
             !entry.request.changes_keys() && !matches!(entry.request, Request::Alarm { .. })
         };
-        let later = log.entries[min_applied..].iter();
-        let max_applied = min_applied + later.take_while(keeps_keys_and_alarms).count();
+        let later = log.entries[min_entry_count..].iter();
+        let max_entry_count = min_entry_count + later.take_while(keeps_keys_and_alarms).count();
         let anchors = &history.timeline.anchors;
-        let auth_data = auth::buckets_at(self.inputs, log, anchors, min_applied..=max_applied);
+        let auth_data =
+            auth::buckets_at(self.inputs, log, anchors, min_entry_count..=max_entry_count);
         let index_after = |count: usize| log.index_before_first + count as u64;
         let (applied, auth, mut buckets) = match auth_data {
             Some((count, buckets)) => (count, AuthState::AtIndex(index_after(count)), buckets),
-            None => (min_applied, AuthState::Lost, SmallBuckets::default()),
+            None => (min_entry_count, AuthState::Lost, SmallBuckets::default()),
         };
         // No alarm was active at the anchor, because etcd would have rejected the anchor's put.
         buckets.clear_alarms();
@@ -369,9 +371,9 @@ impl Planner<'_> {
         let verified = self.inputs.verified_revision();
         // Without a list of buckets, the compact revision is unknown, and any gap can be normal.
         let mut databases = self.inputs.authoritative_databases();
-        let lacks_list =
+        let lacks_bucket_list =
             databases.any(|db| db.bucket_lists.is_empty() && !db.pages.nodes.is_empty());
-        let known_revision = match lacks_list {
+        let known_revision = match lacks_bucket_list {
             true => verified.max(last_put.record.revision.main),
             false => verified,
         };
@@ -426,11 +428,11 @@ impl Planner<'_> {
             plan.keys.doubts = doubts;
         }
         // A CORRUPT alarm means that a member's data is wrong, even if its pages are intact.
-        let newest = self
+        let newest_buckets = self
             .databases_newest_first()
             .find_map(|db| Some(db.bucket_lists.first()?.small_buckets(&db.bolt)));
-        plan.is_complete =
-            key_inputs.is_complete && !newest.is_some_and(|buckets| buckets.has_corrupt_alarm());
+        plan.is_complete = key_inputs.is_complete
+            && !newest_buckets.is_some_and(|buckets| buckets.has_corrupt_alarm());
         plan.compact_revision = history.compact_revision;
         plan.leases = base_leases(&key_inputs, &plan.keys.records);
         self.add_evidence(history, &mut plan);

@@ -41,7 +41,7 @@ pub(crate) fn exclude_other_clusters(
     }
     let cached_addresses = ClusterAddresses::from_member_list(cached_members);
     merge_cluster(&mut clusters, cached_addresses);
-    // Loopback addresses are not grouped, so also match a named endpoint by its member list.
+    // `ClusterAddresses` omits loopback addresses, so also match a named endpoint by its member list.
     let named_answers = probes.iter().filter(|it| named.contains(&it.endpoint));
     let named_clusters = Vec::from_iter(named_answers.map(ClusterAddresses::from_probes));
     let is_named = |cluster: &ClusterAddresses| {
@@ -50,7 +50,7 @@ pub(crate) fn exclude_other_clusters(
             || named_clusters.iter().any(|other| cluster.overlaps(other))
     };
     let best_rank = clusters.iter().map(ClusterAddresses::port_rank).min();
-    let (target, mut neighbours): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {
+    let (targets, mut neighbours): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {
         if named.is_empty() {
             Some(cluster.port_rank()) == best_rank
         } else {
@@ -58,7 +58,7 @@ pub(crate) fn exclude_other_clusters(
         }
     });
     // A neighbour runs on the target's hosts with other ports. Any other cluster stays in the report.
-    neighbours.retain(|other| target.iter().any(|own| other.shares_host_but_no_port(own)));
+    neighbours.retain(|other| targets.iter().any(|own| other.shares_host_but_no_port(own)));
     if neighbours.is_empty() {
         return None;
     }
@@ -129,7 +129,7 @@ impl ClusterAddresses {
         !self.peers.is_disjoint(&other.peers) || !self.clients.is_disjoint(&other.clients)
     }
 
-    /// Returns a sort key for the client port that puts etcd's default first.
+    /// Returns a sort key that puts a cluster on etcd's default client port first, and then the lowest port.
     fn port_rank(&self) -> (bool, u16) {
         let ports = self.clients.iter().map(|(_, port)| *port);
         let ports = ports.map(|port| (port != DEFAULT_CLIENT_PORT, port));

@@ -30,6 +30,7 @@ const RECENT_SECONDS: f64 = 15.0;
 /// The greatest age of a current `peer-unhealthy` line. etcd repeats it every five seconds, and observing
 /// the cluster takes a few more.
 const PEER_LOG_SECONDS: f64 = 8.0;
+const MANY_PENDING_PROPOSALS: f64 = 3.0;
 
 /// Whether there is a sign, and no fault that already accounts for it.
 pub fn needs_measurement(view: &ClusterView<'_>) -> bool {
@@ -64,7 +65,8 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
     let is_stalled = |latency: &&Latency<'_, '_>| {
         let is_sync_overdue = latency.fsync.is_none()
             && (have_others_synced || pending_proposals(latency.member) > Some(0.0));
-        latency.metrics.is_some() && (is_sync_overdue || latency.is_still_waiting())
+        let is_last_read_delayed = latency.is_still_waiting();
+        latency.metrics.is_some() && (is_sync_overdue || is_last_read_delayed)
     };
     latencies
         .iter()
@@ -199,8 +201,9 @@ fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
                 .chain(load::check_rates(view, member, metrics));
             findings.map(|it| it.severity).max() >= Some(Severity::Warning)
         };
-        pending_proposals(member) >= Some(3.0)
-            || timing(metrics, FSYNC_METRIC, "").is_some_and(|it| it.mean() >= SLOW_FSYNC_SECONDS)
+        pending_proposals(member) >= Some(MANY_PENDING_PROPOSALS)
+            || timing(metrics, FSYNC_METRIC, /* labels */ "")
+                .is_some_and(|it| it.mean() >= SLOW_FSYNC_SECONDS)
             || (has_two_samples && has_warning())
             || (member.log().is_none() && has_slow_tail(metrics))
     })

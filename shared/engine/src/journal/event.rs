@@ -25,14 +25,17 @@ pub enum Event {
         run: String,
         /// This and `choices` are `None` only in older journals.
         operation: Option<Kind>,
+        /// `user@machine`.
         who: String,
         member: String,
         /// The name that the user typed for `member`.
         named: String,
         cluster: String,
+        /// The member that the run acts on, if any.
         old_id: Option<MemberId>,
         /// Where the member's process runs.
         place: String,
+        /// The timestamp in the names that old data gets when it is set aside.
         stamp: String,
         access_flags: Vec<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -100,7 +103,6 @@ pub enum Event {
         from: String,
         to: String,
     },
-    /// The new member was added to the member list.
     Added {
         id: MemberId,
         learner: bool,
@@ -123,7 +125,6 @@ impl Event {
     }
 }
 
-/// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {

@@ -19,7 +19,6 @@ pub struct TreePathStep {
     pub element: u32,
 }
 
-/// The location of a fault in the tree.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct FaultLocation {
     /// `None` for a fault outside any named bucket.
@@ -36,7 +35,6 @@ pub struct FaultLocation {
     pub to_key: Option<String>,
 }
 
-/// A database fault, with its location and the messages that it causes in etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Fault {
     #[serde(flatten)]
@@ -108,7 +106,6 @@ impl FaultLog {
         }
     }
 
-    /// Returns whether further faults are only counted.
     pub(crate) fn is_full(&self) -> bool {
         self.listed.len() >= MAX_LISTED
     }

@@ -9,8 +9,6 @@ use super::small_bucket::SmallBucket;
 use crate::layout::Revision;
 use crate::mvcc::Compaction;
 
-/// The membership, versions and raft position that a database records.
-///
 /// etcd 3.4 records neither the term nor the raft configuration. Only the WAL has the cluster id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
@@ -81,7 +79,7 @@ pub(crate) fn format_id(id: u64) -> String {
     format!("{id:x}")
 }
 
-/// Decodes the metadata buckets. `bucket` returns a bucket's records by name.
+/// `bucket` returns a bucket's records by name.
 pub(crate) fn read_identity<'a>(
     bucket: impl Fn(&str) -> Option<&'a SmallBucket>,
     leases: u64,

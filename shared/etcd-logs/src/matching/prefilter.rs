@@ -25,7 +25,6 @@ pub(crate) struct Prefilter {
     short_search: Option<Searcher>,
 }
 
-/// A literal found in a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Occurrence {
     /// The offset of the literal's last byte.

@@ -45,7 +45,6 @@ impl std::fmt::Debug for Fleet {
     }
 }
 
-/// The selected kubeconfig context.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CurrentContext {
     pub name: String,
@@ -64,7 +63,7 @@ pub fn current_context(options: &KubeOptions) -> Result<Option<CurrentContext>, 
     }))
 }
 
-/// Lists the contexts. The list is empty if there is no kubeconfig.
+/// The list is empty if there is no kubeconfig.
 pub fn context_names(options: &KubeOptions) -> Result<Vec<String>, KubeError> {
     let contexts = read(options)?.into_iter().flat_map(|file| file.contexts);
     Ok(contexts.map(|context| context.name).collect())
@@ -80,7 +79,6 @@ pub(crate) fn is_non_interactive(options: &KubeOptions) -> bool {
     }
 }
 
-/// A kubeconfig context with its cluster and user.
 pub(super) struct ResolvedContext {
     pub name: String,
     cluster: Cluster,
@@ -193,7 +191,6 @@ fn ca_pem(cluster: ExecAuthCluster, file: &str) -> Option<Pem> {
     })
 }
 
-/// The kubeconfig path or list of paths, for messages.
 fn describe_files(options: &KubeOptions) -> String {
     let file = options.kubeconfig.as_ref();
     file.map(|file| file.display().to_string())

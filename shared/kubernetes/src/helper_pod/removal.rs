@@ -37,7 +37,7 @@ pub(super) async fn remove(
     remove_within(REMOVAL_TIMEOUT, target, namespace, name, node).await
 }
 
-/// Does the work of [`remove`]. Fails if the pod still exists after `timeout`.
+/// Fails if the pod still exists after `timeout`.
 async fn remove_within(
     timeout: Duration,
     target: &Arc<KubeTarget>,
@@ -194,7 +194,6 @@ pub(super) async fn get_pod(
     found.map_err(|error| HelperPodError::from_request(error, "get", "pods", namespace, NO_NODE))
 }
 
-/// Whether the kubelet has not picked up the pod yet.
 pub(super) fn awaits_kubelet(pod: &Pod) -> bool {
     let status = pod.status.as_ref();
     status.is_none_or(|status| status.start_time.is_none() && status.container_statuses.is_none())

@@ -11,7 +11,6 @@ use super::containers::{MemberContainers, strings};
 use crate::paths::file_name;
 use crate::view::{NodeWording, Obstacle};
 
-/// The Docker-specific wording of remedies.
 pub fn terms(container: &str) -> NodeWording {
     NodeWording {
         process: "container".to_owned(),

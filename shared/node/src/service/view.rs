@@ -178,7 +178,6 @@ impl ServiceManager {
         self.version.get()
     }
 
-    /// Returns the systemd-specific phrases and commands for plans and refusals.
     fn wording(&self) -> NodeWording {
         let unit = self.control.name.as_str();
         let recreate = match self.rancher {

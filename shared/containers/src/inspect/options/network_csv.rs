@@ -80,7 +80,6 @@ fn add_first_endpoint(
     }
 }
 
-/// Returns an `(option, address)` pair for each fixed IP address of an endpoint.
 fn address_options(settings: &Map<String, Value>) -> Vec<(&'static str, &str)> {
     let ipam = map_get(settings, "IPAMConfig");
     let mut options = vec![
@@ -138,7 +137,7 @@ fn long_form(endpoint: &Endpoint) -> Option<String> {
     }
 }
 
-/// Adds a `docker network connect` command. With `reconnect`, a disconnect precedes it.
+/// With `reconnect`, a disconnect precedes the command.
 fn add_connect_command(endpoint: &Endpoint, reconnect: bool, spec: &mut RunSpec) {
     let settings = &endpoint.settings;
     let mut options = Vec::new();

@@ -27,7 +27,7 @@ const REAP_INTERVAL: Timespec = Timespec {
     tv_nsec: 1_000_000,
 };
 
-/// Ends the agent of a workstation that vanished without closing its connection.
+/// Ends the agent if the workstation (the user's machine) vanished without closing its connection.
 const IDLE_LIMIT: Timespec = Timespec {
     tv_sec: 3600,
     tv_nsec: 0,
@@ -54,7 +54,7 @@ struct Agent {
     processes: [Option<Process>; CHANNELS],
     input: &'static mut [[u8; INPUT_WINDOW]; CHANNELS],
     buffer: [u8; MAX_PAYLOAD],
-    serves_requests: bool,
+    finishes_commands: bool,
 }
 
 /// Serves frames until the connection ends or fails, and then kills the remaining processes.
@@ -65,7 +65,7 @@ pub fn run(args: Command) -> i32 {
         // SAFETY: the program has one thread, and this is the only reference.
         input: unsafe { &mut *input },
         buffer: [0; MAX_PAYLOAD],
-        serves_requests: args.flag(c"--requests"),
+        finishes_commands: args.flag(c"--requests"),
     };
     let mut result = files::print(frames::GREETING.as_bytes());
     while result.is_ok() {
@@ -77,7 +77,7 @@ pub fn run(args: Command) -> i32 {
     }
     // In a container, the agent is the first process and inherits the commands that are still running. It
     // waits for them, because its exit would end the container.
-    while agent.serves_requests && rustix::process::wait(WaitOptions::empty()).is_ok() {}
+    while agent.finishes_commands && rustix::process::wait(WaitOptions::empty()).is_ok() {}
     match result {
         // The workstation closed the connection.
         Err(Errno::PIPE) => crate::SUCCESS,
@@ -95,7 +95,7 @@ impl Agent {
         // Entry 0 of `watched` is stdin. `owners` has the channel and socket index of each later entry.
         let mut owners = [(0, 0); 2 * CHANNELS + 1];
         let mut count = 1;
-        let mut timeout = self.serves_requests.then_some(&IDLE_LIMIT);
+        let mut timeout = self.finishes_commands.then_some(&IDLE_LIMIT);
         for (channel, process) in self.processes.iter().enumerate() {
             let Some(process) = process else { continue };
             if matches!(process.sockets, [None, None]) {
@@ -134,7 +134,7 @@ impl Agent {
     fn forward(&mut self, channel: u8, readable: [bool; 2]) -> Result<()> {
         let slot = &mut self.processes[usize::from(channel)];
         let Some(process) = slot else { return Ok(()) };
-        let send = |kind, number| files::print(&frames::header(kind, channel, number));
+        let send_header = |kind, number| files::print(&frames::header(kind, channel, number));
         let input = &mut self.input[usize::from(channel)][..process.pending_input];
         if let Some(socket) = &process.sockets[STDIO]
             && !input.is_empty()
@@ -146,7 +146,7 @@ impl Agent {
                     let sent = sent.unwrap_or(input.len());
                     input.copy_within(sent.., 0);
                     process.pending_input -= sent;
-                    send(frames::ACK, sent)?;
+                    send_header(frames::ACK, sent)?;
                 }
             }
         }
@@ -162,7 +162,7 @@ impl Agent {
                 Ok(0) | Err(_) => process.sockets[index] = None,
                 Ok(read) => {
                     process.output_window -= read;
-                    send(kind, read)?;
+                    send_header(kind, read)?;
                     files::print(&buffer[..read])?;
                 }
             }
@@ -173,7 +173,7 @@ impl Agent {
         {
             *slot = None;
             let code = status.exit_status().map(|code| code as usize);
-            send(frames::EXIT, code.unwrap_or(frames::KILLED))?;
+            send_header(frames::EXIT, code.unwrap_or(frames::KILLED))?;
         }
         Ok(())
     }
@@ -226,7 +226,7 @@ impl Agent {
                 .and_then(|()| rustix::stdio::dup2_stdout(&child_stdio))
                 .and_then(|()| rustix::stdio::dup2_stderr(&child_stderr));
             drop((stdio, child_stdio, stderr, child_stderr));
-            if ready.is_err() || (self.serves_requests && outlive_connection().is_err()) {
+            if ready.is_err() || (self.finishes_commands && outlive_connection().is_err()) {
                 system::exit(crate::FAILED);
             }
             run_and_exit(&self.buffer[..length])
