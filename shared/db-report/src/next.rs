@@ -17,7 +17,6 @@ const RECOVER_ADVICE: &str = "if the cluster has no quorum, keep these files and
 const SALVAGE_ADVICE: &str = "if no member has a sound database, rebuild one from the damaged files: \
                        `kubectl etcd-replace recover --dry-run --salvage`";
 
-/// Returns the next steps for the findings, one sentence each.
 pub fn next_steps(report: &FilesReport) -> Vec<String> {
     let database = report.database.as_ref();
     if !report.changed.is_empty() || database.is_some_and(|database| database.changed_while_read) {

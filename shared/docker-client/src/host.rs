@@ -19,7 +19,6 @@ pub enum DockerHost {
         host: String,
         /// Defaults to 2375, or 2376 with TLS.
         port: Option<u16>,
-        /// `https://` was given.
         https: bool,
     },
     /// `ssh://[user@]host[:port][/path]`. Omitted parts use the defaults of ssh and docker.

@@ -175,7 +175,6 @@ impl Options {
         path_flag("--aside-dir", self.aside_dir.as_deref().map(Path::new))
     }
 
-    /// Appends `flags` and then the access flags to a command line.
     fn append_flags(
         &self,
         command: String,

@@ -29,7 +29,6 @@ pub struct Stat {
     /// Bytes allocated.
     #[serde(default)]
     pub disk_bytes: u64,
-    /// Permission bits.
     #[serde(default)]
     pub mode: u32,
     #[serde(default)]
@@ -80,7 +79,6 @@ pub enum Outcome {
         /// Entries on other file systems, not entered.
         other_file_systems: u64,
     },
-    /// The free space on a file system.
     Space {
         path: String,
         /// Bytes free for users other than root.

@@ -106,7 +106,6 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
             report.distribution,
         ));
     }
-    // Complete each member's metrics and hash.
     let distribution_from_api = || collector.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
     let listeners = HttpListeners {
         prober: &collector.prober,
@@ -148,7 +147,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     };
     // Check that the leader has what each stopped member had committed.
     super::stopped_logs::compare(&mut observation, &settings.nodes).await;
-    // `window` measures slowness. If the data differs, `history_hashes` shows who has whose writes.
+    // Measure any slowness. If the data differs, find out whether one member has all the writes of another.
     super::window::add(&mut observation, &listeners, &collector.responses, options).await;
     if !options.without_hash {
         super::history_hashes::add(&mut observation, &collector.prober, &collector.responses).await;
@@ -182,7 +181,7 @@ struct Collector {
     processes: Vec<ProcessObservation>,
     kubernetes: Option<KubernetesObservation>,
     notes: Vec<String>,
-    /// The engines and nodes that showed no process, each with the reason.
+    /// The engines and nodes that showed no process, as pairs of a URL and the reason.
     without_process: Vec<(String, String)>,
 }
 

@@ -23,7 +23,6 @@ use crate::access::api::etcdctl::RANCHER_METRICS_URL;
 const LOOPBACK_ONLY_REASON: &str =
     "etcd serves HTTP only on its node's loopback address, which `--ssh` can reach";
 
-/// Finds and reaches the HTTP listeners of the members.
 pub(super) struct HttpListeners<'a> {
     pub prober: &'a Prober,
     pub nodes: &'a DiscoveredNodes,

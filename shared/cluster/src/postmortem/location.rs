@@ -18,8 +18,7 @@ use crate::access::nodes::mounts::{host_path, mounts};
 
 /// A WAL segment names its member within this many bytes.
 const WAL_HEAD_BYTES: u64 = 4096;
-/// Where Docker stores the configuration of its containers.
-const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
+const CONTAINER_CONFIGS: &str = "/var/lib/docker/containers";
 
 pub(super) enum DataLocation {
     Local {
@@ -122,7 +121,7 @@ async fn read_container_definition(machine: &Arc<dyn Machine>, id: &str) -> Opti
         return Some(container);
     }
     let stored = machine
-        .read_text(&format!("{DOCKER_CONTAINERS}/{id}/config.v2.json"))
+        .read_text(&format!("{CONTAINER_CONFIGS}/{id}/config.v2.json"))
         .await;
     serde_json::from_str(&stored.ok()?).ok()
 }

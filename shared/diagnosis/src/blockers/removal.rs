@@ -91,8 +91,8 @@ impl Candidate<'_> {
             blockers.extend(target::newer_data_refusal(self));
             return blockers;
         };
-        // `removal_panic` checks whether removing the member in `removes` could crash a later etcd
-        // start. That field is `None` for an entry that never started, so set it.
+        // `removal_panic` checks whether removing the member in `removes` could crash a later etcd start.
+        // That field is `None` for an entry that never started, but this command removes such an entry too.
         let removing = Self {
             removes: Some(member.id()),
             ..self.clone()
@@ -151,10 +151,11 @@ impl Candidate<'_> {
         if self.is_joining() {
             let has_failed =
                 machine == MachineAccess::Reached && self.process != ProcessState::Running;
+            // A *full* learner has a database near its quota, and would keep raising NOSPACE.
             let is_stuck = has_failed
                 || self.view.is_full_learner(member)
                 || (member.answers_as_listed && is_stalled_learner(&self.view, member));
-            // A join that is stuck, or that shows no running process, may be cancelled.
+            // Allow the removal if the join is stuck, or if nothing shows that the member is running.
             let evidence = evidence.filter(|_| !is_stuck)?;
             let sentence = format!("{name} may still be joining the cluster: {evidence}");
             let remedy =

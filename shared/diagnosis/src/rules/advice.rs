@@ -209,7 +209,7 @@ impl<'a> ClusterView<'a> {
 
     /// Returns the text and commands that replace several members together. Older releases need this, because
     /// they add no member while another is down. Returns `None` unless the other unhealthy voters have all
-    /// lost their data and nothing else blocks it. Every member's finding shows the same commands.
+    /// lost their data and nothing else blocks it. `blocked` is the refused replacement of one of them.
     fn joint_replacement(&self, blocked: &Candidate<'_>) -> Option<Remedy> {
         // A distribution that manages the members would undo it.
         if blocked.managed_by().is_some() {
@@ -222,6 +222,7 @@ impl<'a> ClusterView<'a> {
         }
         broken.push(member);
         // A member that still has its data comes first, so that `--also-remove` names only the others.
+        // Sorting by label gives every member's finding the same commands.
         broken.sort_by_key(|m| (m.has_lost_its_data(), m.label()));
         let (target, rest) = broken.split_first()?;
         let mut candidate = self.candidate(target);
@@ -301,8 +302,8 @@ impl<'a> ClusterView<'a> {
     }
 }
 
-/// Offers `other` beside the advice to add a machine. If that is blocked, `label` would describe commands
-/// that only remove the blocker, so another label is used.
+/// Offers two choices: the finding's advice to join the machine, headed by `label`, and `other`. If the join
+/// is blocked, the finding's commands only remove the blocker, so they get another label.
 pub(super) fn with_alternative_to_joining(finding: Finding, label: &str, other: Choice) -> Finding {
     let label = match finding.remedy.text.starts_with(NOT_YET) {
         true => "If it should be a member, correct this first, and then check again.",

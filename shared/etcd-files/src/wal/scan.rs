@@ -36,7 +36,7 @@ impl WalScan {
     /// # Errors
     /// A segment cannot be read, or has changed since the check.
     pub fn read(directory: &Path, report: &WalReport) -> io::Result<Self> {
-        // The member needs only the segments from `starts_in` on. Skip the older ones if they have a fault.
+        // `starts_in` names the first segment that the member needs. Skip older ones if they have a fault.
         let has_old_fault = report.faults.iter().any(|fault| fault.is_before_start);
         let mut first_segment = 0;
         if has_old_fault && let Some(starts_in) = &report.starts_in {
@@ -62,7 +62,6 @@ impl WalScan {
         Ok(scan)
     }
 
-    /// Adds the entries, raft states and snapshot records of one segment to the history.
     fn read_segment(&mut self, path: &Path, used_bytes: u64, own_member_id: u64) -> io::Result<()> {
         let file = FileSource::open(path)?;
         let mut reader = ReadAheadBuffer::new(&file);
@@ -93,7 +92,7 @@ impl WalScan {
         let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
         let is_member_change = entry.kind == ENTRY_CONF_CHANGE;
         let is_internal = is_member_change || self.note_request(entry);
-        // Unrelated clusters can write identical empty entries and bootstrap entries.
+        // `Generic` entries identify no cluster, because unrelated clusters can write identical ones.
         let kind = if data.is_empty() || term == BOOTSTRAP_TERM {
             EntryKind::Generic
         } else if is_internal {

@@ -9,7 +9,6 @@ use super::go_crash::{is_crash, is_trace};
 use super::time::{parse_epoch_seconds, split_leading_time};
 use crate::line::{Format, Level};
 
-/// The format, level and time at the start of a line.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Header {
     pub(crate) format: Format,

@@ -3,7 +3,7 @@
 //! Applies events, such as a start or an election, to the scanner's current run.
 //!
 //! A run lasts from one start of the process to its exit. An event's texts are its message patterns, and a
-//! candidate is a pattern that may match a line.
+//! candidate is a pattern that may match a line. A problem is `active` until an event *resolves* it.
 
 use std::collections::BTreeMap;
 
@@ -266,7 +266,7 @@ impl Scanner<'_> {
         record.header.format.is_zap() && self.time.zip(time).is_some_and(is_within_jitter)
     }
 
-    /// Counts a line that shows no leader as "no quorum", unless it is outdated or follows a shutdown signal.
+    /// Counts a line that shows no leader as "no quorum", unless it is out of order or follows a shutdown.
     fn count_leaderless(&mut self, line: &Line<'_>, record: &Record<'_>) {
         // A member that shuts down gives up its leader.
         if self.run.summary.signal.is_some()
@@ -317,10 +317,10 @@ fn announces_empty_start(message: &str) -> bool {
     message.starts_with("starting member ") || message.starts_with("starting local member")
 }
 
-/// Whether a defragmentation shrank the database by about a tenth or more.
+/// Whether a defragmentation freed more than a tenth of the new size. The logged change is then negative.
 fn has_freed_space(record: &Record<'_>) -> bool {
     let bytes = |name| record.field(name)?.parse::<i64>().ok();
     bytes("current-db-size-bytes-diff")
         .zip(bytes("current-db-size-bytes"))
-        .is_some_and(|(change, size)| change < size / -10)
+        .is_some_and(|(change, size)| change < -(size / 10))
 }

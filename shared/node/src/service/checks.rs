@@ -107,7 +107,6 @@ fn check_etcd(
     drop_ins::join_files(service.unit.name(), etcd, &JoinSettings::default()).map(drop)
 }
 
-/// Rejects RKE2 or k3s settings that prevent a join, or override etcd's paths or membership.
 fn check_rancher(server: &RancherServer) -> Result<(), UnitError> {
     for key in [
         "cluster-reset",

@@ -60,7 +60,8 @@ impl Recovery {
         for (position, (member, candidate)) in members.enumerate() {
             let files = &member.files;
             let is_selected = requested.is_none_or(|only| only == position);
-            if !is_selected || files.summary.is_none() || candidate.history == Lineage::Different {
+            let has_files = files.summary.is_some();
+            if !is_selected || !has_files || candidate.history == Lineage::Different {
                 continue;
             }
             // If the database has a CORRUPT alarm, use only the member's WAL. Such a database passes the file
@@ -141,7 +142,7 @@ impl Recovery {
                     "{}. To see what can be rebuilt from the damaged files, add `--salvage`",
                     refusal.remedy
                 );
-                // The command already has `--salvage`, so the flag must not be added again.
+                // `rerun_command` appends the user's flags. Clear `salvage`, so that it is printed only once.
                 let command = self
                     .rerun_command("recover --dry-run --salvage", |flags| flags.salvage = false);
                 Some(Refusal { remedy, ..refusal }.with_commands([command]))
@@ -209,6 +210,7 @@ impl Recovery {
         .await
     }
 
+    /// Sends the database and WAL that `Salvage::stage` wrote to the node that replays them.
     async fn upload_staged(&self, local: &Path) -> Result<(), ShownError> {
         let workspace = self.recreate_scratch().await?;
         for directory in ["member", "member/snap", "member/wal"] {

@@ -54,7 +54,8 @@ impl Removal {
         let (name, destroyed) = (request.name, request.destroyed);
         let cluster = environment.cluster();
         let runs = environment.unfinished_runs(Kind::Remove)?;
-        let located = target::locate(&cluster, name, /* unfinished */ None, |_| None).await;
+        let no_hint = |_: &Observation| None;
+        let located = target::locate(&cluster, name, /* unfinished */ None, no_hint).await;
         let is_same_member = |run: &&Run| match &located {
             Ok((observation, _, resolved)) => {
                 resolved.is_subject_of(run, name, observation.cluster_id)
@@ -122,9 +123,10 @@ impl Removal {
         let record: Record = run.read_json(Record::FILE)?;
         environment.add_ssh_destination_of(run);
         let cluster = environment.cluster();
+        let no_hint = |_: &Observation| None;
         // The lookup can fail if the run has already removed the member. `record` still describes it.
         let (observation, resolved) =
-            match target::locate(&cluster, &run.named, Some(run), |_| None).await {
+            match target::locate(&cluster, &run.named, Some(run), no_hint).await {
                 Ok((observation, _, resolved)) => (observation, resolved),
                 Err(_) => (cluster.observe_fully().await?, ResolvedTarget::default()),
             };

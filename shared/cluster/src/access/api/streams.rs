@@ -18,8 +18,7 @@ const PORT_FORWARD_OVERHEAD: Duration = Duration::from_secs(4);
 /// The time needed to start the helper binary in its pod.
 const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
 
-/// The namespace of kubeadm's static pods.
-const NAMESPACE: &str = "kube-system";
+const KUBEADM_NAMESPACE: &str = "kube-system";
 
 /// Opens a separate port-forward for each stream, to the pod at the endpoint's address.
 pub struct PodStreams {
@@ -29,13 +28,11 @@ pub struct PodStreams {
     /// Pods that do not exist yet, such as that of a member that is being replaced.
     expected_pods: BTreeMap<String, (String, String)>,
     /// The helper pod of `--via api-helper`, which connects to addresses that have no etcd pod. For one of
-    /// the `expected_pods`, a port-forward is tried first, because it costs much less than an exec in the
-    /// helper.
+    /// the `expected_pods`, a port-forward is tried first, because it costs much less than an exec.
     helper: Option<HelperPod>,
 }
 
 impl PodStreams {
-    /// Indexes the pods by all of their addresses.
     pub fn new(
         target: &Arc<KubeTarget>,
         discovery: &ApiDiscovery,
@@ -96,7 +93,7 @@ fn expected_pods(observation: &KubernetesObservation) -> BTreeMap<String, (Strin
     if has_kubeadm_static_pods(observation) {
         for node in &observation.nodes {
             for address in &node.addresses {
-                let pod = (NAMESPACE.to_owned(), format!("etcd-{}", node.name));
+                let pod = (KUBEADM_NAMESPACE.to_owned(), format!("etcd-{}", node.name));
                 pods.insert(address.clone(), pod);
             }
         }

@@ -40,14 +40,18 @@ const ALARM_SIGNATURES: &[&str] = &["nospace", "alarm-raised", "corrupt-cluster"
 /// Problems that are not fatal, and have ended once the member responds.
 const STARTUP_SIGNATURES: &[&str] = &["db-flock", "publish", "discovery"];
 
-/// A signature is harmless if its rank in the catalogue is at least this high. A leftover v2 store is an
-/// example. The catalogue's ranks are a separate scale from the `rank` of a finding.
-const FIRST_HARMLESS_RANK: u8 = 80;
+/// The catalogue numbers its signatures with the likeliest cause first, and calls that priority `rank`. From
+/// this number on they are harmless, such as a leftover v2 store.
+const FIRST_HARMLESS_PRIORITY: u8 = 80;
 
-// The number added to `rank::CAUSE` orders a finding among the causes that other rules find. The highest
-// rank is shown as the cause, so the line that crashed etcd gets the largest number.
+// `Finding::rank` has the opposite order: a member's highest rank is shown as the cause. The offsets only
+// order these findings among those of other rules.
 const CRASH_RANK: u8 = rank::CAUSE + 24;
+const MAIN_CAUSE_RANK: u8 = rank::CAUSE + 10;
 const SLOW_DISK_RANK: u8 = rank::CAUSE + 3;
+const OTHER_CAUSE_RANK: u8 = rank::CAUSE + 2;
+/// This is below `rank::SYMPTOM`, because a problem of a working member explains none of its other findings.
+const MAX_HEALTHY_RANK: u8 = rank::INDEPENDENT + 5;
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
@@ -86,7 +90,6 @@ fn unhealthy_findings(
     findings
 }
 
-/// Reports one message of an unhealthy member. The finding with the highest rank is shown as the cause.
 fn unhealthy_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -139,19 +142,19 @@ fn rank_as_explanation(
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, log_finding) {
         SLOW_DISK_RANK
-    } else if shows_no_own_fault(log_finding, member.health.is_healthy()) {
+    } else if shows_no_own_fault(log_finding, /* member_is_healthy */ false) {
         rank::SYMPTOM
     } else if log.is_crash_cause(log_finding) {
         CRASH_RANK
     } else if is_main_cause(log, log_finding) {
-        rank::CAUSE + 10
+        MAIN_CAUSE_RANK
     } else {
-        rank::CAUSE + 2
+        OTHER_CAUSE_RANK
     }
 }
 
 fn is_harmless(log_finding: &LogFinding) -> bool {
-    signature(log_finding).is_some_and(|it| it.rank >= FIRST_HARMLESS_RANK)
+    signature(log_finding).is_some_and(|it| it.rank >= FIRST_HARMLESS_PRIORITY)
         && log_finding.severity < LogSeverity::Fatal
 }
 
@@ -186,7 +189,7 @@ fn healthy_finding(
     let has_ended =
         would_prevent_serving || (id(log_finding) == "hash-divergence" && has_live_answer);
     if has_ended
-        || shows_no_own_fault(log_finding, member.health.is_healthy())
+        || shows_no_own_fault(log_finding, /* member_is_healthy */ true)
         || ALARM_SIGNATURES.contains(&id(log_finding))
     {
         return None;
@@ -205,8 +208,7 @@ fn healthy_finding(
         let finding = finding.with_severity(Severity::Degraded);
         return Some(finding.with_rank(SLOW_DISK_RANK));
     }
-    // Stay below `rank::SYMPTOM`, because a problem of a working member explains none of its other findings.
-    let rank = finding.rank.min(rank::INDEPENDENT + 5);
+    let rank = finding.rank.min(MAX_HEALTHY_RANK);
     Some(finding.with_severity(severity).with_rank(rank))
 }
 
@@ -293,8 +295,8 @@ fn add_catalogue_remedy(
     if is_unstarted && is_join_error && view.quorum_holds() {
         return view.advise_finishing_join(finding, member);
     }
-    // The catalogue suggests `etcd-replace node` only for problems that a replacement fixes. Any other
-    // problem may come from the node's permissions or disk space.
+    // The catalogue suggests `etcd-replace node` only for problems that a replacement fixes. Of the others,
+    // `storage::advise` handles a denied permission and a full disk, and leaves the rest unchanged.
     let command = log_finding.command.as_deref().unwrap_or_default();
     if !command.contains("etcd-replace node") {
         return super::storage::advise(view, member, finding);

@@ -73,6 +73,12 @@ const TIMEOUTS: &[&str] = &[
 /// for two or three syncs.
 const STALLED_FSYNC: std::time::Duration = std::time::Duration::from_secs(2);
 
+// A member's findings are merged into the highest rank. These two are above its symptoms and below a crash.
+const DEGRADING_CAUSE_RANK: u8 = rank::CAUSE + 12;
+const MINOR_CAUSE_RANK: u8 = rank::SYMPTOM + 9;
+/// Ranks below `rank::SYMPTOM` are not merged, so a member's second cause stays visible.
+const SECOND_CAUSE_RANK: u8 = rank::INDEPENDENT + 9;
+
 /// Adds the measured causes and removes the findings that they explain. If the leader is the slow
 /// member, the advice begins with moving the leadership.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
@@ -95,9 +101,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             continue;
         };
         set_rank_and_severity(cause, member, clients_time_out);
-        // `merge` keeps one cause for each member. An independent rank keeps a second cause visible.
         if slow_subjects[..index].contains(&cause.subject) {
-            cause.rank = rank::INDEPENDENT + 9;
+            cause.rank = SECOND_CAUSE_RANK;
         }
         let symptoms = findings.extract_if(.., |it| is_symptom(it, &cause.subject, has_link_fault));
         // `SLOW_EARLIER` says that the slowness has ended, so it is dropped but not listed as a symptom.
@@ -113,7 +118,6 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(causes);
 }
 
-/// Whether a cause that was measured on `slow_member` explains `finding`.
 fn is_symptom(finding: &Finding, slow_member: &Subject, has_link_fault: bool) -> bool {
     let id = finding.id.as_str();
     let is_own_or_minor = finding.subject == *slow_member || finding.severity == Severity::Info;
@@ -179,15 +183,14 @@ fn member_causes(
     }
 }
 
-/// Ranks a cause above its member's symptoms and below a crash. The cause becomes `Degraded`, and
-/// ranks higher, if the member is a voter and clients are affected.
+/// Makes the cause `Degraded`, and ranks it higher, if the member is a voter and clients are affected.
 fn set_rank_and_severity(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
     if member.is_voter()
         && (clients_time_out || !member.health.is_healthy() || member.responds_slowly())
     {
-        (cause.severity, cause.rank) = (Severity::Degraded, rank::CAUSE + 12);
+        (cause.severity, cause.rank) = (Severity::Degraded, DEGRADING_CAUSE_RANK);
     } else {
-        cause.rank = rank::SYMPTOM + 9;
+        cause.rank = MINOR_CAUSE_RANK;
     }
 }
 

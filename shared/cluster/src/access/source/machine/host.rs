@@ -31,7 +31,6 @@ const KUBEADM_FILES: &[&str] = &[
     "/etc/sysconfig/kubelet",
 ];
 
-/// A certificate that the settings name.
 struct CertificatePaths<'a> {
     role: CertificateRole,
     path: &'a str,
@@ -39,7 +38,7 @@ struct CertificatePaths<'a> {
     ca: Option<&'a str>,
 }
 
-/// Reads the machine's facts. Returns `None` if etcd was only found as a process, because it may
+/// Returns `None` if etcd was only found as a process, because it may
 /// then have its own network and files.
 pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> Option<HostFacts> {
     if installation.file.starts_with("/proc/") {
