@@ -18,7 +18,6 @@ use crate::args::Cli;
 use crate::print::print_changes;
 use crate::{ask, container_lock, earlier_run, gather, new_image, signals};
 
-/// Runs `--recreate`: locks the container, confirms the plan and replaces the container.
 pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     let [container] = cli.input.containers.as_slice() else {
         return Err(ShownError::usage("--recreate needs exactly one container"));
@@ -191,7 +190,6 @@ async fn warn_or_refuse_data_loss(
     Ok(())
 }
 
-/// Says what will happen to the old container and its anonymous volumes.
 fn print_plan(plan: &Plan, printer: Printer) {
     printer.note(&format!(
         "\"{}\" will be {}; a new container from image \"{}\" will replace it",

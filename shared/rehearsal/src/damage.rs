@@ -81,7 +81,6 @@ impl Database {
         Ok(database)
     }
 
-    /// Finds the root page of a top-level bucket.
     fn bucket_root(&self, name: &[u8]) -> io::Result<u64> {
         let (flags, count) = self.page_header(self.root)?;
         if flags & LEAF_PAGE_FLAG == 0 {

@@ -111,7 +111,7 @@ impl RootVerifier<'_> {
             if !inner_pages.contains(&page) {
                 tree.root_start = self.first_revision_if_root(&tree, evidence, &live_puts);
             }
-            self.extend_last_run(&mut tree, stored_compaction);
+            self.extend_coverage(&mut tree, stored_compaction);
             let tree = tree.repair_from_other_versions(self.pages, compaction, is_confirmed);
             (tree, evidence)
         });
@@ -166,7 +166,7 @@ impl RootVerifier<'_> {
     /// - The rest of the last revision, because a commit holds only whole transactions.
     /// - All revisions up to the list's compact revision, because a compaction can remove the newest records.
     ///   These are not added if the list may be outdated.
-    fn extend_last_run(&self, tree: &mut Tree, stored_compaction: i64) {
+    fn extend_coverage(&self, tree: &mut Tree, stored_compaction: i64) {
         let lists = self.lists_with_root(tree.top_page);
         let listed_compaction = lists.map(|list| list.compact_revision).max();
         let may_be_outdated = self.has_meta && !self.is_sound;
@@ -310,6 +310,7 @@ impl RootVerifier<'_> {
             if !record.revision.is_tombstone {
                 evidence.highest_put_revision = main;
                 // A skipped revision, or the empty record of `--bump-revision`, shows a compaction.
+                // After an unreadable element (`follows_gap`), the revision may only seem to be skipped.
                 let skips_revision = previous_main.is_some_and(|previous| main > previous + 1);
                 if (skips_revision && !record.follows_gap) || record.bytes == 0 {
                     evidence.highest_skipped = main - 1;

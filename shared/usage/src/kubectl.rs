@@ -64,7 +64,7 @@ pub(crate) fn delete(
     let name_filter = match resource {
         // Events expire anyway, and their names can contain what xargs would split.
         "events" => return Some(format!("kubectl delete events{flag} --all --wait=false")),
-        // Custom resources are selected by their creator alone.
+        // Custom resources are selected only by their creator, which is taken to be the first field manager.
         _ if is_custom => String::new(),
         _ if DELETED_BY_NAME.contains(&resource) => {
             format!(" | grep '^{}'", prefix?.replace('.', "[.]"))

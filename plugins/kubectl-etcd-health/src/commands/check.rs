@@ -19,7 +19,6 @@ use super::check_args::CheckArgs;
 use super::{fleet, watch};
 use crate::exit;
 
-/// Runs the health check once, or repeatedly with `--watch`.
 pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     if args.rbac {
         let roles = cluster_roles(args.access.via().map(Via::from));
@@ -65,7 +64,7 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     })
 }
 
-/// Prints one check and returns the exit code. Being thorough, it reads hashes and crashed members' files.
+/// Prints one check and returns the exit code. `is_thorough` adds the hashes and crashed members' files.
 async fn check_and_print(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut settings = settings(&args.access)?;
     settings.progress = Some(printer);

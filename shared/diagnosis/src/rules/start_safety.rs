@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides whether a member that is down may be started while the others have a quorum. Its data may have
-//! been wiped, restored or forced. Without a quorum, the dry run of `recover` decides instead.
+//! Decides whether a member that is down may be started while the others have a quorum. It may have been
+//! wiped, restored or run with `--force-new-cluster`. Without a quorum, `recover --dry-run` decides instead.
 
 use super::family::process::COPIED as DATA_OF_OTHER_MEMBER;
 use super::rank;

@@ -159,6 +159,7 @@ impl Recovery {
     /// Adds one member to the new cluster, with the steps of a replacement.
     pub(super) async fn join(&mut self, position: usize) -> Result<(), Failure> {
         let mut options = self.context.options.clone();
+        // Keep the snapshot directory, whose default would change with `runs_dir`.
         options.choices.snapshot_dir = Some(options.snapshot_dir());
         options.runs_dir = self.member_runs_dir(position);
         // Join as a learner even if this etcd release has defects in learner promotion. Adding a second voter

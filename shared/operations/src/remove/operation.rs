@@ -27,6 +27,7 @@ pub struct Removal {
     pub(super) context: Context,
     /// The latest observation. `state.node` is empty unless the node was reached.
     pub(super) state: TargetState,
+    /// Saved as `removal.json`, so that a resumed run knows the member after it has left the member list.
     pub(super) record: Record,
     /// Whether the member's node was reached, is unreachable, or was declared destroyed by the user.
     pub(super) access: MachineAccess,
@@ -288,7 +289,7 @@ impl Step<Removal> for Verify {
                 }
                 // Another attempt must confirm that the disarmed alarm is gone.
                 Ok(_) if has_disarmed => ShownError::failed("the member's alarm is still active"),
-                Ok(_) => return Ok(None),
+                Ok(_) => return Ok(None), // No problem remains, so `poll` ends.
                 Err(error) => error,
             };
             Ok(Some(error))

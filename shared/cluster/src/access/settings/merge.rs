@@ -56,7 +56,6 @@ pub struct Settings {
     pub nodes: DiscoveredNodes,
     pub kube: KubeArgs,
     pub has_kube_flags: bool,
-    /// The access method given with `--via`.
     pub via: Option<Via>,
     pub helper_image: Option<String>,
     /// The flags as given, for use in suggested commands.

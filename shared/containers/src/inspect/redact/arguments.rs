@@ -122,7 +122,6 @@ fn password_flag_of(word: &str) -> Option<&'static str> {
     folder.ends_with("bin").then_some(option)
 }
 
-/// Returns what the word after `word` is expected to hold.
 pub(super) fn expected_after(word: &str) -> ExpectedWord {
     match word {
         "-U" | "--user" | "--proxy-user" => ExpectedWord::Login,

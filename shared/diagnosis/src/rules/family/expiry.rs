@@ -24,7 +24,7 @@ pub(crate) const EXPIRED: Rule = Rule {
     id: "cert-expired",
     title: "a certificate has expired",
     severity: Severity::Degraded,
-    rank: rank::CAUSE + 20,
+    rank: rank::CAUSE + 20, // The offset orders a member's causes. The highest one absorbs the others.
     condition: "a certificate on a port has expired or, with access to the node, a server, peer, \
                 client or CA certificate file has",
     authority: "X.509",

@@ -57,6 +57,7 @@ fn describe_data_cluster_may_lack(state: &TargetState) -> Option<String> {
         // The member may have run as a separate cluster despite the equal cluster id. If the member that
         // founded the cluster is wiped, it starts a new cluster with the same ids.
         let lists_only_itself = matches!(&files.members[..], [only] if only.id == member);
+        // `is_alone_in_log` means that the WAL shows a cluster that never had a second member.
         let is_list_reliable = files.is_database_sound || files.is_alone_in_log;
         let has_split_off = (lists_only_itself && is_list_reliable)
             || state.view().responder(&state.target) == Responder::OtherCluster;
