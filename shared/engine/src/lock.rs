@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The lock in etcd: a leased key outside the API server's part of the key space.
+//! The lock in etcd: a leased key outside the API server's part of the key space. Its value names a *run*
+//! (one execution of an operation, which later processes can resume) and the *token* of one such process.
 
 use std::time::Duration;
 
@@ -96,7 +97,6 @@ fn find_blocker(
     (current_holder.run != holder.run || !can_take_over).then_some(current_holder)
 }
 
-/// Deletes the lock if it `is_ours`.
 pub async fn release(
     client: &EtcdClient,
     is_ours: impl Fn(&LockHolder) -> bool,

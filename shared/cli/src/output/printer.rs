@@ -117,7 +117,6 @@ impl Printer {
         self.stderr_line(&format!("{} {text}", Style::Warning.paint("warning:")));
     }
 
-    /// Writes an error with causes and hints to stderr.
     pub fn error(self, error: &ShownError) {
         let text = error.to_string();
         let body = text.strip_prefix("error:").unwrap_or(&text);

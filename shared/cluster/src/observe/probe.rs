@@ -29,7 +29,6 @@ const IDLE_CONNECTION_WAIT: Duration = Duration::from_millis(50);
 const HASH_ATTEMPTS: usize = 5;
 const HASH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The results of all probes of one endpoint.
 #[derive(Clone)]
 pub struct EndpointProbes {
     pub endpoint: Endpoint,
@@ -467,7 +466,6 @@ pub(super) struct HttpAnswers {
     pub clock_offset_seconds: Option<f64>,
 }
 
-/// The results from one HTTP connection.
 struct ConnectionProbes {
     client_tls: Probe<TlsObservation>,
     metrics: Probe<Metrics>,

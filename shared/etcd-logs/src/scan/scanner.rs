@@ -87,7 +87,7 @@ pub(crate) struct Scanner<'c> {
     pub(crate) identity: Identity,
     /// Run 0, once the first start has ended it. It may continue a run from an earlier segment.
     pub(super) run_before_start: Option<Run>,
-    /// The step (see `Run::start_step`) of the segment's first start message.
+    /// The position of the segment's first start message among the messages that one start prints.
     pub(super) first_start_step: u8,
     /// The matches in the runs before the previous one.
     pub(super) older_runs: Tallies,
@@ -95,7 +95,7 @@ pub(crate) struct Scanner<'c> {
     pub(super) run: Run,
     pub(super) restarts: Restarts,
     pub(super) voters: Vec<u64>,
-    /// Whether the log shows a start of k3s or RKE2. If so, etcd's own starts do not count as a restart loop.
+    /// Whether the log shows a start of k3s or RKE2. They restart etcd, so only their starts form a loop.
     pub(super) has_rancher_starts: bool,
     /// The time of the current line.
     pub(super) time: Option<Timestamp>,
@@ -189,7 +189,6 @@ impl<'c> Scanner<'c> {
         }
     }
 
-    /// The time from `earlier` to the current line, if both times are known.
     pub(super) fn time_since(&self, earlier: Option<Timestamp>) -> Option<SignedDuration> {
         Some(self.time?.duration_since(earlier?))
     }
@@ -231,7 +230,8 @@ impl<'c> Scanner<'c> {
         } else if record.header.format == Format::Plain {
             self.check_signs_of_work(line.text);
         }
-        let is_unexplained = !matched && self.run.summary.signal.is_none();
+        let is_shutting_down = self.run.summary.signal.is_some();
+        let is_unexplained = !matched && !is_shutting_down;
         if is_unexplained {
             self.record_unmatched_line(line.number, &record, producer);
         }

@@ -2,6 +2,7 @@
 
 //! Checks the preconditions of a recovery, in the snapshot and on the nodes, before any change. The *first
 //! member* restores the data and starts the new cluster. A member *rejoins* if it will be in that cluster.
+//! A position, such as `source.log`, indexes both `self.members` and `evidence.candidates`.
 
 use base::human::human_bytes;
 use base::shell::quote;
@@ -113,13 +114,13 @@ impl Recovery {
                 "follow the manual procedure in `kubectl etcd-health explain quorum-lost`, or change the members to the latest patch release of 3.4 or 3.5 first",
             )));
         }
-        // If the refusal is that systemd may manage a container, add the command that overrides it.
+        // `HeldByAService` means that systemd may manage a container.
         let is_about_systemd = |refusal: &&mut Refusal| refusal.id == RefusalId::HeldByAService;
         if !self.is_resumed
             && let Some(refusal) = refusals.iter_mut().find(is_about_systemd)
         {
-            let consent = self.rerun_command("recover --even-if-held", |_| {});
-            refusal.commands.push(consent);
+            let override_command = self.rerun_command("recover --even-if-held", |_| {});
+            refusal.commands.push(override_command);
         }
         Failure::check_refusals(refusals)
     }
@@ -150,7 +151,7 @@ impl Recovery {
     pub(crate) fn check_space(&self, source: Source) -> Result<(), Failure> {
         let databases = self.databases().chain(&self.snapshot_summary);
         let database_bytes = databases.map(|it| it.file_bytes).max().unwrap_or(0);
-        // A salvage replays at most one WAL. The first member's WAL serves as its size estimate.
+        // A salvage (a rebuild from damaged files) replays at most one WAL. Assume the first member's size.
         let salvage_log_owner = self.salvage.as_ref().map(|_| self.first_position());
         let mut log_bytes: u64 = 0;
         if let Some(owner) = source.log.or(salvage_log_owner) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Builds the plan summary and the final report of a recovery.
+//! Builds the plan summary and the final report of a recovery. The *bump* raises the restored revision above
+//! any that clients may have seen. A *salvage* rebuilds the database from damaged files.
 
 use base::error::ShownError;
 use base::human::pluralize;
@@ -106,7 +107,7 @@ impl Recovery {
         })
     }
 
-    /// Says what to do after the recovery. `left_out` names the old members that did not join.
+    /// `left_out` names the old members that did not join.
     fn next_steps(&self, members: &[&str], left_out: &[&str], loss: &Loss) -> Vec<String> {
         let mut next = Vec::new();
         if !left_out.is_empty() {

@@ -94,7 +94,7 @@ impl LocatedMember {
         named_runs().for_each(|run| environment.add_ssh_destination_of(run));
         let cluster = environment.cluster();
         let resumed_run = named_runs().next().filter(|_| is_reopen);
-        let hint = |observation: &Observation| {
+        let not_found_hint = |observation: &Observation| {
             // A resumed run's member can be unlisted and have no container, as after a Docker prune.
             if let Some(run) = resumed_run
                 && observation.has_current_list()
@@ -106,7 +106,7 @@ impl LocatedMember {
             missing_member_hint(observation, name)
         };
         let (observation, member_name, resolved) =
-            target::locate(&cluster, name, resumed_run, hint).await?;
+            target::locate(&cluster, name, resumed_run, not_found_hint).await?;
         let cluster_id = ClusterView::new(&observation).answering_cluster();
         if let Some(resumed_run) = resumed_run {
             check_same_cluster(&resumed_run.member, &resumed_run.cluster, cluster_id)?;
@@ -184,13 +184,13 @@ impl Replacement {
         options: Options,
         joiner: Joiner,
     ) -> Result<Self, ShownError> {
-        let outer = parent.run();
+        let parent_run = parent.run();
         let mut run = load_runs(&options.runs_dir)?.pop().unwrap_or_else(|| Run {
-            run: outer.run,
-            stamp: outer.stamp,
+            run: parent_run.run,
+            stamp: parent_run.stamp,
             ..Run::new(Kind::Node, &joiner.target.name)
         });
-        run.snapshot = outer.snapshot;
+        run.snapshot = parent_run.snapshot;
         let node = joiner.node;
         let mut state = TargetState::read(&cluster, &*node, observation, joiner.target).await?;
         state.continue_run(&run);
@@ -234,8 +234,7 @@ impl Replacement {
         }
     }
 
-    /// Locates the member and opens its node. With `is_reopen`, `name` may also be a run id, or a
-    /// member whose run began on another machine.
+    /// With `is_reopen`, `name` may also be a run id, or a member whose run began on another machine.
     async fn find(
         environment: Environment,
         name: &str,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Limits, devices and privileges in a Compose service. A *loss* is a setting that it cannot hold.
+//! `ComposeFile::set` ignores empty values, so lists and maps are set unconditionally.
 
 use serde_json::{Map, Value, json};
 

@@ -34,7 +34,6 @@ pub struct Server {
     /// `data-dir`, with a trailing slash.
     pub data_directory: String,
     pub drop_in_directory: String,
-    /// `etcd-snapshot-dir`, if it is set.
     pub snapshot_directory: Option<String>,
     /// The value of a `server` setting that [`JOIN_CONFIG`] cannot override, and the place where it is set.
     pub fixed_server: Option<(String, String)>,
@@ -171,7 +170,7 @@ pub fn steps(source: &str, members: &[Candidate], servers: &[&Server]) -> Option
 }
 
 /// The procedure for nodes whose settings are unknown. `flags` are added to the reset command, and must
-/// start with a space, because they follow a `--server=` that is deliberately empty.
+/// start with a space. They follow an empty `--server=`, because the reset fails while `server` is set.
 pub fn general_steps(distribution: Distribution, flags: &str) -> Vec<String> {
     let program = distribution.name().to_lowercase();
     vec![

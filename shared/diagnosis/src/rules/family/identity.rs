@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rules for members that respond with unexpected ids, and for clusters that have split or were
-//! bootstrapped again.
+//! Rules for members that respond with unexpected ids, and clusters that split or were bootstrapped again.
+//! A member's findings merge into the one with the highest [`rank`]. Offsets order the rules of one level.
 
 use base::human::pluralize;
 use etcd_logs::Finding as LogFinding;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Rules for etcd pods that are missing, cannot start or fail their probes.
+//! A member's findings merge into the one with the highest [`rank`]. Offsets order the rules of one level.
 
 use crate::model::{Distribution, Finding, PodEvent, PodFacts, ProcessObservation, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -121,7 +122,6 @@ impl ClusterView<'_> {
     }
 }
 
-/// Reports a pod that the kubelet has rejected and will not retry. The advice is to restart the kubelet.
 fn check_rejection(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

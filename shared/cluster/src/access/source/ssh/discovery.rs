@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Logs in to the nodes that `--ssh` names, and from there finds the other members' nodes.
+//! An `--ssh` value with `{node}` or `{address}` is a *pattern*, and any other value is *explicit*.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -89,7 +90,7 @@ impl SshDiscovery<'_> {
             let peers = self.peers(&visits).await;
             let has_member_list = peers.iter().any(|peer| peer.listed_name.is_some());
             self.visit_peers(peers, &mut visits, &port_probe).await?;
-            // A member's settings may name only those that joined before it, so follow its peers' too.
+            // A member's settings may name only those that joined before it, so use the new nodes' too.
             if !has_member_list {
                 let endpoints = configured_endpoints(&visits).into_iter();
                 let peers = endpoints.map(|it| unnamed_peer(it.host)).collect();
@@ -152,7 +153,7 @@ impl SshDiscovery<'_> {
             }
         };
         let names = [node_name.clone(), address, Some(destination.host.clone())];
-        // An explicit `--ssh` has no `{node}` or `{address}`, so empty strings expand it.
+        // An explicit `--ssh` has no placeholders, so `expand` needs no node name or address.
         let mut explicit_args = self.settings.ssh.iter().filter(|arg| !arg.is_pattern());
         let mut visit = NodeVisit {
             is_named: explicit_args.any(|arg| arg.expand("", "").as_ref() == Ok(&destination)),
