@@ -98,7 +98,7 @@ impl ClusterSpec {
         // The image and flags come from the member to replace, or else from any voter.
         let mut process = voters.iter().find_map(|member| member.process.clone());
         if let Some(name) = name {
-            let selected = target::find(observation, name, /* is_known_node */ false)?;
+            let selected = target::find(observation, name, /* is_node */ false)?;
             let target = selected.target;
             let is_target_url = |url: &String| target.peer_urls.contains(url);
             let mut entries = voters.iter().filter_map(|member| member.listed.as_ref());

@@ -118,7 +118,7 @@ struct Variant<'a> {
 }
 
 impl<'a> Variant<'a> {
-    /// Sums up the evidence of equal `copies`, which must be sorted by their flaws.
+    /// Sums up the evidence of equal `copies`, which must start with the least flawed one.
     fn from_copies(copies: &[RecordCopy<'a>], databases: &[Database], is_logged: bool) -> Self {
         let (record, _) = copies[0];
         let database = |(copy, _): &RecordCopy<'_>| &databases[usize::from(copy.database)];
@@ -127,10 +127,10 @@ impl<'a> Variant<'a> {
             .filter(|(_, evidence)| *evidence >= RecordEvidence::Backup)
             .map(database);
         let member_files = linking_files.clone().filter(|db| !db.is_backup());
-        let origins = member_files.map(|db| db.origin);
+        let members = member_files.map(|db| db.origin);
         // A member can have several files, but votes only once.
-        let is_first_vote = |(position, origin): &(usize, u64)| {
-            !origins.clone().take(*position).any(|it| it == *origin)
+        let is_first_vote = |(position, member): &(usize, u64)| {
+            !members.clone().take(*position).any(|it| it == *member)
         };
         let has_several_offsets = copies.iter().any(|(copy, _)| copy.offset != record.offset);
         let has_whole_last_commit =
@@ -152,7 +152,7 @@ impl<'a> Variant<'a> {
                 Flaw::Likely => is_logged,
                 Flaw::Certain => false,
             },
-            votes: origins.clone().enumerate().filter(is_first_vote).count(),
+            votes: members.clone().enumerate().filter(is_first_vote).count(),
             has_several_offsets,
             copy_count: copies.len(),
         }
@@ -210,11 +210,17 @@ pub(crate) fn best_copies<'a>(
     databases: &[Database],
     timeline: &Timeline<'_>,
 ) -> Result<Vec<FoundRecord<'a>>, SalvageError> {
-    let identity = |r: &Record| {
-        let is_broken = r.flaw == Flaw::Certain;
-        (r.revision, r.key, is_broken, r.content, r.counters_checksum)
+    let variant_id = |r: &Record| {
+        let has_certain_flaw = r.flaw == Flaw::Certain;
+        (
+            r.revision,
+            r.key,
+            has_certain_flaw,
+            r.content,
+            r.counters_checksum,
+        )
     };
-    let order = |r: &Record| (identity(r), r.flaw, r.database, r.offset);
+    let order = |r: &Record| (variant_id(r), r.flaw, r.database, r.offset);
     copies.sort_unstable_by(|(a, _), (b, _)| {
         let by_revision = a.revision.cmp(&b.revision);
         by_revision.then_with(|| order(a).cmp(&order(b)))
@@ -226,7 +232,8 @@ pub(crate) fn best_copies<'a>(
     // Unlike `==`, `is_before` treats a put and a deletion at one revision as equal.
     for same_revision in copies.chunk_by(|(a, _), (b, _)| !is_before(a.revision, b.revision)) {
         variants.clear();
-        for equal_copies in same_revision.chunk_by(|(a, _), (b, _)| identity(a) == identity(b)) {
+        for equal_copies in same_revision.chunk_by(|(a, _), (b, _)| variant_id(a) == variant_id(b))
+        {
             let (record, _) = equal_copies[0];
             let lease = match record.revision.is_tombstone {
                 true => leases.get(&record.key).copied().unwrap_or(LeaseId::NONE),

@@ -217,11 +217,11 @@ async fn write_draft(
     let directory = draft.with_file_name("replay");
     // A first attempt may have left its files here.
     let _ = std::fs::remove_dir_all(&directory);
-    let mut replayed = None;
+    let mut replayed_db = None;
     if let Some(etcd) = etcd.filter(|_| salvage.needs_replay()) {
-        let staged = directory.clone();
+        let data_dir = directory.clone();
         let stage =
-            move |notify: ProgressCallback<'_>| salvage.stage(&staged, notify).map(|_| salvage);
+            move |notify: ProgressCallback<'_>| salvage.stage(&data_dir, notify).map(|_| salvage);
         salvage = run_with_progress(printer, stage).await?;
         let _progress = printer.progress("replaying the log", None);
         etcd::replay(etcd, &directory).await.map_err(|cause| {
@@ -229,17 +229,18 @@ async fn write_draft(
                 .caused_by(cause)
                 .with_hint(etcd::download_hint(salvage.cluster_version()))
         })?;
-        replayed = Some(directory.join(STAGED_DATABASE));
+        replayed_db = Some(directory.join(STAGED_DATABASE));
     }
     let draft = draft.to_owned();
     run_with_progress(printer, move |notify| {
-        let summary = salvage.finish(replayed.as_deref(), &draft, Some(REVISION_BUMP), notify)?;
+        let summary =
+            salvage.finish(replayed_db.as_deref(), &draft, Some(REVISION_BUMP), notify)?;
         Ok((salvage, summary))
     })
     .await
 }
 
-/// Ends at a SIGHUP, unless `nohup` has set that signal to be ignored. Without this, the signal would
+/// Returns at a SIGHUP, unless `nohup` has set that signal to be ignored. Without this, the signal would
 /// leave the scratch directory behind when there is no terminal.
 async fn wait_for_sighup() {
     #[cfg(target_os = "linux")]

@@ -66,8 +66,9 @@ struct Bucket {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timing {
     pub count: f64,
+    /// The sum of their durations.
     pub seconds: f64,
-    /// A lower bound for the time in operations of over 128 ms, etcd's first bucket bound above 100 ms.
+    /// A lower bound for the time spent in operations over 128 ms, etcd's first bucket bound above 100 ms.
     pub stalled_seconds: f64,
 }
 

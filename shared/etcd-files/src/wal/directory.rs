@@ -45,7 +45,7 @@ fn check_segments<S: Source>(
     let mut reports: Vec<SegmentReport> = Vec::new();
     let start_segment = find_start_segment(segments, start, &mut checker.faults);
     let mut expected = segments.first().map(|segment| segment.sequence);
-    let last = segments.len().saturating_sub(1);
+    let last_position = segments.len().saturating_sub(1);
     for (position, segment) in segments.iter().enumerate() {
         if let Some(expected) = expected
             && expected != segment.sequence
@@ -65,14 +65,18 @@ fn check_segments<S: Source>(
             checker.is_stopped = true;
         }
         expected = segment.sequence.checked_add(1);
-        // etcd starts reading at `start_segment`, so mark the faults so far as preceding its start. Position 0
-        // also stands for a missing start segment, whose `StartMissing` fault must not be marked.
+        // etcd starts reading at `start_segment`, so mark the faults so far as preceding it. Skip this at
+        // position 0, where the only possible fault is `StartMissing`, which does affect the start.
         if position > 0 && position == start_segment {
             checker.mark_start_segment();
         }
         match open(&segment.name) {
             Ok(file) => {
-                reports.push(checker.check_segment(&segment.name, &file, position == last));
+                reports.push(checker.check_segment(
+                    &segment.name,
+                    &file,
+                    position == last_position,
+                ));
                 progress(Progress::Bytes(file.len()));
             }
             Err(error) => {

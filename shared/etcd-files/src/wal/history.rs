@@ -206,7 +206,6 @@ impl WalHistory {
         numbered.map(|(entry, number)| (self.offset.saturating_add(number), *entry))
     }
 
-    /// The raft index just before the first held entry.
     pub fn offset(&self) -> u64 {
         self.offset
     }

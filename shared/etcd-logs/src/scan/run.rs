@@ -22,7 +22,7 @@ use crate::catalogue::{Catalogue, ResolvingEvent, Signature};
 /// response takes some time too.
 const PROBE_LAG: SignedDuration = SignedDuration::from_secs(6);
 
-/// The catalogue's group of signatures about performance and peers.
+/// The letter of the catalogue's group of signatures about performance and peers.
 pub(super) const PEER_GROUP: char = 'H';
 /// The limit on `Run::resolutions`. It has room for one per peer, and for the events that name no peer.
 const MAX_RESOLUTIONS: usize = 2 * MAX_PEERS;
@@ -185,9 +185,9 @@ impl Run {
             self.mark_working();
         }
 
-        // Take over the problems, except those of a shutdown after a signal, which are expected.
         self.summary.awaits_disarm |= later.summary.awaits_disarm;
-        // If `later` became ready or crashed, it is more than such a shutdown.
+        // Take over the problems, unless they are the expected ones of a shutdown: this segment logged a
+        // signal, and `later` neither became ready nor crashed.
         if self.summary.signal.is_none() || later.has_start_ended() {
             self.active.absorb(later.active);
             self.unknown_errors.append(later.unknown_errors);

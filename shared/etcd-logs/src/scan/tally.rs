@@ -80,22 +80,23 @@ impl Tally {
         }
     }
 
-    /// Counts a line that matched the signature's pattern at `text_index`.
+    /// Counts a line that matched the signature's pattern at `pattern_index`.
     pub(super) fn add(
         &mut self,
         line: &Line<'_>,
         time: Option<Timestamp>,
-        text_index: usize,
+        pattern_index: usize,
         peer: Option<&str>,
     ) {
         self.count += 1;
         if let Some(time) = time {
             self.note_time(time);
         }
-        // Keep this pattern's sample last, and overwrite it to reuse memory. `first` supplies only the file.
+        // This pattern's sample must be the last in `latest`, where it is overwritten to reuse its memory.
+        // A new sample starts as a copy of `first`, of which only the file name remains.
         let last_sample = self.latest.last();
-        if last_sample.is_none_or(|(last, _)| *last != text_index) {
-            self.set_latest_sample(text_index, self.first.clone());
+        if last_sample.is_none_or(|(last, _)| *last != pattern_index) {
+            self.set_latest_sample(pattern_index, self.first.clone());
         }
         if let Some((_, sample)) = self.latest.last_mut() {
             (sample.number, sample.time, sample.header) = (line.number, time, line.meta.header);
@@ -107,9 +108,9 @@ impl Tally {
         }
     }
 
-    fn set_latest_sample(&mut self, text_index: usize, sample: Sample) {
-        self.latest.retain(|(known, _)| *known != text_index);
-        self.latest.push((text_index, sample));
+    fn set_latest_sample(&mut self, pattern_index: usize, sample: Sample) {
+        self.latest.retain(|(known, _)| *known != pattern_index);
+        self.latest.push((pattern_index, sample));
     }
 
     pub(super) fn note_time(&mut self, time: Timestamp) {
@@ -159,8 +160,8 @@ impl Tally {
         self.count += later.count;
         self.has_lines_without_peer |= later.has_lines_without_peer;
         self.co_occurring.extend(later.co_occurring);
-        for (text_index, sample) in later.latest {
-            self.set_latest_sample(text_index, sample);
+        for (pattern_index, sample) in later.latest {
+            self.set_latest_sample(pattern_index, sample);
         }
         later.peers.iter().for_each(|peer| self.note_peer(peer));
         later.recent.iter().for_each(|time| self.note_time(*time));

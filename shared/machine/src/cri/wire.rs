@@ -29,7 +29,6 @@ pub struct ContainerFilter {
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct ContainerStateValue {
-    /// A ContainerState.
     #[prost(int32, tag = "1")]
     pub state: i32,
 }

@@ -121,7 +121,7 @@ fn without_shell(words: Vec<String>, environment: &[String]) -> Result<Vec<Strin
     let is_plain_char = |c: char| c.is_alphanumeric() || " \"'-_=/.,:@+".contains(c);
     let is_plain = |text: &str| text.chars().all(is_plain_char);
     split_words(script)
-        // A shell and systemd agree on `$NAME` only if it is an unquoted word.
+        // A shell and systemd agree on `$NAME` only as an unquoted word, so reject `$` together with quotes.
         .filter(|_| is_plain(script) || !script.contains(['"', '\'', '\\', '\n']))
         .and_then(|words| expand_variables(&words, environment))
         .filter(|words| words.iter().all(|word| is_plain(word)))

@@ -112,7 +112,8 @@ fn fingerprint(lines: &[Outcome], paths: &DataPaths) -> Option<DataFingerprint> 
     })
 }
 
-/// Sends the commands of the inspection to the helper in one request.
+/// Sends the commands of the inspection to the helper in one request, separated by `--`. Each `Outcome` is
+/// one parsed line of the helper's output, hence the name `lines` in this file.
 async fn run_commands(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
@@ -311,8 +312,7 @@ fn command_obstacle(
     Obstacle::new(RefusalId::HelperFailed, sentence, remedy)
 }
 
-/// Checks that the data, member or WAL directory is a real directory, and that the last two can be
-/// renamed. A missing one is no obstacle.
+/// Reports a data, member or WAL path that exists but is no directory, or a mount point that needs renaming.
 fn stat_obstacle(
     stat: &Stat,
     paths: &DataPaths,

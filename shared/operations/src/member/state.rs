@@ -4,6 +4,7 @@
 //!
 //! That member is the target, and its entry is its item in etcd's member list. The successor is the
 //! new member that a replacement adds on the same node. A run is one resumable operation.
+//! `compare_files`, which sets several fields of [`TargetState`], is in comparison.rs.
 
 use std::sync::Arc;
 
@@ -275,8 +276,8 @@ impl TargetState {
         Some(entry.id)
     }
 
-    /// Whether a member that has started can keep its id. It can if it answers with the right data, or still
-    /// has the data that it started with. With data in the container's own layer, any answer is enough.
+    /// Whether a member that has started can keep its id. If it answers, its data must not be wrong, unless
+    /// that data is in the container's writable layer. Otherwise it must still have its original data.
     ///
     /// A member that restarts under the same id without its data forgets its vote and the entries that
     /// it acknowledged, which can lose committed writes. etcd then panics with "tocommit is out of range".

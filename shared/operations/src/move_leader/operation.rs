@@ -105,7 +105,7 @@ impl LeadershipTransfer {
     }
 
     async fn new(mut context: Context, observation: Observation) -> Result<Self, ShownError> {
-        // The empty target excludes no member from the peers.
+        // The peers are the healthy voters to send requests to. The empty target excludes none of them.
         context.set_peers(&observation, &Target::default());
         let (view, run) = (ClusterView::new(&observation), context.run());
         let leader = view.current_leader();
@@ -294,12 +294,12 @@ impl Operation for LeadershipTransfer {
         true
     }
 
-    /// Closes the run. The leadership is moved back only if the transfer has cut a voter off.
+    /// Closes the run. Moves the leadership back only if the transfer has cut a voter off from the leader.
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
         let run = self.context.run();
         let mut result = None;
         if let Some(to) = run.old_id.filter(|_| self.foreign_lock.is_none()) {
-            // Locking writes a key to etcd, and in a diverged cluster it is undecided whose data is kept.
+            // Do not lock a diverged cluster: that writes a key before it is decided whose data is kept.
             if supports_lock(&self.context) && !self.view().has_diverged() {
                 self.context.lock_for_rollback().await?;
             }

@@ -30,9 +30,9 @@ pub struct Simulator(Arc<Shared>);
 struct Shared {
     world: Mutex<World>,
     runs: PathBuf,
+    /// The total size of the journals at the last read or change.
     journal_bytes: AtomicU64,
-    /// The points that have been passed, and the one at which the run is interrupted.
-    points: AtomicUsize,
+    points_passed: AtomicUsize,
     interrupt_at: AtomicUsize,
     interrupted: Notify,
     resumed: Notify,
@@ -44,7 +44,7 @@ impl Simulator {
             world: Mutex::new(world),
             runs: state_dir.join("runs"),
             journal_bytes: AtomicU64::new(0),
-            points: AtomicUsize::new(0),
+            points_passed: AtomicUsize::new(0),
             interrupt_at: AtomicUsize::new(usize::MAX),
             interrupted: Notify::new(),
             resumed: Notify::new(),
@@ -67,7 +67,7 @@ impl Simulator {
                 ..Options::default()
             },
             settings: settings.unwrap(),
-            printer: Printer::new(true, false),
+            printer: Printer::new(/* quiet */ true, /* plain */ false),
             backend: Rc::new(self.clone()),
         }
     }
@@ -90,17 +90,17 @@ impl Simulator {
     }
 
     pub fn points_passed(&self) -> usize {
-        self.0.points.load(Relaxed)
+        self.0.points_passed.load(Relaxed)
     }
 
     async fn pass_point(&self) {
-        if self.0.points.fetch_add(1, Relaxed) == self.0.interrupt_at.load(Relaxed) {
+        if self.0.points_passed.fetch_add(1, Relaxed) == self.0.interrupt_at.load(Relaxed) {
             self.0.interrupted.notify_one();
             self.0.resumed.notified().await;
         }
     }
 
-    /// The first request after each line of the journal is a point, which covers steps that only read.
+    /// Passes a point first if a journal has grown, so that steps which only read are interrupted too.
     pub async fn read<T>(&self, read: impl FnOnce(&World) -> T) -> T {
         let bytes = journal_bytes(&self.0.runs);
         if self.0.journal_bytes.swap(bytes, Relaxed) != bytes {
@@ -120,8 +120,9 @@ impl Simulator {
             let had_quorum = world.leader().is_some();
             let result = change(&mut world);
             let is_restored = world.cluster == super::world::RESTORED_CLUSTER;
+            // Only defrag incidents set a quota. Raising it restarts the member, even if it is the only one.
             let restarts_for_quota = world.nodes.len() == 1 && world.nodes[0].quota > 0;
-            // A rollback stops a restored cluster that has not taken a write.
+            // A rollback stops a restored cluster that has not taken a write. `entries` is its member list.
             let may_lose_quorum = restarts_for_quota || (is_restored && world.entries.len() == 1);
             let has_lost_quorum = had_quorum && world.leader().is_none();
             assert!(may_lose_quorum || !has_lost_quorum, "the quorum was lost");

@@ -59,7 +59,6 @@ struct BatchCache {
     early_probes: Mutex<HashMap<Endpoint, JoinHandle<EtcdctlAnswers>>>,
 }
 
-/// What etcdctl reports about one endpoint.
 pub struct EtcdctlAnswers {
     pub status: Probe<Status>,
     pub linearizable_read: Probe<ReadProbe>,
@@ -359,7 +358,6 @@ fn first_endpoint(pod: &EtcdPod) -> Option<Endpoint> {
     endpoints_from_config(&pod.process.config).first().cloned()
 }
 
-/// Whether the API server could not reach the pod's kubelet.
 fn is_kubelet_unreachable(error: &KubeError) -> bool {
     matches!(error, KubeError::TimedOut { .. })
         || matches!(error, KubeError::Answered { message, .. }
