@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Builds `program/` for every installed Linux target, so that this crate can embed the binaries.
+//! Builds `program/` for every installed Linux target, so that this crate can embed the binaries. The
+//! inspector's build script and the lab include this file as a module, and use its `pub` items.
 #![allow(clippy::print_stdout)]
 
 use std::env;
@@ -83,7 +84,6 @@ fn library_directory(triple: &str) -> Option<PathBuf> {
     output.status.success().then_some(path)
 }
 
-/// The cargo that runs this build.
 pub fn cargo() -> Command {
     Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
@@ -96,7 +96,7 @@ pub fn build(
     triple: &str,
     out: &Path,
 ) -> Result<PathBuf, Box<dyn Error>> {
-    // The start files that come with a musl target have a `_start` of their own.
+    // `link-self-contained=no` omits musl's start files, whose `_start` would clash with the helper's.
     let common = [
         "-Crelocation-model=static",
         "-Ctarget-feature=+crt-static",

@@ -222,7 +222,7 @@ impl Salvage {
         Ok(())
     }
 
-    /// Rebuilds a record whose value is in the WAL, at the given positions of entry and write.
+    /// Rebuilds a record from the put at these WAL positions. A put has no version, so the key looks new.
     fn record_from_log(
         &self,
         base_record: &BaseRecord,
@@ -248,13 +248,13 @@ impl Salvage {
         let Some((log, entries)) = self.entries_to_replay() else {
             return Ok(());
         };
-        // Track the cluster's compact revision at each entry. `reachable` is the highest revision that
-        // the cluster can have had by then. A compaction beyond it is ignored, because etcd rejected it.
+        // Track the cluster's compact revision at each entry. A compaction beyond the highest revision
+        // that the cluster can have had by then is ignored, because etcd rejected it.
         let mut compact_revision = self.compact_revision_before(entries);
-        let mut reachable = self.plan.revision;
+        let mut max_revision = self.plan.revision;
         for (index, entry) in log.indexed_entries() {
             if let Request::Compact { revision } = entry.request
-                && revision <= reachable
+                && revision <= max_revision
             {
                 compact_revision = compact_revision.max(revision);
             }
@@ -262,7 +262,7 @@ impl Salvage {
             if is_in_base || !entry.request.needs_replay() || entry.is_force_removed {
                 continue;
             }
-            reachable += i64::from(entry.request.changes_keys());
+            max_revision += i64::from(entry.request.changes_keys());
             let request = log.load(entry)?.data;
             let failing_reads = encode_failing_reads(&request, compact_revision);
             // Protobuf merges concatenated messages, so this adds the reads to the transaction.
@@ -292,7 +292,7 @@ impl Salvage {
         };
         let metadata = Metadata {
             node_id: MEMBER_ID,
-            cluster_id: MEMBER_ID,
+            cluster_id: MEMBER_ID, // Any id works, because the member has no peers.
         };
         append(RecordKind::Crc, Vec::new())?;
         append(RecordKind::Metadata, metadata.encode_to_vec())?;

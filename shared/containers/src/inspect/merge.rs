@@ -19,7 +19,6 @@ impl CommandLine {
     }
 }
 
-/// Returns the strings of a JSON array, or `None` for any other value.
 pub(super) fn strings(value: &Value) -> Option<Vec<String>> {
     let words = value.as_array()?.iter().filter_map(Value::as_str);
     Some(words.map(str::to_owned).collect())
@@ -86,7 +85,6 @@ pub(super) fn merge_env(request: &[String], image: &[String]) -> Vec<String> {
     [request.to_vec(), missing_variables(request, image)].concat()
 }
 
-/// Returns the entries of `image` whose names are not in `env`.
 pub(super) fn missing_variables(env: &[String], image: &[String]) -> Vec<String> {
     let is_missing = |entry: &&String| !has_variable(env, env_name(entry));
     image.iter().filter(is_missing).cloned().collect()

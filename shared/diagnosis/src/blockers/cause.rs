@@ -23,8 +23,7 @@ struct Cause {
     remedy: String,
 }
 
-/// Refuses to replace a member that fails for a reason that new data would not fix. The check needs no
-/// quorum.
+/// Refuses if new data would not fix the member. The check needs no quorum.
 ///
 /// The evidence comes from the last time that etcd ran. Do not call this after changing the member, because
 /// that evidence may then be outdated.
@@ -110,6 +109,7 @@ fn refusal_for_first_cause(
     let files_warning = member
         .unchecked_start_warning()
         .filter(|_| view.is_down_despite_quorum(member) && !must_stay_stopped);
+    // `files_warning` says when to leave the member stopped, and "Otherwise" continues from that.
     let next_step = if must_stay_stopped {
         "Do not start it afterwards. If only the old error in its log remains, override this refusal."
     } else if files_warning.is_some() {

@@ -50,7 +50,6 @@ impl BranchElement {
         })
     }
 
-    /// Returns the key, or `None` if it is outside the page.
     pub fn key(self, page: &[u8]) -> Option<&[u8]> {
         slice(page, self.key_offset, self.key_bytes)
     }
@@ -85,7 +84,6 @@ impl LeafElement {
         self.value_offset() + u64::from(self.value_bytes)
     }
 
-    /// Returns the key, or `None` if it is outside the page.
     pub fn key(self, page: &[u8]) -> Option<&[u8]> {
         slice(page, self.key_offset, self.key_bytes)
     }

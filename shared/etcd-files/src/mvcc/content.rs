@@ -225,7 +225,6 @@ impl<'s, 'a> Scan<'s, 'a> {
             walked.sinks.push(sink);
         }
 
-        // Merge the results of the threads.
         let mut scan = Self {
             context,
             bucket,

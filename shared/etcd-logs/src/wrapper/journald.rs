@@ -12,15 +12,17 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
     let mut rest = line;
     let mut next_word = || {
         let text = rest.trim_ascii_start();
+        // A header has no `{`, `"` or `|`. The words stop there, so that part of a JSON or capnslog line is
+        // not mistaken for a header.
         let ends_word = |byte: u8| matches!(byte, b' ' | b'{' | b'"' | b'|');
         let end = text.bytes().position(ends_word).unwrap_or(text.len());
         let (word, after) = text.split_at(end);
         rest = after;
         (!word.is_empty()).then_some((word, after))
     };
-    // The time is among the first six words.
+    let max_date_words = 5;
     let (timestamp, clock) = std::iter::from_fn(&mut next_word)
-        .take(6)
+        .take(max_date_words + 1)
         .find_map(|(word, _)| Some((word, parse_clock(word)?)))?;
     let mut host = "";
     // At most a zone, a host and the program's tag follow the time.
@@ -50,16 +52,16 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
 /// Parses `<host> etcd[<pid>]: <line>` or systemd's equivalent, which remain when someone removes the time.
 /// To count as a header, the tag must be in the first 100 bytes and follow at most two words.
 pub(super) fn strip_header_without_time(line: &str) -> Option<Unwrapped<'_>> {
-    let (before, _) = truncate(line, 100).split_once("]: ")?;
-    let text = &line[before.len() + "]: ".len()..];
-    let (before, pid) = before.rsplit_once('[')?;
-    let (before, program) = before.rsplit_once(' ').unwrap_or(("", before));
+    let (header, _) = truncate(line, 100).split_once("]: ")?;
+    let text = &line[header.len() + "]: ".len()..];
+    let (up_to_pid, pid) = header.rsplit_once('[')?;
+    let (prefix, program) = up_to_pid.rsplit_once(' ').unwrap_or(("", up_to_pid));
     let is_tag = matches!(program, "etcd" | "systemd") && pid.parse::<u32>().is_ok();
-    if !is_tag || before.matches(' ').count() > 1 {
+    if !is_tag || prefix.matches(' ').count() > 1 {
         return None;
     }
     let mut unwrapped = Unwrapped::new(Wrapper::Journald, text);
-    unwrapped.label = member_label_in_prefix(before).into();
+    unwrapped.label = member_label_in_prefix(prefix).into();
     unwrapped.meta.producer = producer_of(program, text);
     Some(unwrapped)
 }

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Defines [`StaticPodNode`], the member manager for a static pod, on which the other files of this directory
-//! build. Its `runner` executes the node helper for file operations, and its `observer` reports the pod's
-//! state. Both work either directly on the machine or through the Kubernetes API.
+//! The member manager for a static pod. Its `runner` executes the node helper for file operations, and its
+//! `observer` reports the pod's state. Both work either on the machine or through the Kubernetes API.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -19,10 +18,11 @@ use crate::transport::HelperRunner;
 pub struct StaticPodNode {
     /// The node's name in messages. Over ssh, it includes the machine's address.
     pub(super) node: String,
-    /// The node's name in Kubernetes, without an address.
+    /// The node's name in Kubernetes, without an address. The caller of `new` sets it if `node` has one.
     pub(super) host_name: String,
     pub(super) runner: Rc<dyn HelperRunner>,
     pub(super) observer: Box<dyn PodObserver>,
+    /// `--aside-dir`, the directory that receives the old data.
     aside_dir: Option<String>,
     pub(super) cache: RefCell<Cache>,
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Builds the plan summary and the final report of a defragmentation.
+//! Builds the plan summary and the final report of a defragmentation, which can also raise the quota.
 
 use base::human::{human_bytes, pluralize};
 use diagnosis::quota::SUGGESTED_MAX_BYTES;
@@ -104,7 +104,6 @@ impl Defrag {
     /// member serves nothing because it is being defragmented.
     fn defrag_notes(&self, is_refused: bool) -> Vec<String> {
         let view = self.view();
-        // The names of the selected members that meet a condition, or `None` if there are none.
         let selected_names = |is_wanted: &dyn Fn(&MemberView<'_>) -> bool| {
             let members = view.voters().filter(|m| self.find_selected(m).is_some());
             Some(labels(members.filter(|m| is_wanted(m)))).filter(|names| !names.is_empty())
@@ -209,6 +208,7 @@ impl Defrag {
     fn quota_notes(&self) -> Vec<String> {
         let (view, bytes) = (self.view(), self.quota.bytes);
         if !self.raises_quota() {
+            // A quota was requested, but no voter needs the change.
             let all_have_quota = self.quota.new_quota().is_some() && view.quorum.healthy_voters > 0;
             let note = format!("Every voter already has a quota of {}.", format_size(bytes));
             return Vec::from_iter(all_have_quota.then_some(note));
@@ -257,6 +257,7 @@ impl Defrag {
             }
         }
         if has_drop_in {
+            // The advice so far is to set the quota in the cluster's own configuration.
             persistence_advice += " Remove the new drop-in when you do, because etcd does not start if both a flag and a variable set the quota.";
         }
         let paragraph = |text: &str, commands: &[String]| {

@@ -37,7 +37,6 @@ pub(crate) struct Member {
     /// `None` if its files cannot be read.
     pub workspace: Option<Workspace>,
     pub files: MemberFiles,
-    /// Why its node was not reached, if that is known.
     pub unreachable_reason: Option<String>,
     /// Why its node must not be changed.
     pub refusal: Option<Refusal>,
@@ -142,7 +141,8 @@ impl Member {
             }
             let installation = discovered.and_then(|node| node.installation);
             self.workspace = machine.zip(installation).map(|(machine, installation)| {
-                let paths = DataPaths::from_config(&installation.config, "/");
+                let paths =
+                    DataPaths::from_config(&installation.config, /* working_dir */ "/");
                 let is_container = false;
                 Workspace::new(machine, is_container, paths, stamp)
             });
@@ -198,7 +198,7 @@ impl Member {
         let paths = DataPaths {
             data_dir: view.data.data_dir.clone(),
             wal_dir: view.data.wal_dir.clone(),
-            ..DataPaths::from_config(&view.settings, "/")
+            ..DataPaths::from_config(&view.settings, /* working_dir */ "/")
         };
         // RKE2 and k3s add their own member entry when they start.
         if view.joins_itself {
@@ -226,7 +226,6 @@ impl Member {
         &self.record.target.name
     }
 
-    /// Whether `name` is the member's name, its id or the name of its node.
     pub fn matches_name(&self, name: &str) -> bool {
         let node = self.process.as_ref().and_then(|p| p.node.as_deref());
         let ids = [self.id, self.files.log_owner()];

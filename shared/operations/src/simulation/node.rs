@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Simulates a node: its member manager, and the container in which a recovery works.
+//! Simulates a node: its member manager, and the container in which a recovery works. Each `change`
+//! is atomic, and the simulator can kill the run just before or after it.
 
 use std::io;
 use std::sync::Arc;
@@ -301,7 +302,7 @@ impl Machine for SimulatedNode {
             ["exec", .., "version"] => "etcdutl version: 3.5.30",
             ["data-end" | "mkdir" | "like", ..] => "",
             _ => self
-                .change::<_, io::Error>(|node| run_helper(node, arguments, input))
+                .change::<_, io::Error>(|node| change_files(node, arguments, input))
                 .await
                 .map(|()| "")?,
         };
@@ -317,7 +318,7 @@ impl Machine for SimulatedNode {
     }
 }
 
-fn run_helper(node: &mut Node, arguments: &[&str], input: &[u8]) {
+fn change_files(node: &mut Node, arguments: &[&str], input: &[u8]) {
     match *arguments {
         ["append", path] => node.files.entry(path.to_owned()).or_default().extend(input),
         ["rename", from, to] => node.rename(from, to),
@@ -330,7 +331,7 @@ fn run_helper(node: &mut Node, arguments: &[&str], input: &[u8]) {
                 .iter()
                 .find_map(|word| word.strip_prefix("--data-dir="));
             let log = wal_header(WalIdentity {
-                member: MemberId(0xb1),
+                member: MemberId(0xb1), // An arbitrary id.
                 cluster: RESTORED_CLUSTER,
             });
             node.files

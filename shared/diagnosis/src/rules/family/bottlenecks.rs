@@ -21,7 +21,7 @@ pub(super) const CPU_LIMIT: Rule = Rule {
     id: "cpu-limit",
     title: "a CPU limit slows etcd down",
     severity: Severity::Warning,
-    rank: rank::CAUSE + 12,
+    rank: rank::CAUSE + 12, // The offset only orders the causes, and the highest is reported.
     condition: "the member shows a delay, and its cgroup is throttled in a quarter of the periods",
     authority: "kubectl-etcd",
     meaning: "The kernel pauses etcd when it has used its quota. That also looks like a slow disk.",
@@ -130,7 +130,7 @@ fn paging(latency: &Latency<'_, '_>) -> Option<Finding> {
     Some(PAGING.finding(latency.member.subject(), cause))
 }
 
-/// Reports stolen CPU time or long CPU waits, if the member is slow or sees repeated elections.
+/// Reports stolen CPU time or long CPU waits. The waits are summed over all threads, so they can exceed 1.0.
 pub(super) fn cpu_starvation(latency: &Latency<'_, '_>) -> Option<Finding> {
     let node = latency.node?;
     let has_repeated_elections = latency.counter_increase(ELECTIONS_METRIC) >= Some(2.0);
@@ -188,7 +188,7 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         // Expensive requests may be what uses up the CPU, so they take precedence.
         return expensive_requests(view, latency).or(Some(starved));
     }
-    // No other cause was found, so blame the disk, and say what was ruled out.
+    // No other cause was found, so blame the disk.
     let mut cause = format!(
         "etcd spent {} of {} {activity}",
         format_duration(timing.seconds.min(latency.seconds)),
@@ -231,7 +231,7 @@ fn disk_contention(latency: &Latency<'_, '_>) -> Option<Finding> {
 /// appended to a finding's cause, so each clause starts with "; ".
 fn describe_other_causes(latency: &Latency<'_, '_>) -> String {
     let mut checks = node_checks(latency).to_vec();
-    // A lack of CPU that is too small to explain the writes can still delay the member.
+    // A lack of CPU that does not explain the writes can still delay the member, so it is not ruled out.
     if cpu_starvation(latency).is_some() {
         checks.retain(|(cause, _)| *cause != LACK_OF_CPU);
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rules that compare the members' data, leaders, raft terms and progress.
+//! Rules that compare the members' data, leaders, raft terms and progress. A member's findings are merged
+//! into the one with the highest `rank`, and an offset only orders the rules of one level.
 
 use crate::model::{Finding, Severity, Status, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -140,9 +141,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Reports differing hashes. A replacement is advised only if one member differs from a majority.
+/// A replacement is advised only if one member differs from a majority.
 fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
-    let hashes = view.compare_hashes(|_| true);
+    let hashes = view.compare_hashes(|_member| true);
     if !hashes.has_several_hashes() {
         return None;
     }
@@ -191,7 +192,7 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
 /// Reports a member that lacks revisions of other voters, unless another rule already covers that.
 fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let ahead = view.voters_ahead_of(member);
-    let hashes = view.compare_hashes(|_| true);
+    let hashes = view.compare_hashes(|_member| true);
     // If a voter is ahead of the whole majority, the rule `majority-started-over` reports it.
     let has_unreported_voter_ahead = ahead
         .iter()
@@ -220,7 +221,7 @@ fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
 /// Reports why hashes could not be compared. Without a `hash_revision`, none were requested.
 fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
     view.observation.hash_revision?;
-    let missing = view.compare_hashes(|_| true).missing;
+    let missing = view.compare_hashes(|_member| true).missing;
     let has_pair_to_compare = view.responding_members().filter(|m| m.is_voter()).count() >= 2;
     if missing.is_empty() || !has_pair_to_compare {
         return None;
