@@ -157,7 +157,6 @@ pub trait MemberManager {
         Ok(None)
     }
 
-    /// Returns the manual commands that are equivalent to a step.
     fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String>;
 
     /// Waits for the Kubernetes components that depend on the member. Returns a sentence for the final

@@ -125,15 +125,15 @@ pub(crate) fn unchanged_auth_range(entries: &[Entry], applied: usize) -> Range<u
 /// A copy that can supply the authentication data of a base.
 struct Candidate<'a> {
     copy: AuthCopy<'a>,
-    /// The number of WAL entries that the base contains with this copy.
+    /// The number of WAL entries that count as applied to the base if this copy is used.
     applied: usize,
-    /// The WAL positions at which the cluster had this data. The copy is *dated* if its consistent index
-    /// shows these positions. Otherwise, this is `None`.
+    /// The positions in `Log::entries` at which the cluster had this data. `None` unless the copy is *dated*,
+    /// which means that its consistent index reliably places it in the WAL.
     dated_range: Option<Range<usize>>,
 }
 
 /// Accepts `copy` if it is credible, and no WAL entry between the copy and the base changes the data.
-/// `applied_range` limits how many WAL entries the base may contain.
+/// `applied_range` limits how many WAL entries may count as applied to the base.
 fn check_against_log<'a>(
     copy: AuthCopy<'a>,
     log: &Log,

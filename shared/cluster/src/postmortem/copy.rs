@@ -13,7 +13,6 @@ use futures_util::StreamExt as _;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
-/// The space that must remain free in the temporary directory.
 const MIN_FREE_BYTES: u64 = 64 * 1024 * 1024;
 /// How many chunks of the stream may wait to be written.
 const QUEUED_CHUNKS: usize = 16;

@@ -54,7 +54,6 @@ impl Loss {
 pub struct NetworkConnect {
     /// Network name or ID.
     pub network: String,
-    /// Options of `docker network connect` in order.
     pub options: Vec<(&'static str, String)>,
     /// Whether to disconnect first, because `--network` attached it without these options.
     pub reconnect: bool,

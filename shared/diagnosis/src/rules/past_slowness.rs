@@ -94,7 +94,7 @@ pub(super) fn from_log(
     Some(finding.with_evidence(source, &log_finding.last.text))
 }
 
-/// Runs `rules` on the latest period (from the sample `before` to `now`) and, if there is a third sample, on
+/// Runs `rules` on the latest period (from `metrics.before` to `now`) and, if there is a third sample, on
 /// the older period (from `earlier` to `before`). The findings of the older period are reported as past.
 pub(super) fn check_each_period(
     member: &MemberView<'_>,
@@ -151,6 +151,7 @@ fn as_past_finding(finding: &Finding, period: &Metrics) -> Option<Finding> {
         human_time(from),
         human_time(to)
     );
+    // "over the last 60 s" becomes "in 60 s", because the period has ended.
     let evidence = finding.evidence.iter().map(|it| Evidence {
         text: it.text.replace("over the last", "in"),
         ..it.clone()

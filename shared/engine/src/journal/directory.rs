@@ -203,7 +203,6 @@ impl Journal {
     }
 }
 
-/// Whether a process works on a run right now.
 pub fn is_in_use(runs_dir: &Path, run: &str) -> Result<bool, JournalError> {
     let path = runs_dir.join(run).join(JOURNAL_FILE);
     // NFS locks only what is open for writing (flock(2)).
@@ -215,7 +214,6 @@ pub fn is_in_use(runs_dir: &Path, run: &str) -> Result<bool, JournalError> {
     Ok(lock.map_err(io_error(&path, "read"))?.is_none())
 }
 
-/// The member's definition in the directory of a run, if it was saved.
 pub fn load_definition(directory: &Path) -> Result<Option<MemberDefinition>, JournalError> {
     match read_json(&directory.join(DEFINITION)) {
         Err(JournalError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {

@@ -6,7 +6,6 @@ use serde::Serialize;
 
 use crate::layout::{MetaFault, page_type_name};
 
-/// What a fault means for the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
@@ -50,19 +49,16 @@ pub enum FaultKind {
     BeyondFile {
         file_pages: u64,
     },
-    /// A reference to a meta page or the free list.
     ReservedPage,
     /// The page has two parents, or is its own ancestor.
     MultipleReferences {
         cycle: bool,
     },
-    /// The overflow pages extend past the high-water mark or the end of the file.
     OverflowOutOfBounds {
         /// The number of overflow pages in the header.
         overflow: u32,
         high_water: u64,
     },
-    /// The header claims `count` elements, but the page has space for only `fits`.
     ElementsOutOfPage {
         count: u16,
         fits: u16,
@@ -88,7 +84,6 @@ pub enum FaultKind {
     DuplicateKey {
         index: u16,
     },
-    /// A key is outside the range that the parent assigns to this page.
     KeyOutOfRange {
         index: u16,
         is_below: bool,
@@ -101,7 +96,6 @@ pub enum FaultKind {
     InlineBucketBroken {
         why: String,
     },
-    /// The root bucket contains a plain key.
     NotABucket,
     /// A bucket inside a bucket, which etcd never makes.
     NestedBucket {
@@ -114,18 +108,15 @@ pub enum FaultKind {
     FreelistBroken {
         why: String,
     },
-    /// A page in use is also in the stored free list.
     ReachableFreed,
     DoubleFreed,
     /// Some pages are neither in a tree nor in the stored free list.
     Leaked {
         pages: u64,
     },
-    /// A key of the bucket `key` is not a revision.
     NotARevision {
         bytes: u64,
     },
-    /// A value of the bucket `key` is not a key-value record.
     NotAKeyValue,
     /// A record's revision, `found`, differs from the revision in its key.
     RecordRevision {

@@ -42,7 +42,6 @@ pub enum HashOutcome {
         revision: i64,
         /// The file's compact revision, or [`HashOptions::compacted_at`] if that is higher.
         compact_revision: i64,
-        /// The newest revision of the file.
         current_revision: i64,
     },
     /// The file is damaged, so a hash would be meaningless.

@@ -212,10 +212,10 @@ fn choose_cause<'d>(current: &[SignatureHit<'d>], scan: &Scan) -> Option<&'d Sig
     if let Some(cause) = cause_among(&|s, _| is_in_exit_lines(s, scan) && !s.echo) {
         return Some(cause);
     }
-    // An unrecognized error may itself be the reason. systemd's report is not: it does not know the reason.
+    // An exit line without a signature may itself be the cause, unless systemd wrote it: it knows no cause.
     let is_unrecognized_error =
         failure.ids.is_empty() && failure.reporter != ExitReporter::Supervisor;
-    // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
+    // k3s and RKE2 (`Host`) often say only that etcd failed, and the reason is in an earlier line.
     let host_blames_etcd =
         failure.reporter == ExitReporter::Host && failure.evidence.text.contains("etcd");
     let explains_exit = |problem: &Signature, hit: &Hit| {

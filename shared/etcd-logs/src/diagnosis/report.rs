@@ -31,7 +31,7 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
     for note in &diagnosis.notes {
         let _ = writeln!(out, "\n{}\n    {}", wrap(&note.text, ""), note.command);
     }
-    // Suggest `explain` only where it helps. It has no entry for an `unlisted-` finding, and it advises
+    // `explain` has no entry for an error that the catalogue lacks (`unlisted-`), and it advises
     // commands that do not work for a StatefulSet or an operator (`Workload`).
     if let Some(cause) = &diagnosis.cause
         && !cause.id.starts_with("unlisted-")

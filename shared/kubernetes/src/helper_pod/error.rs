@@ -7,7 +7,6 @@ use diagnosis::model::RefusalId;
 
 use crate::KubeError;
 
-/// A failure to start, use or remove a helper pod.
 #[derive(Debug, thiserror::Error)]
 pub enum HelperPodError {
     #[error(transparent)]
@@ -21,7 +20,6 @@ pub enum HelperPodError {
         namespace: String,
         message: String,
     },
-    /// An admission controller rejected the pod.
     #[error("the cluster does not admit a helper pod on node {node}: {message}")]
     NotAdmitted { node: String, message: String },
     #[error(

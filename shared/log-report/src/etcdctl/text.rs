@@ -106,7 +106,9 @@ fn parse_status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<St
     let (storage_version, size, in_use, quota) = match *sizes {
         [size] => ("", size, "", ""),
         // etcdctl 3.6 added these columns.
-        [storage_version, size, in_use, _, quota] => (storage_version, size, in_use, quota),
+        [storage_version, size, in_use, _percent_unused, quota] => {
+            (storage_version, size, in_use, quota)
+        }
         _ => return None,
     };
     let (is_leader, is_learner, term, index, applied, errors) = match *raft {

@@ -38,7 +38,6 @@ const ATTACH_COMBINATIONS: [&[&str]; 7] = [
     &["stdin", "stdout", "stderr"],
 ];
 
-/// The flags that `--detach` sets.
 const DETACHED: Streams = Streams {
     stdin: false,
     stdout: false,

@@ -1,39 +1,42 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! A small raft, and the things that operators do to it. Like etcd, it compares only cluster ids,
-//! terms and indexes, so it mixes different histories when it gets the chance.
+//! terms and indexes, so it mixes different histories when it gets the chance. A *mistake* is an operator's
+//! wipe, restore or `--force-new-cluster`, and the nodes that it selects are *altered*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use etcd_files::ChangeKind;
+use etcd_files::{BOOTSTRAP_TERM, ChangeKind};
 use fastrand::Rng;
 
 use super::disk::{Action, Disk, Entry, Peer, Write};
 
 pub const NODES: usize = 6;
+/// The original `--initial-cluster-token`.
+const TOKEN: u64 = 1;
 
 pub struct World {
     pub rng: Rng,
     pub disks: Vec<Option<Disk>>,
-    /// Each acknowledged write, and whether a mistake had changed the leader that acknowledged it.
+    /// Each acknowledged write, and whether the leader that acknowledged it was altered.
     pub acknowledged: BTreeMap<Write, bool>,
     /// The committed entries at the time of the first mistake.
     pub original: Option<Vec<Entry>>,
     /// The nodes that were given an etcd configuration.
     pub configured: BTreeSet<usize>,
     /// The nodes whose own log alone shows that a mistake affected the others: they voted after
-    /// they had been changed, or they joined a history that is not theirs.
+    /// they had been altered, or they joined a history that is not theirs.
     pub witnesses: BTreeSet<usize>,
     /// Whether a later mistake has erased such a log.
     pub is_witness_erased: bool,
     founders: Vec<usize>,
     altered: BTreeSet<usize>,
-    /// For each node that takes itself for a leader, what it knows its followers to have.
+    /// For each node that takes itself for a leader, each follower's match index by member id.
     leaders: BTreeMap<usize, BTreeMap<u64, u64>>,
     /// The nodes that run and reach each other.
     connected: Vec<usize>,
     backup: Vec<Write>,
-    last_id: u32,
+    last_request_id: u32,
 }
 
 impl World {
@@ -41,7 +44,7 @@ impl World {
         let mut rng = Rng::with_seed(seed);
         // One founder is how kubeadm begins. Several are a static configuration.
         let founders: Vec<_> = (0..[1, 1, 3, 3, 3, 5][rng.usize(..6)]).collect();
-        let disk = |node| (node < founders.len()).then(|| Disk::bootstrap(node, &founders, 1));
+        let disk = |node| (node < founders.len()).then(|| Disk::bootstrap(node, &founders, TOKEN));
         let mut world = Self {
             rng,
             disks: (0..NODES).map(disk).collect(),
@@ -55,18 +58,18 @@ impl World {
             leaders: BTreeMap::new(),
             connected: (0..NODES).collect(),
             backup: Vec::new(),
-            last_id: 0,
+            last_request_id: 0,
         };
         world.elect(0);
-        world.settle();
+        world.sync_from_first_leader();
         while world.configured.len() < 3 && world.rng.u8(..8) > 0 {
             world.add_member(0, ChangeKind::AddVoter);
-            world.settle();
+            world.sync_from_first_leader();
         }
         world
     }
 
-    fn settle(&mut self) {
+    fn sync_from_first_leader(&mut self) {
         for _ in 0..4 {
             for follower in 1..NODES {
                 self.replicate(0, follower, u64::MAX);
@@ -74,7 +77,7 @@ impl World {
         }
     }
 
-    /// Logs are purged only before the first mistake, because that takes days.
+    /// Takes random steps. Logs are purged only before the first mistake, because etcd takes days to purge.
     pub fn run(&mut self, steps: usize) {
         for _ in 0..steps {
             let node = self.rng.choice(self.connected.clone()).unwrap_or(0);
@@ -85,7 +88,7 @@ impl World {
                 (4..8, _) | (_, None) => self.elect(node),
                 (8..30, Some(leader)) => self.propose(leader, Action::Write),
                 (30..33, Some(leader)) => self.change_members(leader),
-                (33..45, _) => self.flush(node),
+                (33..45, _) => self.apply_and_maybe_save(node),
                 (_, Some(leader)) => {
                     let limit = [1, 3, u64::MAX, u64::MAX][self.rng.usize(..4)];
                     self.replicate(leader, node, limit);
@@ -139,11 +142,11 @@ impl World {
         if votes > voters.len() / 2 {
             self.leaders.insert(node, BTreeMap::new());
             self.propose(node, Action::LeaderNoOp);
-            self.announce(node, own.id);
+            self.propose_start_once(node, own.id);
         }
     }
 
-    fn announce(&mut self, leader: usize, id: u64) {
+    fn propose_start_once(&mut self, leader: usize, id: u64) {
         let action = Action::Start { member_id: id };
         if self.disk(leader).log.iter().all(|e| e.action != action) {
             self.propose(leader, action);
@@ -151,8 +154,8 @@ impl World {
     }
 
     fn propose(&mut self, leader: usize, action: Action) {
-        self.last_id += 1;
-        let id = self.last_id * u32::from(action != Action::LeaderNoOp);
+        self.last_request_id += 1;
+        let id = self.last_request_id * u32::from(action != Action::LeaderNoOp);
         let disk = self.disk(leader);
         let term = disk.term;
         disk.append(Entry { term, id, action });
@@ -203,7 +206,7 @@ impl World {
         }
         if matched < sender.compacted {
             self.is_witness_erased |=
-                self.witnesses.contains(&follower) && disk.term_at(disk.end()) > 1;
+                self.witnesses.contains(&follower) && disk.term_at(disk.end()) > BOOTSTRAP_TERM;
             matched = sender.compacted;
             disk.log = sender.log[..matched as usize].to_vec();
             (disk.restored, disk.commit) = (sender.restored.clone(), matched);
@@ -224,22 +227,22 @@ impl World {
         let id = disk.id;
         self.leaders.remove(&follower);
         self.leaders.entry(leader).or_default().insert(id, end);
-        self.announce(leader, id);
+        self.propose_start_once(leader, id);
         self.advance_commit(leader);
     }
 
-    fn flush(&mut self, node: usize) {
-        let (choice, may_purge) = (self.rng.u8(..6), self.original.is_none());
+    fn apply_and_maybe_save(&mut self, node: usize) {
+        let (choice, is_before_mistakes) = (self.rng.u8(..6), self.original.is_none());
         let Some(disk) = &mut self.disks[node] else {
             return;
         };
         disk.applied = disk.commit;
         match choice {
             0 | 1 => disk.save_state(),
-            2 if may_purge => self.backup = disk.keys(),
-            3 if disk.commit > disk.compacted && disk.term_at(disk.commit) > 1 => {
+            2 if is_before_mistakes => self.backup = disk.keys(),
+            3 if disk.commit > disk.compacted && disk.term_at(disk.commit) > BOOTSTRAP_TERM => {
                 disk.save_snapshot(disk.commit);
-                if may_purge {
+                if is_before_mistakes {
                     disk.purge();
                 }
             }
@@ -254,7 +257,7 @@ impl World {
         let others: Vec<_> = members.filter(|(id, _)| *id != disk.id).collect();
         match (self.rng.u8(..4), self.rng.choice(others)) {
             _ if disk.commit < disk.end() => {}
-            (_, Some((id, (node, true)))) => {
+            (_, Some((id, (node, is_learner)))) if is_learner => {
                 self.propose(
                     leader,
                     Action::Change(ChangeKind::AddVoter, Peer { id, node }),
@@ -285,7 +288,7 @@ impl World {
         let Some(node) = (0..NODES).find(is_free) else {
             return;
         };
-        let id = 10_000 + u64::from(self.last_id);
+        let id = 10_000 + u64::from(self.last_request_id);
         self.propose(leader, Action::Change(kind, Peer { id, node }));
         self.configured.insert(node);
         self.disks[node] = Some(Disk {
@@ -307,7 +310,7 @@ impl World {
         victims.truncate(self.rng.usize(1..=3));
         victims.sort_unstable();
         match self.rng.u8(..5) {
-            0 => self.force(victims[0]),
+            0 => self.force_new_cluster(victims[0]),
             1 => self.restore(&victims),
             _ => victims.iter().for_each(|node| self.wipe(*node)),
         }
@@ -324,7 +327,9 @@ impl World {
         let old = self.disks[node].take();
         self.disks[node] = match self.rng.u8(..5) {
             0 => None,
-            1.. if self.founders.contains(&node) => Some(Disk::bootstrap(node, &self.founders, 1)),
+            1.. if self.founders.contains(&node) => {
+                Some(Disk::bootstrap(node, &self.founders, TOKEN))
+            }
             // With `--initial-cluster-state=existing`, it takes its old id from the member list.
             _ => old.map(|old| Disk {
                 id: old.id,
@@ -334,7 +339,7 @@ impl World {
         };
     }
 
-    fn force(&mut self, node: usize) {
+    fn force_new_cluster(&mut self, node: usize) {
         let Some(disk) = &mut self.disks[node] else {
             return;
         };
@@ -356,7 +361,7 @@ impl World {
 
     /// The same addresses and token give the same ids as before.
     fn restore(&mut self, nodes: &[usize]) {
-        let token = self.rng.u64(1..=2);
+        let token = self.rng.u64(TOKEN..=TOKEN + 1);
         let is_static = nodes.iter().all(|node| self.founders.contains(node));
         let listed = if is_static { &self.founders } else { nodes };
         for &node in nodes {

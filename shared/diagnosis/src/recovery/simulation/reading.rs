@@ -12,7 +12,7 @@ use super::raft::World;
 use crate::model::{ClusterId, ListedMember, MemberId, Version};
 use crate::recovery::{AppliedState, DatabaseFacts, LogFacts, MemberFacts, Presence, Survey};
 
-/// One configured node.
+/// What a recovery finds on one node: whether it is reached, and what is left of its files.
 pub struct Reading {
     pub node: usize,
     pub presence: Presence,
@@ -29,6 +29,7 @@ impl Reading {
 }
 
 impl World {
+    /// Ends the simulation with an outage, and reads each configured node with random damage.
     pub fn fail(&mut self) -> Vec<Reading> {
         let nodes = self.configured.clone().into_iter();
         nodes.map(|node| self.read(node)).collect()
@@ -74,11 +75,13 @@ fn history(disk: &Disk) -> WalHistory {
     for record in &disk.wal {
         match *record {
             Record::State { term, vote, commit } => {
-                history.add_state(term, vote != 0 && vote != disk.id, commit);
+                let has_voted_for_another = vote != 0 && vote != disk.id;
+                history.add_state(term, has_voted_for_another, commit);
             }
             Record::Snapshot(position) => history.add_snapshot(position),
             Record::Entry { index, entry } => {
                 let (term, checksum) = (entry.term, entry.id);
+                // Bootstrap entries and no-ops are `Generic`: unrelated clusters can write identical ones.
                 let kind = match entry.action {
                     _ if term == BOOTSTRAP_TERM => EntryKind::Generic,
                     Action::LeaderNoOp => EntryKind::Generic,
