@@ -8,7 +8,6 @@ use std::path::Path;
 /// docker's name for this plugin: it allows letters and digits only.
 pub const PLUGIN_NAME: &str = "inspectrun";
 
-/// The subcommand with which docker requests a plugin's metadata.
 pub const METADATA_COMMAND: &str = "docker-cli-plugin-metadata";
 
 const VENDOR: &str = "kubectl-etcd";

@@ -66,7 +66,7 @@ struct Sums {
     objects: u64,
     current_bytes: u64,
     history_bytes: u64,
-    /// The bytes since the last value that was decoded.
+    /// The bytes added since a value's `Metadata` was last decoded. Only decoded values vote below.
     undecoded_bytes: u64,
     writers: MajorityVote,
     creators: MajorityVote,
@@ -137,7 +137,6 @@ impl Tally {
         }
     }
 
-    /// Counts a write that was seen while sampling.
     pub fn add_write(&mut self, key: &[u8], value: &[u8], change: Change) {
         self.roots.learn(key, value);
         let parts = self.roots.split_key(key);
@@ -160,9 +159,10 @@ impl Tally {
     /// Returns `key` up to the end of its resource or, outside Kubernetes, of its second path segment.
     pub fn resource_prefix<'a>(&self, key: &'a [u8]) -> &'a [u8] {
         let parts = self.roots.split_key(key);
-        match parts.root_bytes {
-            Some(_) => parts.prefix,
-            None => &key[..parts.prefix.len() + parts.namespace.len()],
+        let is_kubernetes = parts.root_bytes.is_some();
+        match is_kubernetes {
+            true => parts.prefix,
+            false => &key[..parts.prefix.len() + parts.namespace.len()],
         }
     }
 
@@ -231,7 +231,7 @@ impl Tally {
                 "Several clusters share this etcd, so no kubectl command is given. `-o json` shows their key prefixes.",
             );
         }
-        report.conclude(&most_history, !has_several_clusters);
+        report.conclude(&most_history, /* with_kubectl */ !has_several_clusters);
         report
     }
 

@@ -2,7 +2,7 @@
 
 //! Reasons to refuse a replacement that concern the other members' lists, data and versions. A
 //! [`Candidate`] is the proposed replacement, and its target is the member to replace. The
-//! remaining members stay in the member list, and the survivors are their healthy voters.
+//! *remaining members* stay in the member list, and the *survivors* are the healthy voters among them.
 
 use std::collections::BTreeMap;
 
@@ -118,7 +118,7 @@ fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 /// Refuses if the voters hold different data, unless the target alone differs from the majority.
 pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let hashes = candidate.view.compare_hashes(|_| true);
+    let hashes = candidate.view.compare_hashes(|_member| true);
     let only_target_differs =
         matches!(hashes.minority[..], [one] if one.listed() == candidate.entry());
     let is_fixed_by_removal = || only_target_differs && !candidate.survivor_hashes().differs();

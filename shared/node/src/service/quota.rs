@@ -21,7 +21,8 @@ use crate::view::Obstacle;
 const QUOTA_DROP_IN: &str = "kubectl-etcd-quota.conf";
 
 impl ServiceManager {
-    /// Plans the edit that sets the quota to `bytes`. Refuses if a repair has left its drop-ins.
+    /// Plans the edit that sets the quota to `bytes`. Refuses if a repair has left a drop-in that blocks the
+    /// unit's start (the *guard*) or makes it join.
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         let (service, member_label) = (self.load().await?, &self.control.runner.description);
         if service.has_guard_drop_in() || service.has_join_drop_in() {

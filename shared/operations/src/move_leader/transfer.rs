@@ -21,6 +21,7 @@ use crate::steps::ClusterOperation as _;
 
 /// etcd abandons a transfer after one election timeout, but the request would keep waiting.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long to poll until the members report the successor as their leader.
 const CONFIRMATION_SECONDS: u32 = 15;
 /// How long a voter may take to follow the new leader. Its clients cannot use it meanwhile.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
@@ -88,21 +89,21 @@ impl Step<LeadershipTransfer> for TransferStep {
         let cause = request_error.unwrap_or_else(|| {
             "the transfer was confirmed, but an election may have followed".to_owned()
         });
-        let problem = ShownError::failed(format!("{name} has not become the leader"))
+        let timeout_error = ShownError::failed(format!("{name} has not become the leader"))
             .caused_by(cause)
             .with_hint(format!("Check the cluster:\n  {health}"));
         // Ask the members who leads, because the response to the transfer request can be lost.
         let began = Instant::now();
-        let confirmed = engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
+        let poll_result = engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
             operation.observe(/* with_hashes */ false).await?;
             check_voters_remain(operation)?;
             let is_overdue = self.successor_leads(operation) && began.elapsed() > FOLLOW_TIMEOUT;
             let keeps_waiting = !self.is_done(operation) && !is_overdue;
-            Ok(keeps_waiting.then(|| problem.clone()))
+            Ok(keeps_waiting.then(|| timeout_error.clone()))
         })
         .await;
         let Some(sentence) = self.move_back_if_isolated(operation).await? else {
-            return confirmed;
+            return poll_result;
         };
         let remedy = "Check the peer URLs of both members, and any firewall between them.";
         let refusal = Refusal::new(RefusalId::NoSuccessor, sentence, remedy);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! The steps with which operations begin: check, lock, move the leader and save the member's configuration.
+//! An operation's `candidate()` divides the observed members into the one to change and the others.
 
 use std::rc::Rc;
 
@@ -153,7 +154,7 @@ impl<O: ClusterOperation> Step<O> for MoveLeader {
     }
 }
 
-/// Saves the member's configuration, from which it is restored or re-created.
+/// Saves the member's configuration (its *definition*), from which it is restored or re-created.
 pub struct Save {
     pub node: Rc<dyn MemberManager>,
 }

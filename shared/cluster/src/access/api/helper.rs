@@ -185,7 +185,6 @@ fn run_id() -> String {
     .clone()
 }
 
-/// Chooses a ready node, preferring one whose etcd pod is running.
 fn choose_node<'a>(
     nodes: &'a [NodeObservation],
     etcd: &EtcdDeployment,

@@ -47,6 +47,7 @@ pub struct DiscoveredNodes {
     nodes: Arc<Mutex<Vec<DiscoveredNode>>>,
     /// The endpoints whose dial timed out during the discovery, so that a check waits for them only once.
     dial_failures: Arc<Mutex<Vec<(Endpoint, EtcdError)>>>,
+    /// Metrics read during a slow ssh login. Later ones are compared to see if peers still hear a member.
     early_samples: Arc<Mutex<Vec<MetricSample>>>,
 }
 
@@ -88,7 +89,6 @@ impl DiscoveredNodes {
         self.early_samples().clear();
     }
 
-    /// Returns the metrics read while a login was slow, a baseline for whether peers still hear a member.
     pub(crate) fn early_samples(&self) -> MutexGuard<'_, Vec<MetricSample>> {
         lock(&self.early_samples)
     }

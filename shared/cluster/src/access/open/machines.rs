@@ -22,7 +22,6 @@ use crate::access::settings::{Origin, Settings, endpoints};
 use crate::access::source::machine::{InstallationSearch, find_installation, survey};
 use crate::access::source::ssh::{NodeVisit, SshDiscovery, client_tls, rule_out_wrong_ca_keys};
 
-/// The etcd on this machine.
 pub(super) struct LocalEtcd {
     machine: Arc<dyn Machine>,
     installation: Installation,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The data directory of a simulated member.
+//! The data directory of a simulated member. A `node` is a machine's number. Log indexes start at 1.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,14 +21,13 @@ pub struct Entry {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// The empty entry that a new leader appends.
     LeaderNoOp,
     Write,
     /// A member announces that it has started.
     Start {
         member_id: u64,
     },
-    /// A change of the member list, and the member that it affects.
+    /// A change of the member list.
     Change(ChangeKind, Peer),
 }
 
@@ -56,15 +55,14 @@ pub struct Disk {
     pub term: u64,
     pub vote: u64,
     pub commit: u64,
-    /// How far the database file has come.
+    /// The index of the last entry that the database file reflects.
     pub applied: u64,
-    /// The latest raft snapshot. A leader can no longer send the entries up to it.
+    /// The index of the latest raft snapshot. A leader can no longer send the entries up to it.
     pub compacted: u64,
     pub wal: Vec<Record>,
     pub is_purged: bool,
 }
 
-/// The member list after some entries.
 #[derive(Default)]
 pub struct Members {
     /// Each member's node, and whether it is a learner.
@@ -80,7 +78,7 @@ impl Members {
 }
 
 impl Disk {
-    /// Like etcd, derives all ids from the addresses and the token.
+    /// Like etcd, derives all ids from the nodes and the cluster token. The factors only keep ids distinct.
     pub fn bootstrap(node: usize, founders: &[usize], token: u64) -> Self {
         let id = |node: usize| token * 100 + node as u64 + 1;
         let mut disk = Self {
@@ -131,14 +129,15 @@ impl Disk {
 
     /// Drops the WAL records before the entry of the latest snapshot.
     pub fn purge(&mut self) {
-        let is_needed =
+        let is_snapshot_entry =
             |r: &Record| matches!(r, Record::Entry { index, .. } if *index == self.compacted);
-        if let Some(first) = self.wal.iter().rposition(is_needed) {
+        if let Some(first) = self.wal.iter().rposition(is_snapshot_entry) {
             self.wal.drain(..first);
             self.is_purged = true;
         }
     }
 
+    /// The member list after the entries up to `index`.
     pub fn members(&self, index: u64) -> Members {
         let mut members = Members::default();
         for entry in &self.log[..index as usize] {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rules for a slow or full disk.
+//! Rules for a slow or full disk. An offset such as `+ 5` only orders the rules within a level of [`rank`].
 
 use crate::model::{Finding, Metrics, Severity};
 use crate::rules::histogram::{Window, p99, window};
@@ -91,8 +91,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let Some(metrics) = member.observed.metrics.value() else {
             continue;
         };
-        findings.extend(check_each_period(member, metrics, |it| {
-            check_latencies(member, it)
+        findings.extend(check_each_period(member, metrics, |period| {
+            check_latencies(member, period)
         }));
     }
 }
@@ -103,7 +103,7 @@ pub(in crate::rules) fn check_latencies(
 ) -> Vec<Finding> {
     THRESHOLDS
         .iter()
-        .filter_map(|s| latency_finding(member, metrics, s))
+        .filter_map(|thresholds| latency_finding(member, metrics, thresholds))
         .collect()
 }
 
@@ -113,13 +113,13 @@ fn latency_finding(
     thresholds: &Thresholds,
 ) -> Option<Finding> {
     let window = window(metrics);
-    let table = match window {
+    let limits = match window {
         Window::Seconds(_) => thresholds.between_samples,
         Window::Lifetime => thresholds.since_start,
     };
     // The disk histograms have no labels, so there is at most one percentile.
     let (_, seconds) = p99(metrics, thresholds.metric).into_iter().next()?;
-    let (_, severity) = table.iter().find(|(limit, _)| seconds > *limit)?;
+    let (_, severity) = limits.iter().find(|(limit, _)| seconds > *limit)?;
     let cause = match window {
         Window::Seconds(_) => "disk latency is above etcd's recommended limit",
         Window::Lifetime => {

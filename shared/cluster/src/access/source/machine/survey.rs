@@ -21,7 +21,7 @@ use crate::access::source::docker;
 use crate::access::source::docker::{DiscoveryOptions, EngineTarget};
 
 pub struct Survey {
-    /// The user's certificates. Missing ones are read from the machine.
+    /// The user's certificates plus the installation's or, without an installation, only a container's.
     pub tls: Result<TlsMaterial, ShownError>,
     pub endpoints: Vec<Endpoint>,
     pub processes: Vec<ProcessObservation>,
@@ -119,14 +119,14 @@ async fn find_processes(
             manifest_folder::load(machine.as_ref(), installation?.manifest_directory()?).await
         },
     );
-    let target = engine.map(|engine| EngineTarget {
+    let engine_target = engine.map(|engine| EngineTarget {
         node: None,
         is_named: false,
         engine: engine.with_call_timeout(call_timeout),
     });
     let (config_sender, mut config_receiver) = mpsc::unbounded_channel();
     let (result_sender, mut results) = mpsc::unbounded_channel();
-    let targets = Vec::from_iter(target);
+    let targets = Vec::from_iter(engine_target);
     docker::spawn(targets, &options, &config_sender, &result_sender);
     // The reads below end only when every sender is gone.
     drop((config_sender, result_sender));
@@ -163,7 +163,7 @@ async fn find_processes(
     }
 }
 
-/// Returns the endpoints of the processes in the target cluster, which `ports` helps to identify.
+/// Returns the endpoints of the processes in the cluster to check. Client `ports` help to identify it.
 fn target_endpoints(processes: &[ProcessObservation], ports: &[u16]) -> Vec<Endpoint> {
     let configs: Vec<_> = processes.iter().map(|process| &process.config).collect();
     let is_target = in_target_cluster(&configs, ports);
