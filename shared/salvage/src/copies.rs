@@ -210,17 +210,11 @@ pub(crate) fn best_copies<'a>(
     databases: &[Database],
     timeline: &Timeline<'_>,
 ) -> Result<Vec<FoundRecord<'a>>, SalvageError> {
-    let variant_id = |r: &Record| {
-        let has_certain_flaw = r.flaw == Flaw::Certain;
-        (
-            r.revision,
-            r.key,
-            has_certain_flaw,
-            r.content,
-            r.counters_checksum,
-        )
+    let variant = |r: &Record| {
+        let is_broken = r.flaw == Flaw::Certain;
+        (r.revision, r.key, is_broken, r.content, r.counters_checksum)
     };
-    let order = |r: &Record| (variant_id(r), r.flaw, r.database, r.offset);
+    let order = |r: &Record| (variant(r), r.flaw, r.database, r.offset);
     copies.sort_unstable_by(|(a, _), (b, _)| {
         let by_revision = a.revision.cmp(&b.revision);
         by_revision.then_with(|| order(a).cmp(&order(b)))
@@ -232,8 +226,7 @@ pub(crate) fn best_copies<'a>(
     // Unlike `==`, `is_before` treats a put and a deletion at one revision as equal.
     for same_revision in copies.chunk_by(|(a, _), (b, _)| !is_before(a.revision, b.revision)) {
         variants.clear();
-        for equal_copies in same_revision.chunk_by(|(a, _), (b, _)| variant_id(a) == variant_id(b))
-        {
+        for equal_copies in same_revision.chunk_by(|(a, _), (b, _)| variant(a) == variant(b)) {
             let (record, _) = equal_copies[0];
             let lease = match record.revision.is_tombstone {
                 true => leases.get(&record.key).copied().unwrap_or(LeaseId::NONE),

@@ -217,7 +217,7 @@ async fn write_draft(
     let directory = draft.with_file_name("replay");
     // A first attempt may have left its files here.
     let _ = std::fs::remove_dir_all(&directory);
-    let mut replayed_db = None;
+    let mut replayed = None;
     if let Some(etcd) = etcd.filter(|_| salvage.needs_replay()) {
         let data_dir = directory.clone();
         let stage =
@@ -229,12 +229,11 @@ async fn write_draft(
                 .caused_by(cause)
                 .with_hint(etcd::download_hint(salvage.cluster_version()))
         })?;
-        replayed_db = Some(directory.join(STAGED_DATABASE));
+        replayed = Some(directory.join(STAGED_DATABASE));
     }
     let draft = draft.to_owned();
     run_with_progress(printer, move |notify| {
-        let summary =
-            salvage.finish(replayed_db.as_deref(), &draft, Some(REVISION_BUMP), notify)?;
+        let summary = salvage.finish(replayed.as_deref(), &draft, Some(REVISION_BUMP), notify)?;
         Ok((salvage, summary))
     })
     .await

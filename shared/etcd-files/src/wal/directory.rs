@@ -45,7 +45,7 @@ fn check_segments<S: Source>(
     let mut reports: Vec<SegmentReport> = Vec::new();
     let start_segment = find_start_segment(segments, start, &mut checker.faults);
     let mut expected = segments.first().map(|segment| segment.sequence);
-    let last_position = segments.len().saturating_sub(1);
+    let last = segments.len().saturating_sub(1);
     for (position, segment) in segments.iter().enumerate() {
         if let Some(expected) = expected
             && expected != segment.sequence
@@ -72,11 +72,7 @@ fn check_segments<S: Source>(
         }
         match open(&segment.name) {
             Ok(file) => {
-                reports.push(checker.check_segment(
-                    &segment.name,
-                    &file,
-                    position == last_position,
-                ));
+                reports.push(checker.check_segment(&segment.name, &file, position == last));
                 progress(Progress::Bytes(file.len()));
             }
             Err(error) => {
