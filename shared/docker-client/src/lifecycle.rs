@@ -18,7 +18,6 @@ pub struct CreatedContainer {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExitState {
-    /// The exit code of the container's main process.
     pub code: i64,
     /// The engine's error message, or an empty string.
     pub error: String,

@@ -25,7 +25,7 @@ pub(crate) struct Record {
     pub counters_checksum: u16,
     /// The position of the record's database among the inputs.
     pub database: u16,
-    /// The offset of the encoded record in that file.
+    /// The encoded record starts at this offset in that file, and is `bytes` long.
     pub offset: u64,
     pub bytes: u32,
     pub flaw: Flaw,
@@ -36,13 +36,13 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// The pages that begin inside this record.
+    /// The numbers of the overflow pages that begin inside this record.
     pub fn inner_pages(&self, page_bytes: u64) -> Range<u64> {
         self.offset.div_ceil(page_bytes)..(self.offset + u64::from(self.bytes)).div_ceil(page_bytes)
     }
 }
 
-/// A page of some version of the bucket `key`. It has at least one element.
+/// A non-empty page of the bucket `key`. bbolt copies on write, so it may be from an older commit.
 pub(crate) enum Node {
     /// The first revision and the page of each child.
     Branch(Vec<(Revision, u64)>),
@@ -69,7 +69,7 @@ pub(crate) struct Pages {
     pub fragments: Vec<Record>,
     /// By page number.
     pub nodes: BTreeMap<u64, Node>,
-    /// The pages that may be the root of a version of bbolt's root bucket, which lists the buckets.
+    /// The pages that may be the top page of bbolt's root bucket (the list of buckets) in some commit.
     pub bucket_lists: Vec<u64>,
 }
 
@@ -101,7 +101,7 @@ impl Pages {
         self.nodes.values().map(|node| self.records_of(node))
     }
 
-    /// The first and the last revision that a page names.
+    /// The first and the last revision in a node. For a branch, the last is where its last child starts.
     pub fn revision_range(&self, node: &Node) -> Option<(Revision, Revision)> {
         if let Node::Branch(children) = node {
             return Some((children.first()?.0, children.last()?.0));

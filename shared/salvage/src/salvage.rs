@@ -114,6 +114,7 @@ impl Salvage {
 
     /// Returns what the input files require of the result's authentication data after the replay.
     pub(crate) fn auth_requirements(&self) -> AuthRequirements {
+        // A WAL that continues the base brings the authentication data up to `last_index`.
         let state = match self.plan.auth {
             AuthState::AtIndex(index) if self.plan.log_position.is_some() => {
                 AuthState::AtIndex(index.max(self.last_index()))
@@ -167,7 +168,6 @@ impl Salvage {
         }
     }
 
-    /// The highest revision that the files show.
     pub(crate) fn highest_revision(&self) -> i64 {
         let last_record = self.plan.last_plausible_record;
         let plausible_revision = last_record.map_or(0, |record| record.revision.main);
@@ -219,8 +219,9 @@ impl Salvage {
     pub fn summary(&self) -> Summary {
         let writes = self.replayed_requests().filter(|r| r.changes_keys());
         let replayed_writes = writes.count() as u64;
-        let reachable = self.plan.revision + replayed_writes as i64;
-        let (writes_left_out, omissions) = self.omissions(reachable);
+        let max_result_revision = self.plan.revision + replayed_writes as i64;
+        let (writes_left_out, omissions) = self.omissions(max_result_revision);
+        let missing_revisions = (self.highest_revision() - max_result_revision).max(0);
         let backup = self.plan.assumed_backup;
         let backup = backup.map(|position| &self.inputs.databases[position].path);
         Summary {
@@ -231,7 +232,7 @@ impl Salvage {
             is_final: !self.needs_replay(),
             revision: self.plan.revision,
             highest_revision: self.highest_revision(),
-            missing_revisions: (self.highest_revision() - reachable).max(0).unsigned_abs(),
+            missing_revisions: missing_revisions.unsigned_abs(),
             replayed_writes,
             writes_left_out,
             omissions,

@@ -17,7 +17,6 @@ use super::process_match::{
 };
 use super::reference_list::ReferenceList;
 
-/// A peer endpoint and the result of its TLS handshake.
 pub type PeerTls = (Endpoint, Probe<TlsObservation>);
 
 /// Matches probe results, processes and nodes to the members in `list`, without I/O. Processes and

@@ -11,13 +11,10 @@ use crate::matching::Pattern;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// No action is needed.
     Info,
     /// A healthy member refused a request.
     Refused,
-    /// Something needs attention.
     Warning,
-    /// Something does not work.
     Error,
     /// The whole cluster is affected.
     Critical,
@@ -81,7 +78,6 @@ pub enum ResolvingEvent {
     Leader,
     /// The peer concerned is connected.
     Peer,
-    /// The alarm was disarmed.
     Disarm,
     /// A defragmentation freed space, on a release that does not log alarms.
     Defragmented,
@@ -116,7 +112,7 @@ pub struct MessagePattern {
     /// The message only wraps another error, so any other signature that matches the line takes precedence.
     #[serde(default, rename = "wrapper")]
     pub is_generic: bool,
-    /// The text counts only on a fatal or panic line, because running members also log it.
+    /// The pattern counts only on a fatal or panic line, because running members also log it.
     #[serde(default)]
     pub fatal_only: bool,
     /// Text that the line's `error` field must contain, if the line has that field.
@@ -173,7 +169,7 @@ pub struct Signature {
     /// Issues such as `etcd#10722`, source files and documents.
     pub references: Vec<String>,
     pub texts: Vec<MessagePattern>,
-    /// The letter of the group, which is set when the catalogue is loaded.
+    /// The letter of the [`Group`] that lists this signature. It is set when the catalogue is loaded.
     #[serde(skip_deserializing)]
     pub group: char,
 }
@@ -197,7 +193,7 @@ impl Signature {
     }
 }
 
-/// The contents of one data file.
+/// The signatures on one topic, which make up one YAML file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Group {

@@ -59,6 +59,7 @@ impl Line {
         self
     }
 
+    /// Adds the fields of a failure. `tried` names the system call or step that failed.
     pub fn failure(self, tried: &str, error: Errno) -> Self {
         self.flag("ok", false)
             .text("tried", tried.as_bytes())

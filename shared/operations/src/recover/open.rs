@@ -132,7 +132,7 @@ impl Recovery {
         self.record.first
     }
 
-    /// The first member of the new cluster.
+    /// The member that restores the data and starts the new cluster. `first_position` is its index.
     pub(crate) fn first_member(&self) -> &Member {
         &self.members[self.record.first]
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! An incident for each operation. A new [`Kind`] does not compile until it has one here.
+//! The incidents (initial cluster states) of each operation. A new [`Kind`] does not compile without one.
 
 use base::error::ShownError;
 use diagnosis::model::{Alarm, AlarmKind};
@@ -17,9 +17,9 @@ use crate::replace::{Repair, Replacement};
 
 pub const RAISED_QUOTA: u64 = 8_000_000;
 
-/// A cluster whose live data fills its quota, or half of it.
-fn at_quota(size: usize, is_full: bool) -> (World, usize) {
-    let mut world = World::new(size);
+/// An incident in which the live data, always 1 MB, fills the whole quota (`is_full`) or half of it.
+fn at_quota(voters: usize, is_full: bool) -> (World, usize) {
+    let mut world = World::new(voters);
     let quota = if is_full { 1_000_000 } else { 2_000_000 };
     for node in &mut world.nodes {
         (node.quota, node.running_quota) = (quota, quota);
@@ -29,7 +29,7 @@ fn at_quota(size: usize, is_full: bool) -> (World, usize) {
         kind: AlarmKind::NoSpace,
     };
     world.alarms.extend(is_full.then_some(alarm));
-    (world, size)
+    (world, voters)
 }
 
 /// The clusters on which the operation is tested, each with the number of voters that it must end with.
@@ -84,7 +84,7 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
     }
 }
 
-/// Opens a new operation of this kind, and runs it with `driver`.
+/// Opens a new operation of this kind, and runs it with `driver`. The name `n2` refers to `nodes[1]`.
 pub async fn start<D: Driver>(
     kind: Kind,
     world: &World,
@@ -102,6 +102,7 @@ pub async fn start<D: Driver>(
             driver.drive(Removal::open(environment, request)).await
         }
         Kind::Defrag => {
+            // Only `at_quota` sets a quota. In the other incidents it is 0, which means etcd's default.
             let quota = (world.nodes[0].quota > 0).then_some(RAISED_QUOTA);
             driver.drive(Defrag::open(environment, None, quota)).await
         }

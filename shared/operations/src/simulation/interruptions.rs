@@ -29,6 +29,7 @@ enum Interruption {
 struct Process<'a> {
     simulator: &'a Simulator,
     continuation: Continuation,
+    /// How to interrupt the run, and at which point after the operation was opened.
     interruption: Option<(Interruption, usize)>,
 }
 
@@ -58,6 +59,7 @@ impl Driver for Process<'_> {
                 .map(drop)
                 .map_err(|halt| halt.failure)
         };
+        // This completes only for a kill. After Ctrl-C, `work` must stop by itself.
         let killed = async {
             if let Some((interruption, point)) = self.interruption {
                 self.simulator
@@ -131,7 +133,7 @@ impl Trial {
         ))
     }
 
-    fn proceed(&self, continuation: Continuation) -> Result<(), Failure> {
+    fn reopen(&self, continuation: Continuation) -> Result<(), Failure> {
         let run = self.load_journal();
         let process = Process {
             simulator: &self.simulator,
@@ -242,10 +244,10 @@ fn check_interruptions(interruption: Interruption, continuation: Continuation, s
             }
             untested.retain(|step| Some(*step) != run.step);
             if run.is_unfinished() {
-                match trial.proceed(continuation) {
+                match trial.reopen(continuation) {
                     // It is too late for a rollback, so the run must be able to finish.
                     Err(Failure::Refused(_)) if continuation == ROLL_BACK => {
-                        trial.proceed(Continuation::Resume).unwrap()
+                        trial.reopen(Continuation::Resume).unwrap()
                     }
                     other => other.unwrap(),
                 }

@@ -161,7 +161,6 @@ impl TopologyCache {
             .max_by_key(|topology| topology.saved_at)
     }
 
-    /// Returns every readable topology.
     pub fn all(&self) -> Vec<Topology> {
         let Ok(entries) = fs::read_dir(&self.directory) else {
             return Vec::new();

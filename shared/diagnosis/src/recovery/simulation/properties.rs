@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! What must hold for every simulated incident. `RECOVERY_SEEDS` sets their number.
+//! A *mistake* wipes, restores or force-starts members. `original` is the log committed before the first one.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -25,7 +26,7 @@ struct Incident {
     readings: Vec<Reading>,
 }
 
-fn incidents(mistakes: std::ops::RangeInclusive<u8>) -> impl Iterator<Item = Incident> {
+fn incidents(mistake_count: std::ops::RangeInclusive<u8>) -> impl Iterator<Item = Incident> {
     let seeds = std::env::var("RECOVERY_SEEDS").map_or(4000, |count| count.parse().unwrap());
     (0..seeds)
         .chain([REMOVED_VOTER_SEED, DAMAGED_LOG_SEED])
@@ -34,7 +35,7 @@ fn incidents(mistakes: std::ops::RangeInclusive<u8>) -> impl Iterator<Item = Inc
             let mut world = World::new(seed);
             let steps = world.rng.usize(20..150);
             world.run(steps);
-            for _ in 0..world.rng.u8(mistakes.clone()) {
+            for _ in 0..world.rng.u8(mistake_count.clone()) {
                 world.make_mistake();
                 let steps = world.rng.usize(..60);
                 world.run(steps);
@@ -63,7 +64,7 @@ impl Incident {
         self.readings[member].disk.as_ref().unwrap()
     }
 
-    fn restored(&self, source: Source) -> BTreeSet<Write> {
+    fn restored_writes(&self, source: Source) -> BTreeSet<Write> {
         let (mut writes, applied) = match source.base {
             BaseData::Member(member) => (self.disk(member).keys(), self.disk(member).applied),
             BaseData::Snapshot | BaseData::Empty | BaseData::Salvaged => (Vec::new(), 0),
@@ -75,8 +76,8 @@ impl Incident {
         writes.into_iter().collect()
     }
 
-    /// etcd can continue the original log on top of another history's snapshot. Only the contents
-    /// of the databases would show that, so such a member is left out.
+    /// Whether the member's committed entries contradict `original`. Returns `false` if its WAL continues the
+    /// original log on top of another history's snapshot, because only the databases' contents show that.
     fn is_of_another_history(&self, reading: &Reading, original: &[Entry]) -> bool {
         let Some((disk, (history, _))) = reading.disk.as_ref().zip(reading.log.as_ref()) else {
             return false;
@@ -87,14 +88,15 @@ impl Incident {
         let continues_original = differences.all(|(index, _)| index <= history.offset())
             && others.any(|other| {
                 let mut in_wal = disk.log.iter().skip(history.offset() as usize);
+                // Bootstrap entries and no-ops have the id 0 in every cluster.
                 let shares_request = in_wal.any(|it| it.id != 0 && other.log.contains(it));
                 !contradicts(other, original) && shares_request
             });
         contradicts(disk, original) && !continues_original
     }
 
-    /// Whether the only log that shows a mistake cannot be read. The manual states that the proof
-    /// assumes otherwise.
+    /// Whether the only log that shows a mistake cannot be read. As the manual states, the proof that a
+    /// recovery loses no write assumes that this is not the case.
     fn has_hidden_mistake(&self) -> bool {
         let mut unread = self.readings.iter().filter(|reading| {
             let is_empty = reading.presence.is_reached() && reading.disk.is_none();
@@ -159,7 +161,7 @@ fn nothing_is_called_complete_that_lacks_an_acknowledged_write() {
             if let Some(source) = source.filter(|source| evidence.loss(*source, None) == Loss::None)
             {
                 claims += 1;
-                if !incident.lost(&incident.restored(source)).is_empty() {
+                if !incident.lost(&incident.restored_writes(source)).is_empty() {
                     failures.push(format!("{source:?} with {incident}"));
                 }
             }
@@ -174,7 +176,7 @@ fn members_are_started_without_loss_only_if_one_has_every_write() {
     let (mut claims, mut failures) = (0, Vec::new());
     for incident in incidents(0..=2).filter(|incident| !incident.has_hidden_mistake()) {
         let evidence = survey(&incident.readings).evidence();
-        let refusal = evidence.blocker(false);
+        let refusal = evidence.blocker(/* accepts_data_loss */ false);
         if !refusal.is_some_and(|refusal| refusal.remedy.contains("without losing data")) {
             continue;
         }
@@ -198,13 +200,13 @@ fn a_member_of_another_history_is_never_intact() {
     for incident in incidents(1..=2) {
         let original = incident.world.original.as_deref().unwrap();
         // The original history must still be there to be compared with.
-        let is_read = incident.readings.iter().any(|reading| {
+        let has_original = incident.readings.iter().any(|reading| {
             let pair = reading.disk.as_ref().zip(reading.log.as_ref());
             pair.is_some_and(|(disk, (history, _))| {
                 !contradicts(disk, original) && history.commit().index >= original.len() as u64
             })
         });
-        for evidence in incident.outcomes().filter(|_| is_read) {
+        for evidence in incident.outcomes().filter(|_| has_original) {
             for (reading, member) in incident.readings.iter().zip(&evidence.candidates) {
                 if incident.is_of_another_history(reading, original) {
                     cases += 1;
@@ -291,11 +293,12 @@ fn a_choice_that_loses_no_write_keeps_those_of_every_other_choice() {
             continue;
         }
         let outcomes = Vec::from_iter(incident.outcomes().skip(1));
-        let offered = choices(&outcomes, str::to_owned);
+        let name_as_command = str::to_owned;
+        let offered = choices(&outcomes, name_as_command);
         let kept = Vec::from_iter(offered.iter().map(|choice| {
             let mut members = outcomes[0].candidates.iter();
             let member = members.position(|it| it.name == choice.commands[0]);
-            incident.restored(outcomes[member.unwrap()].source().unwrap())
+            incident.restored_writes(outcomes[member.unwrap()].source().unwrap())
         }));
         for (choice, own) in offered.iter().zip(&kept) {
             if choice.text().contains("loses no write") {

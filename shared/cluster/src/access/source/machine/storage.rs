@@ -62,7 +62,6 @@ impl ProcessContext {
     }
 }
 
-/// Returns `--wal-dir`, unless it is missing or empty.
 fn wal_dir_flag(process: &ProcessObservation) -> Option<&str> {
     process.config.get("wal-dir").filter(|dir| !dir.is_empty())
 }
