@@ -29,9 +29,14 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
             for complaint in complaints_of(witness) {
                 if is_about(complaint, member, is_only_unhealthy) {
                     finding.symptoms.push(complaint.into());
+                    // A complaint can cover several peers, and its last line may be about another one.
+                    let text = &complaint.last.text;
+                    if complaint.peers.len() > 1 && !text.contains(&member.id().to_string()) {
+                        continue;
+                    }
                     lines.push(Evidence {
                         source: format!("log of {}", witness.label()),
-                        text: complaint.last.text.clone(),
+                        text: text.clone(),
                     });
                 }
             }

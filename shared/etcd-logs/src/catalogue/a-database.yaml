@@ -392,7 +392,8 @@ signatures:
       process holds the file, or the disk is so slow that opening takes that long. Port 2379 does
       not respond during the wait.
     remedy: >-
-      Run `fuser -v DATA_DIR/member/snap/db`, and stop any process that it lists besides this etcd.
+      On the node, run `fuser -v DATA_DIR/member/snap/db` with the node's path, which can differ from
+      a container's. Stop any process that it lists besides this etcd.
       A backup manifest in the static pod directory can start a second etcd. If there is no other
       process, the database is large or the node is slow. Check again after the start, which can
       still find damage.

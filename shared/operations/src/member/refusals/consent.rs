@@ -27,9 +27,15 @@ pub(super) fn check_unreplicated_writes(state: &TargetState) -> Option<Refusal> 
             pluralize(count as u64, "write")
         ),
     };
+    let identity = state.node.data.identity;
+    let has_other_cluster_id =
+        identity.is_some_and(|it| Some(it.cluster) != state.observation.cluster_id);
     let remedy = match state.may_be_forced_out {
         true => {
             "To compare the logs, name every node with `--ssh` or `--docker-host`. If you already did, choose which data to keep."
+        }
+        false if has_other_cluster_id && state.entry().is_none() => {
+            "If it belongs to an unrelated cluster, change nothing, and leave its node out of the access flags. Otherwise, clients may have been told that those writes succeeded. Choose which data to keep."
         }
         false => {
             "Clients may have been told that those writes succeeded. Choose which data to keep."
