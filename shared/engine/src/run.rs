@@ -96,7 +96,8 @@ async fn with_journal<O: Operation, T>(
 /// Opens the journal, lets the operation save its own records, and then records the start.
 fn begin<O: Operation>(operation: &mut O) -> Result<(), ShownError> {
     operation.context_mut().open_journal()?;
-    operation.checkpoint(StepId::Observe)?;
+    let first_step = StepId::Observe;
+    operation.checkpoint(first_step)?;
     operation.context().begin()
 }
 
@@ -111,8 +112,8 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
     })?;
     operation.context().progress.begin(id, member.clone());
     // If the step is refused, `may_have_changed` decides whether it is listed among the changes made.
-    // Most steps set `may_have_changed` through `check_before_change`, which needs a running cluster. An
-    // operation that stops the cluster therefore starts each step with the flag set.
+    // `check_before_change` sets it, but needs a running cluster. Without one, assume that each step changes
+    // something.
     let context = operation.context();
     let stops_cluster = context.run().operation.stops_cluster();
     context.may_have_changed.set(stops_cluster);
@@ -136,7 +137,7 @@ async fn after_failure<O: Operation>(operation: &mut O, mut failure: Failure) ->
         failure = undo_failure;
     }
     let context = operation.context_mut();
-    context.attribute_to_quorum_loss(failure).await
+    context.explain_if_quorum_lost(failure).await
 }
 
 async fn undo_and_finish<O: Operation>(operation: &mut O) -> Result<(), Failure> {

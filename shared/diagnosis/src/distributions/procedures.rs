@@ -23,6 +23,10 @@ pub trait Procedures {
         None
     }
 
+    fn manages_members(&self) -> bool {
+        self.member_procedures().is_some()
+    }
+
     /// Returns the steps that add a machine in place of a removed one.
     fn add_machine(&self, removal: &RemovalContext<'_>) -> Vec<String> {
         let text = "Install etcd on the new machine with its own name, addresses and certificates, \
@@ -70,7 +74,7 @@ pub trait Procedures {
         due: &[DueCertificates<'_, 'a>],
     ) -> Remedy {
         let distribution = view.observation.distribution();
-        let Some(owner) = distribution.filter(|_| self.member_procedures().is_some()) else {
+        let Some(owner) = distribution.filter(|_| self.manages_members()) else {
             return view.renew_with_openssl(due);
         };
         let text = format!(
@@ -106,8 +110,8 @@ pub trait Procedures {
 
     /// Warns if the generic steps were never run on this distribution: by default, if it manages the members.
     fn caveat(&self) -> Option<String> {
-        self.member_procedures()
-            .map(|_| "\nWe have not run these steps on this distribution.".to_owned())
+        self.manages_members()
+            .then(|| "\nWe have not run these steps on this distribution.".to_owned())
     }
 
     /// Returns a sentence to append to remedies that use etcdctl, if the nodes lack it.
@@ -120,7 +124,7 @@ pub trait Procedures {
         true
     }
 
-    /// Names the places outside a node that contain its address.
+    /// Names the places outside a node that contain its address. The text follows the word "in".
     fn other_users_of_address(&self) -> &'static str {
         "each API server's --etcd-servers and in the configuration from which the nodes are installed"
     }

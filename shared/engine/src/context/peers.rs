@@ -104,7 +104,7 @@ impl Context {
     }
 
     /// If a step failed because the quorum was lost, reports that instead of the symptom.
-    pub(crate) async fn attribute_to_quorum_loss(&mut self, failure: Failure) -> Failure {
+    pub(crate) async fn explain_if_quorum_lost(&mut self, failure: Failure) -> Failure {
         let error = match failure {
             // The cluster is unknown before `set_peers`, so there is no quorum to check.
             Failure::Failed(error) if self.peers.cluster.is_some() => error,

@@ -57,7 +57,7 @@ pub struct Run {
     pub set_aside: Vec<(String, String)>,
     /// The id of the member that this run added.
     pub added: Option<MemberId>,
-    /// The member's restart policy before the run. `Some` also shows that its definition has been saved.
+    /// The member's restart policy before the run. `Some` also shows that its configuration was saved.
     pub restart_policy: Option<String>,
     /// The flags that say how to reach the cluster, such as `--ssh`.
     pub access_flags: Vec<String>,
@@ -118,7 +118,7 @@ impl Run {
                 furthest,
                 choices,
             } => {
-                // The first journal format names no operation. It had only recoveries and replacements.
+                // The first journal format names no operation. It had only `recover` and `node` (replace).
                 let inferred_operation = match member == Self::ALL_MEMBERS {
                     true => Kind::Recover,
                     false => Kind::Node,

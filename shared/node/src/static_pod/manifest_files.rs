@@ -31,7 +31,7 @@ pub struct Manifests {
     pub backups: Vec<String>,
     /// The newest backup. It is read only if there is no other manifest.
     pub newest_backup: Option<Manifest>,
-    /// This is read in the same helper request that lists the manifests.
+    /// Whether this tool's helper holds the lock on etcd's database. Reading it here saves a request.
     pub is_database_locked_by_us: bool,
     pub api_servers: ApiServers,
     pub obstacles: Vec<Obstacle>,
@@ -69,6 +69,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
         &["tree", names::BACKUP_DIR, "--flat", "--if-there"],
         &lock_holders::COUNT_COMMAND,
     ];
+    // The helper takes several commands in one request, separated by `--`.
     let lines = runner.query(&args.join(&"--")).await?;
     let mut manifests = Manifests {
         is_database_locked_by_us: lock_holders::any_found(&lines),
@@ -78,7 +79,8 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     let mut paths_to_read: Vec<String> = Vec::new();
     for line in &lines {
         match line {
-            // This `stat` is of the kubelet's directory. In a helper pod, that is always a mount point.
+            // A manifest cannot be renamed out of the kubelet's directory if the node mounts that directory.
+            // A helper pod always sees it as a mount point, which does not count.
             Outcome::Stat(stat) => {
                 let is_node_mount = stat.mount_point == Some(true) && !runner.has_separate_mounts();
                 if stat.kind != Kind::Folder || is_node_mount {
