@@ -246,6 +246,7 @@ impl Screen<'_> {
 /// the text of the resource column, and a group whose `name` fills the namespace column.
 fn resource_rows(resource: &Resource) -> Vec<(String, KeyGroupUsage)> {
     let (total, namespaces) = (&resource.total, &resource.namespaces);
+    // The largest namespace comes first.
     let large_count = namespaces
         .iter()
         .take_while(|it| it.total_bytes() > total.total_bytes() / 5)
@@ -267,7 +268,7 @@ fn resource_rows(resource: &Resource) -> Vec<(String, KeyGroupUsage)> {
         };
         rows.push(match resource.is_kubernetes {
             true => (total.name.clone(), group.clone()),
-            // Other keys have no namespace, so both segments form the resource, as in `/app/jobs/`.
+            // Other keys are grouped by their next path segment, so `/app/` and `jobs` give `/app/jobs/`.
             false => (
                 format!("{}{}/", total.name, group.name),
                 KeyGroupUsage {

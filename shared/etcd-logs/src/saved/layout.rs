@@ -62,6 +62,7 @@ impl Layout {
         // message have the same width anyway, so they count once.
         let has_width_limit = incomplete > 0 || non_json_prefixes.len() > 2;
         let are_most_continued = continued * 2 > full_width_lines;
+        // A cut JSON record is visibly incomplete. For other formats, continuations may be the only sign.
         let has_wrapped_non_json = continued > 1 && !non_json_prefixes.is_empty();
         if are_most_continued && (has_width_limit || has_wrapped_non_json) {
             Self::Wrapped(widest)
@@ -141,7 +142,7 @@ fn ends_abruptly(message: &str) -> bool {
     let quotes = count('"') - message.matches("\\\"").count();
     let has_pager_mark = message.ends_with('…') || message.ends_with('>') && !message.contains('<');
     let is_unbalanced = count('(') > count(')') || quotes % 2 == 1;
-    // gRPC's connection errors are the usual long lines of an API server.
+    // gRPC's connection errors are the usual long lines of an API server. One is cut if it ends within the phrase.
     let is_cut_grpc_error = message.contains("createTransport")
         && message
             .split_once(" Err: ")

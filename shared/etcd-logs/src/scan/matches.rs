@@ -66,11 +66,14 @@ fn is_excluded(text: &MessagePattern, record: &Record<'_>) -> bool {
         // A record without an `error` field passes, unless it is truncated and may have lost that field.
         None => record.truncated,
     };
+    let lacks_needed_word = || !text.needs.is_empty() && !has_one_of(&text.needs);
+    let is_trace_of_other_steps =
+        || !text.steps.is_empty() && !record.is_mostly_spent_in_steps(&text.steps);
     text.fatal_only && !record.header.is_fatal()
         || text.when_error.as_ref().is_some_and(lacks_error)
         || !text.except.is_empty() && has_one_of(&text.except)
-        || !text.needs.is_empty() && !has_one_of(&text.needs)
-        || !text.steps.is_empty() && !record.is_mostly_spent_in_steps(&text.steps)
+        || lacks_needed_word()
+        || is_trace_of_other_steps()
 }
 
 /// Matches `text` against the message in a fragment: a zap record that lost its start or its tabs. Use this
@@ -86,6 +89,7 @@ pub(super) fn matches_fragment(text: &MessagePattern, record: &Record<'_>) -> bo
     text.kind == TextKind::ZapMsg
         && record.header.format == Format::Plain
         && record.message.contains(".go:")
+        // A fragment has no parsed `error` field, so `is_excluded` cannot check this.
         && (text.when_error.iter()).all(|error| record.message.contains(error.as_str()))
         && !is_excluded(text, record)
         && record.message.split(['"', '{', '\t']).any(is_message)

@@ -19,6 +19,7 @@ use super::record::Salvaged;
 use crate::member_files::files::{local_error, run_blocking, state_if_sound, to_listed_member};
 
 impl Recovery {
+    /// The planned salvage. The field is `None` if none was attempted, and an error if it was refused.
     pub(super) fn salvage(&self) -> Option<&Salvage> {
         self.salvage.as_ref()?.as_ref().ok()
     }
@@ -68,9 +69,10 @@ impl Recovery {
             // check, but is missing from `candidate`.
             let looks_sound = files.database().and_then(state_if_sound).is_some();
             let has_corrupt_alarm = looks_sound && candidate.database.is_none();
+            let has_wal = files.log_owner().is_some();
             if !has_corrupt_alarm {
                 paths.push(files.directory.clone());
-            } else if files.log_owner().is_some() {
+            } else if has_wal {
                 paths.push(files.directory.join("wal"));
             }
         }
@@ -134,7 +136,7 @@ impl Recovery {
         let choices = &self.record.choices;
         match (&self.salvage, blocker) {
             (_, Some(other)) if !is_about_missing_data(&other) => Some(other),
-            (Some(Err(refusal)), _) => Some(refusal.clone()),
+            (Some(Err(salvage_refusal)), _) => Some(salvage_refusal.clone()),
             (None, Some(refusal))
                 if choices.snapshot.is_none() && !self.salvage_inputs(evidence).is_empty() =>
             {
