@@ -160,7 +160,13 @@ fn one_for_each_member(mut containers: Vec<Value>) -> Vec<Value> {
                 .map(|flag| config.get(flag).unwrap_or_default().to_owned()),
             // If the settings are in a file, the mounts distinguish the members.
             match &config.config_file {
-                Some(file) => format!("{file} {}", inspect["Mounts"]),
+                Some(file) => {
+                    // Docker lists the mounts in no fixed order.
+                    let mounts = inspect["Mounts"].as_array().into_iter().flatten();
+                    let mut mounts = Vec::from_iter(mounts.map(Value::to_string));
+                    mounts.sort();
+                    format!("{file} {}", mounts.concat())
+                }
                 None => String::new(),
             },
         );
