@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Runs a rehearsal: a replacement or a recovery on a disposable cluster in the local Docker
-//! engine. The cluster is removed afterwards. `--keep` keeps it, except after a signal or an `Err`.
+//! engine. The cluster is removed afterwards. `--keep` keeps it even if the operation is refused or fails,
+//! but not after a signal or an error of the rehearsal itself.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;

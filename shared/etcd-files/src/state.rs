@@ -212,9 +212,13 @@ fn nested_bucket_fault(parent: &BucketTree, name: &[u8]) -> Fault {
     let name = format_key(&parent.name, name);
     // Only the bucket is known, so the location has no page path or key range.
     let location = fault_location(&parent.name, &[], None, None);
-    Fault::new(FaultKind::NestedBucket { name }, None, 0)
-        .with_location(location, vec![parent.order])
-        .with_messages(EtcdMessage::for_all_versions("index out of range"))
+    Fault::new(
+        FaultKind::NestedBucket { name },
+        /* page */ None,
+        /* offset */ 0,
+    )
+    .with_location(location, vec![parent.order])
+    .with_messages(EtcdMessage::for_all_versions("index out of range"))
 }
 
 fn sizes(context: &WalkContext<'_>) -> Sizes {
@@ -247,7 +251,8 @@ impl Walk<'_> {
             let bytes = reader.read(fault.offset, PAGE_HEADER_BYTES).ok();
             let header = bytes.and_then(PageHeader::parse);
             let Some(header) = header else { continue };
-            let (high_water, is_id_in_use) = (self.context.high_water, true);
+            let high_water = self.context.high_water;
+            let is_id_in_use = true;
             // The page stack is left empty, because only newer versions print it.
             let mut messages =
                 panic_messages::for_page_header(found, header, high_water, is_id_in_use, &[]);

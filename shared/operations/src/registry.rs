@@ -121,7 +121,7 @@ fn missing_recovery_error(run: &str, stamp: &str, options: &Options) -> ShownErr
         "Run this command as the user and on the machine that started it. If that journal is lost, \
          make sure that the recovery is no longer running, and abandon it:\n  {}\n\
          If the recovered cluster was never started and a node has member.before-{stamp}, that is \
-         its old data. Move `member` aside and give that directory its name before you recover again.",
+         its old data. Move `member` aside and rename that directory to `member` before you recover again.",
         options.abandon_command(run),
     ))
 }

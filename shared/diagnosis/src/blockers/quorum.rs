@@ -73,8 +73,11 @@ impl ClusterView<'_> {
     pub fn unreadable_list_refusal(&self) -> Option<Refusal> {
         let is_list_denied = self.access_refusal().is_some()
             || self.members.iter().any(|m| m.observed.cannot_serve_login());
-        no_quorum_refusal(&Candidate::new(self.clone(), Default::default()))
-            .filter(|_| is_list_denied && self.quorum.voters == 0)
+        if !is_list_denied || self.quorum.voters > 0 {
+            return None;
+        }
+        let no_target = Default::default();
+        no_quorum_refusal(&Candidate::new(self.clone(), no_target))
     }
 
     /// The second voter, if it was added to a cluster of one and never started.
@@ -235,7 +238,7 @@ fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let needed = if candidate.will_add_member() {
         candidate.view.quorum.quorum
     } else {
-        // The target's new entry is already listed, so only the other voters count.
+        // The target's new entry is already listed. No removal remains, so only the other voters count.
         quorum_size(other_voters)
     };
     let healthy = candidate.survivors().count();

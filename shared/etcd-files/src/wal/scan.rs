@@ -117,7 +117,7 @@ impl WalScan {
     /// Returns whether etcd itself made the entry's request. An unrecognised request counts as a client's. If
     /// the request announces a member's start or holds a hashed password, this also records that fact.
     fn note_request(&mut self, entry: &FullEntry) -> bool {
-        // Field 10 has a different type in v3 and v2 requests, so neither decodes as the other.
+        // A v2 request always has field 10, with another type than in v3, so it never decodes as a v3 one.
         if let Ok(request) = Request::decode(entry.data.as_slice()) {
             if request.auth.is_some_and(|auth| auth.has_hashed_password()) {
                 self.last_hashed_password = Some(entry.index);
