@@ -65,7 +65,7 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
     if mode.dry_run {
         let command = match run.operation {
             // The user may have typed the `plan` command, which has no `--dry-run` to drop.
-            crate::Kind::Node | crate::Kind::Promote => {
+            crate::Kind::Replace | crate::Kind::Promote => {
                 "the `node` command with the same arguments,"
             }
             _ => "the same command",

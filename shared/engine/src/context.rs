@@ -127,14 +127,14 @@ impl Run {
     }
 
     /// Describes another machine's run from its id, `STAMP-NAME-PID`. Only a recovery's id shows the
-    /// operation, so any other run counts as a replacement (`Kind::Node`).
+    /// operation, so any other run counts as a replacement.
     pub fn from_id(id: &str) -> Self {
         let (_stamp, name_and_pid) = id.split_once('-').unwrap_or_default();
         let (name, _pid) = name_and_pid.rsplit_once('-').unwrap_or_default();
         Self {
             run: id.to_owned(),
             named: name.to_owned(),
-            operation: base::stamp::of_recovery(id).map_or(Kind::Node, |_| Kind::Recover),
+            operation: base::stamp::of_recovery(id).map_or(Kind::Replace, |_| Kind::Recover),
             ..Self::default()
         }
     }

@@ -3,13 +3,14 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The operations, named after the commands that start them.
+/// The operations. They are stored under the names of the commands that start them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
     /// The replacement of a member. It is the default because the first journal format names no operation.
     #[default]
-    Node,
+    #[serde(rename = "node")]
+    Replace,
     Recover,
     Remove,
     Defrag,
@@ -20,7 +21,7 @@ pub enum Kind {
 
 impl Kind {
     pub const ALL: [Self; 6] = [
-        Self::Node,
+        Self::Replace,
         Self::Recover,
         Self::Remove,
         Self::Defrag,
@@ -31,7 +32,7 @@ impl Kind {
     /// The word for one run in messages.
     pub fn noun(self) -> &'static str {
         match self {
-            Self::Node => "replacement",
+            Self::Replace => "replacement",
             Self::Recover => "recovery",
             Self::Remove => "removal",
             Self::Defrag => "defragmentation",

@@ -18,7 +18,7 @@ pub const RESCUE_BEFORE: &str = "rescue-before.sh";
 /// The script that re-creates the process with its new settings.
 pub const RESCUE_AFTER: &str = "rescue-after.sh";
 
-/// The directory beside the data in which a recovery works. It is named like data that was set
+/// The directory beside the data in which a recovery works. It gets the suffix of data that was set
 /// aside, so that `cleanup` finds it if the recovery's journal is lost.
 pub const RECOVERY_DIRECTORY: &str = ".kubectl-etcd-recover";
 
@@ -39,8 +39,8 @@ pub struct LockHolder {
 pub struct NodeView {
     /// A description for messages, such as `container "etcd" on ssh://root@10.0.0.2`.
     pub place: String,
-    /// The words that messages use for this kind of node. They are unrelated to raft terms.
-    pub terms: NodeWording,
+    #[serde(rename = "terms")]
+    pub wording: NodeWording,
     pub runtime: RuntimeState,
     /// Details of the state: status text, exit code and restart count.
     pub runtime_text: String,
@@ -269,7 +269,7 @@ pub struct MemberDefinition {
     pub name: String,
     /// The ID, if the runtime assigns one.
     pub id: Option<String>,
-    /// The runtime's own description. It may contain secrets, so it must never be printed.
+    /// A container's inspect data, a manifest or a unit. It may contain secrets, so never print it.
     pub definition: serde_json::Value,
     /// A script that re-creates the process as it was.
     pub rescue_before: String,

@@ -104,11 +104,11 @@ async fn check_not_running(context: &Context, observation: &Observation) -> Resu
 /// Removes the run's lock from every reachable node, and returns the number of locks removed.
 async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<usize, ShownError> {
     let (run, view) = (context.run(), ClusterView::new(observation));
-    let locks_nodes = matches!(run.operation, Kind::Node | Kind::Remove | Kind::Recover);
+    let locks_nodes = matches!(run.operation, Kind::Replace | Kind::Remove | Kind::Recover);
     if !locks_nodes {
         return Ok(0);
     }
-    // A replacement (`Kind::Node`) or removal locks only its member's node, so try that first. Use the user's
+    // A replacement or removal locks only its member's node, so try that first. Use the user's
     // name for it, because the member may be neither listed nor running. Only that node may get a helper pod.
     if run.operation != Kind::Recover
         && let Ok(resolved) = target::find(observation, &run.named, /* is_node */ true)

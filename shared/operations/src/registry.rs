@@ -90,8 +90,7 @@ impl Unfinished<'_> {
             environment.options.aside_dir = None;
         }
         match run.map(|run| (run.operation, run)) {
-            // `Kind::Node` is a replacement, named after the command `node`.
-            None | Some((Kind::Node, _)) => {
+            None | Some((Kind::Replace, _)) => {
                 let replacement = Replacement::reopen(environment, name, continuation);
                 driver.drive(replacement).await
             }

@@ -69,7 +69,7 @@ pub(crate) struct BaseKeyInputs<'a> {
     pub entries: &'a [Entry],
     /// How many of `entries` the base already contains.
     pub applied: usize,
-    /// Whether the database's B+tree lacks no record. Only a certain `Guess` then overrules it.
+    /// Whether the database's B+tree lacks no record. Only a `Guess` with `is_certain` then overrules it.
     pub is_complete: bool,
     /// Whether an etcd is available to replay the entries after `applied`.
     pub can_replay: bool,

@@ -23,7 +23,7 @@ const HISTORY_SECONDS: f64 = 600.0;
 const FORECAST_SECONDS: f64 = 4.0 * 3600.0;
 /// History of this age, three times [`HISTORY_SECONDS`], shows that compaction has stopped.
 const STALE_HISTORY_SECONDS: u64 = 1800;
-/// A resource with this many objects is large at `notable_bytes`. Others need a tenth of the quota.
+/// A resource with this many objects is reported at a smaller size than the usual tenth of the quota.
 const MANY_OBJECTS: u64 = 10_000;
 /// Fewer than three writes in a sample do not show a rate. Counts are recomputed from rates, so this
 /// and the next threshold are 0.5 below the intended count, to allow for rounding.

@@ -121,7 +121,7 @@ impl Run {
                 // The first journal format names no operation. It had only `recover` and `node` (replace).
                 let inferred_operation = match member == Self::ALL_MEMBERS {
                     true => Kind::Recover,
-                    false => Kind::Node,
+                    false => Kind::Replace,
                 };
                 self.tokens.push(token);
                 *self = Self {
@@ -205,11 +205,11 @@ impl Run {
         self.outcome.is_none()
     }
 
-    /// The argument of `resume` and `rollback`. For a replacement (`Kind::Node`) it is the member's
+    /// The argument of `resume` and `rollback`. For a replacement it is the member's
     /// name, because another machine can take the replacement over only by that name.
     pub fn resume_name(&self) -> &str {
         match self.operation {
-            Kind::Node => &self.member,
+            Kind::Replace => &self.member,
             _ => &self.run,
         }
     }

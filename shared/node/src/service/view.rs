@@ -38,7 +38,7 @@ impl ServiceManager {
         let is_pod = self.runs_etcd_in_pod();
         let mut view = NodeView {
             place: self.description(),
-            terms: self.wording(),
+            wording: self.wording(),
             runtime: match &running_etcd {
                 Some(etcd) if etcd.is_suspended => RuntimeState::Paused,
                 Some(_) if is_pod && service.unit.is_down() => RuntimeState::Running,

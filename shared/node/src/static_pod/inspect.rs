@@ -32,7 +32,7 @@ impl StaticPodNode {
         let (runtime, runtime_text) = state(&manifests, pod.as_ref());
         let mut view = NodeView {
             place: self.display_name(),
-            terms: wording(),
+            wording: wording(),
             runtime,
             runtime_text,
             restarts_by_itself: !manifests.active.is_empty(),

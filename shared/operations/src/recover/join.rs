@@ -85,7 +85,7 @@ impl Recovery {
                 return Err(error);
             }
             let log_line = view.exit_log_line.as_deref();
-            let why = log_line.map_or(view.terms.not_started_advice, node::log_message);
+            let why = log_line.map_or(view.wording.not_started_advice, node::log_message);
             Err(ShownError::failed(format!("{}: {why}", view.runtime_text)))
         });
         let (client, header) = started.await?;

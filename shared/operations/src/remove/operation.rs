@@ -197,8 +197,8 @@ impl ClusterOperation for Removal {
     }
 
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
-        // A learner or an unstarted member blocks the replacement of a voter with different data, so
-        // different hashes must not block its removal in turn.
+        // Skip the hashes for a joining member. Otherwise, it and a voter with different data would block
+        // each other's repair.
         let with_hashes = with_hashes && !self.candidate().is_joining();
         self.state.observation = self.context.observe(with_hashes).await?;
         if let Some(node) = &self.context.node {

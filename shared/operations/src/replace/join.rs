@@ -3,7 +3,7 @@
 //! The steps that bring the new member (the *successor*) into the cluster. `state.entry()` is its
 //! node's entry in etcd's member list, and the *survivors* are the other healthy voters.
 //! `state.id_to_remove()` is `None` if there is no such entry, or if the new member can use it.
-//! For messages, a node's `place` describes where etcd runs, and `terms` is its member manager's wording.
+//! For messages, a node's `place` describes where etcd runs.
 
 use std::time::{Duration, Instant};
 
@@ -108,7 +108,7 @@ impl Step<Replacement> for Recreate {
         let new = &replacement.join_settings();
         let stamp = &replacement.context.run().stamp;
         let commands = node.manual_commands(NodeStep::Recreate { new, stamp });
-        if let Some(manager_wording) = &view.terms.recreate {
+        if let Some(manager_wording) = &view.wording.recreate {
             return StepText::new(manager_wording, commands);
         }
         if replacement.state.has_join_settings() {
@@ -248,7 +248,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
 
 /// Explains a long wait if the member crashes or stays stopped. It may still start later.
 fn start_warning(view: &NodeView, wait_text: &str, waited: Duration) -> Option<String> {
-    let (place, advice) = (&view.place, &view.terms.not_started_advice);
+    let (place, advice) = (&view.place, &view.wording.not_started_advice);
     let log_line = view.exit_log_line.as_deref().map(node::log_message);
     let log_line = log_line.unwrap_or_default();
     let is_overdue = waited > START_WARNING_DELAY;
@@ -338,7 +338,7 @@ fn timeout_failure(
     if let Some(log_line) = &state.node.exit_log_line {
         error = error.caused_by(node::log_message(log_line));
     }
-    let advice = &state.node.terms.not_started_advice;
+    let advice = &state.node.wording.not_started_advice;
     if state.node.runtime == RuntimeState::Stopped && !advice.is_empty() {
         error = error.with_hint(advice);
     }

@@ -89,7 +89,7 @@ impl LocatedMember {
         name: &str,
         is_reopen: bool,
     ) -> Result<Self, ShownError> {
-        let runs = environment.unfinished_runs(Kind::Node)?;
+        let runs = environment.unfinished_runs(Kind::Replace)?;
         let named_runs = || runs.iter().filter(|run| run.is_unfinished_with_name(name));
         named_runs().for_each(|run| environment.add_ssh_destination_of(run));
         let cluster = environment.cluster();
@@ -188,7 +188,7 @@ impl Replacement {
         let mut run = load_runs(&options.runs_dir)?.pop().unwrap_or_else(|| Run {
             run: parent_run.run,
             stamp: parent_run.stamp,
-            ..Run::new(Kind::Node, &joiner.target.name)
+            ..Run::new(Kind::Replace, &joiner.target.name)
         });
         run.snapshot = parent_run.snapshot;
         let node = joiner.node;
@@ -272,7 +272,7 @@ impl Replacement {
         }
         let mut run = unfinished
             .cloned()
-            .unwrap_or_else(|| Run::new(Kind::Node, name));
+            .unwrap_or_else(|| Run::new(Kind::Replace, name));
         let mut node = open_node(
             &cluster,
             &observation,
@@ -318,7 +318,7 @@ async fn open_node(
     // Opening a node takes over the node helpers with the same run id. If another process is still executing
     // this run, use a new id, so that a read-only command leaves that process's helpers alone.
     let helper_run_id = match is_in_use(&options.runs_dir, &run.run)? {
-        true => Run::new(Kind::Node, member_name).run,
+        true => Run::new(Kind::Replace, member_name).run,
         false => run.run.clone(),
     };
     let aside_dir = options.aside_dir.clone();

@@ -122,8 +122,9 @@ impl Simulator {
             let is_restored = world.cluster == super::world::RESTORED_CLUSTER;
             // Only defrag incidents set a quota. Raising it restarts the member, even if it is the only one.
             let restarts_for_quota = world.nodes.len() == 1 && world.nodes[0].quota > 0;
-            // A rollback stops a restored cluster while its member list (`entries`) has only one member.
-            let may_lose_quorum = restarts_for_quota || (is_restored && world.entries.len() == 1);
+            // A rollback stops a restored cluster while it has only one member.
+            let may_lose_quorum =
+                restarts_for_quota || (is_restored && world.member_list.len() == 1);
             let has_lost_quorum = had_quorum && world.leader().is_none();
             assert!(may_lose_quorum || !has_lost_quorum, "the quorum was lost");
             result

@@ -101,7 +101,7 @@ fn wire_members(world: &World) -> Vec<wire::Member> {
         client_urls: entry.client_urls,
         is_learner: entry.is_learner,
     };
-    world.entries.iter().cloned().map(member).collect()
+    world.member_list.iter().cloned().map(member).collect()
 }
 
 /// Answers a request to the member at `position`. Returns `None` if the request changes something.
@@ -219,7 +219,7 @@ fn handle_write(world: &mut World, position: usize, method: &str, body: &[u8]) -
         "MemberAdd" => {
             let request: wire::MemberAddRequest = decode(body);
             if world
-                .entries
+                .member_list
                 .iter()
                 .any(|entry| entry.peer_urls == request.peer_urls)
             {
@@ -228,11 +228,14 @@ fn handle_write(world: &mut World, position: usize, method: &str, body: &[u8]) -
             world.add_member(request.peer_urls, request.is_learner);
         }
         "MemberRemove" => {
-            world.entries.retain(|entry| entry.id != member());
+            world.member_list.retain(|entry| entry.id != member());
             world.removed_at = Some(Instant::now());
         }
         "MemberPromote" => {
-            let entry = world.entries.iter_mut().find(|entry| entry.id == member());
+            let entry = world
+                .member_list
+                .iter_mut()
+                .find(|entry| entry.id == member());
             entry.ok_or("etcdserver: member not found")?.is_learner = false;
         }
         "Compact" => {}

@@ -25,7 +25,7 @@ fn at_quota(voters: usize, is_full: bool) -> (World, usize) {
         (node.quota, node.running_quota) = (quota, quota);
     }
     let alarm = Alarm {
-        member_id: world.entries[0].id,
+        member_id: world.member_list[0].id,
         kind: AlarmKind::NoSpace,
     };
     world.alarms.extend(is_full.then_some(alarm));
@@ -36,7 +36,7 @@ fn at_quota(voters: usize, is_full: bool) -> (World, usize) {
 pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
     let mut world = World::new(3);
     match kind {
-        Kind::Node => {
+        Kind::Replace => {
             // The leader is running, and its alarm prevents the lock in etcd.
             let mut corrupt_leader = world.clone();
             corrupt_leader.alarms.push(Alarm {
@@ -74,7 +74,7 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
         }
         Kind::MoveLeader => vec![(world, 3)],
         Kind::Promote => {
-            world.entries[2].is_learner = true;
+            world.member_list[2].is_learner = true;
             vec![(world, 3)]
         }
         Kind::Recover => {
@@ -92,7 +92,7 @@ pub async fn start<D: Driver>(
     driver: D,
 ) -> Result<D::Output, ShownError> {
     match kind {
-        Kind::Node => driver.drive(Replacement::open(environment, "n2")).await,
+        Kind::Replace => driver.drive(Replacement::open(environment, "n2")).await,
         Kind::Remove => {
             let request = Request {
                 name: "n2",

@@ -188,17 +188,17 @@ impl Trial {
                 };
                 assert_eq!(members(&world), members(&self.before));
                 if world.cluster == self.before.cluster {
-                    let has_same_members = world.entries == self.before.entries;
+                    let has_same_members = world.member_list == self.before.member_list;
                     assert!(has_same_members, "the member list was not restored");
                 }
             }
             Outcome::ClosedIncomplete => {
-                assert_eq!(world.entries.len(), world.serving_voters().len())
+                assert_eq!(world.member_list.len(), world.serving_voters().len())
             }
             Outcome::Obsolete => assert_eq!(world.serving_voters().len(), self.voters),
             _ => {
                 assert_eq!(
-                    (world.serving_voters().len(), world.entries.len()),
+                    (world.serving_voters().len(), world.member_list.len()),
                     (self.voters, self.voters)
                 );
                 assert_eq!((&world.alarms, &world.lock), (&Vec::new(), &None));

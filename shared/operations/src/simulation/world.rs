@@ -26,7 +26,7 @@ const IDS: [u64; 3] = [
 pub struct World {
     pub cluster: ClusterId,
     /// etcd's member list.
-    pub entries: Vec<ListedMember>,
+    pub member_list: Vec<ListedMember>,
     pub leader: MemberId,
     /// How long the members have no leader after the last removal, which happened at `removed_at`.
     pub election_time: Duration,
@@ -190,7 +190,7 @@ impl World {
                 .unwrap_or(self.added_count as u64),
         );
         self.added_count += 1;
-        self.entries.push(ListedMember {
+        self.member_list.push(ListedMember {
             id,
             peer_urls,
             is_learner,
@@ -207,14 +207,14 @@ impl World {
             .filter(|id| id.cluster == RESTORED_CLUSTER && id.cluster != self.cluster)
         {
             (self.cluster, self.leader) = (restored.cluster, restored.member);
-            self.entries = vec![ListedMember {
+            self.member_list = vec![ListedMember {
                 id: restored.member,
                 peer_urls: vec![node.peer_url()],
                 ..ListedMember::default()
             }];
         }
         let entry = self
-            .entries
+            .member_list
             .iter_mut()
             .find(|entry| entry.peer_urls == [node.peer_url()]);
         if node.identity().is_none() {
@@ -241,7 +241,7 @@ impl World {
             .identity()
             .filter(|id| id.cluster == self.cluster)?
             .member;
-        let entry = self.entries.iter().find(|entry| entry.id == id);
+        let entry = self.member_list.iter().find(|entry| entry.id == id);
         entry.filter(|_| node.is_started && node.corrupt_member != Some(id))
     }
 
@@ -261,7 +261,7 @@ impl World {
     /// `None` without a quorum.
     pub fn leader(&self) -> Option<MemberId> {
         let serving = self.serving_voters();
-        let voters = self.entries.iter().filter(|entry| !entry.is_learner);
+        let voters = self.member_list.iter().filter(|entry| !entry.is_learner);
         let has_quorum = serving.len() > voters.count() / 2;
         let leader = serving.iter().find(|id| **id == self.leader);
         leader.or(serving.first()).copied().filter(|_| has_quorum)

@@ -27,7 +27,7 @@ pub(super) fn check(state: &TargetState) -> Option<Refusal> {
     Some(Refusal::new(
         RefusalId::CertificateAddress,
         format!("the certificate of {name} is not valid: {why}"),
-        /* remedy */ &*state.node.terms.certificates,
+        /* remedy */ &*state.node.wording.certificates,
     ))
 }
 

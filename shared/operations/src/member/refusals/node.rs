@@ -50,7 +50,7 @@ pub(super) fn check_version(state: &TargetState, candidate: &Candidate<'_>) -> O
     };
     let remedy = format!(
         "Change it to the cluster's version first: `{}`",
-        state.node.terms.change_image
+        state.node.wording.change_image
     );
     Some(Refusal::new(id, sentence, remedy))
 }

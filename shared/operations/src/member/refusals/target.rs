@@ -19,11 +19,11 @@ pub(super) fn check(state: &TargetState, candidate: &Candidate<'_>) -> Option<Re
         let removal = member.and_then(|m| candidate.remove_command(m.listed()?.id));
         let sentence = format!(
             "the node of {} has no etcd {}",
-            target.name, node.terms.process
+            target.name, node.wording.process
         );
         let remedy = format!(
             "If it is permanently gone, remove the member and join the node again ({}).",
-            node.terms.rejoin_advice
+            node.wording.rejoin_advice
         );
         return Some(
             Refusal::new(RefusalId::ProcessAbsent, sentence, remedy).with_commands(removal),

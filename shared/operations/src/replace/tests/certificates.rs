@@ -25,7 +25,7 @@ fn facts(addresses: &[&str], from: &str, to: &str) -> CertificateFacts {
 fn refusal_sentence(setting: &str, facts: CertificateFacts) -> Option<String> {
     let mut state = crash_loop_state();
     state.observation.taken_at = "2026-11-22T08:00:00Z".parse().unwrap();
-    state.node.terms.certificates = "make it anew".to_owned();
+    state.node.wording.certificates = "make it anew".to_owned();
     state.node.data.certificates = vec![OwnCertificate {
         setting: setting.to_owned(),
         path: "/pki/it.crt".to_owned(),

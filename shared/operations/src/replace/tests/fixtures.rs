@@ -137,7 +137,7 @@ pub fn state(members: Vec<MemberObservation>) -> TargetState {
             client_urls: vec!["https://10.0.0.2:2379".to_owned()],
         },
         node: NodeView {
-            terms: NodeWording::default(),
+            wording: NodeWording::default(),
             place: "container \"etcd\" on here".to_owned(),
             runtime: RuntimeState::CrashLooping,
             runtime_text: "Restarting (2)".to_owned(),

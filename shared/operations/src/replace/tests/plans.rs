@@ -22,7 +22,7 @@ fn remaining_steps(state: &TargetState) -> Vec<StepId> {
     let environment = simulator.environment();
     let run = Run {
         stamp: "20261122T101530Z".to_owned(),
-        ..Run::new(Kind::Node, "etcd-n2")
+        ..Run::new(Kind::Replace, "etcd-n2")
     };
     let context = Context::new(environment.cluster(), options(), environment.printer, run);
     let definition = MemberDefinition {
