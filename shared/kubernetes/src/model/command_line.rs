@@ -74,13 +74,18 @@ pub(super) fn etcd_arguments(
     let start = (0..words.len()).rev().find(|&index| {
         let (word, next) = (words[index], words.get(index + 1));
         let is_etcd = !word.contains('=') && word.rsplit('/').next() == Some("etcd");
-        is_etcd && next.is_none_or(|next| next.starts_with('-'))
+        let is_directory = words[..index]
+            .last()
+            .is_some_and(|flag| flag.ends_with("-dir"));
+        is_etcd && !is_directory && next.is_none_or(|next| next.starts_with('-'))
     });
     // The command ends at the next shell operator. Without an `etcd` word, return the whole script.
     words[start.unwrap_or(0)..]
         .iter()
         .take_while(|word| start.is_none() || !matches!(**word, "||" | "&&" | "|" | "&" | ";"))
-        .map(|word| expand_variables(word, environment))
+        // The closing quote of `--flag="value"` was trimmed above.
+        .map(|word| word.replacen("=\"", "=", 1).replacen("='", "=", 1))
+        .map(|word| expand_variables(&word, environment))
         .collect()
 }
 
@@ -145,6 +150,10 @@ mod tests {
         );
         let last = "exec etcd --name=a \\\n --data-dir=/var/lib/etcd";
         assert_eq!(read(last).0.len(), 3);
+        assert_eq!(
+            read("exec etcd --name=\"a\" --data-dir /var/lib/etcd").0,
+            ["etcd", "--name=a", "--data-dir", "/var/lib/etcd"]
+        );
         let short = "ETCD_INITIAL_CLUSTER_STATE=$(cat /state) /usr/bin/etcd";
         assert_eq!(read(short), (vec!["/usr/bin/etcd".to_owned()], None));
     }

@@ -35,7 +35,7 @@ impl DockerNode {
         let containers = self.containers().await?;
         let mut view = NodeView {
             place: self.display_name(),
-            wording: view::terms(&self.container),
+            wording: view::wording(&self.container),
             runtime: RuntimeState::Absent,
             runtime_text: "there is no such container".to_owned(),
             set_aside_definition: containers.newest_set_aside_name.clone(),

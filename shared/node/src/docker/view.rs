@@ -11,7 +11,7 @@ use super::containers::{MemberContainers, strings};
 use crate::paths::file_name;
 use crate::view::{NodeWording, Obstacle};
 
-pub fn terms(container: &str) -> NodeWording {
+pub fn wording(container: &str) -> NodeWording {
     NodeWording {
         process: "container".to_owned(),
         recreate: None,
@@ -112,7 +112,7 @@ fn may_be_run_by_service(inspect: &Value, now: Timestamp) -> bool {
 pub(crate) fn etcd_program(inspect: &Value) -> String {
     let path = inspect["Path"].as_str();
     let mut words = path.into_iter().chain(strings(&inspect["Args"]));
-    let program = words.find(|word| file_name(word) == "etcd");
+    let program = words.find(|word| !word.starts_with('-') && file_name(word) == "etcd");
     program.unwrap_or("etcd").to_owned()
 }
 
