@@ -241,8 +241,14 @@ fn no_endpoint_connects(view: &ClusterView<'_>) -> Option<Finding> {
     };
     let unreachable = "every connection attempt timed out or had no route";
     let refused = "the hosts are reachable, but nothing listens on these ports";
-    failure_of_all(&[DialTimeout, NoRoute, Dns], &ALL_UNREACHABLE, unreachable)
-        .or_else(|| failure_of_all(&[Refused], &ALL_REFUSED, refused))
+    failure_of_all(
+        &[Dns],
+        &ALL_UNREACHABLE,
+        "no endpoint's name could be resolved",
+    )
+    .map(|it| it.with_remedy("Check the names and this machine's DNS, or use IP addresses."))
+    .or_else(|| failure_of_all(&[DialTimeout, NoRoute, Dns], &ALL_UNREACHABLE, unreachable))
+    .or_else(|| failure_of_all(&[Refused], &ALL_REFUSED, refused))
 }
 
 fn errors_of_kind(view: &ClusterView<'_>, kinds: &[ProbeErrorKind]) -> Vec<Evidence> {
