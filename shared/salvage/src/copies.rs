@@ -158,7 +158,7 @@ impl<'a> Variant<'a> {
         }
     }
 
-    fn is_linked(&self) -> bool {
+    fn is_in_tree_or_backup(&self) -> bool {
         self.page_evidence >= RecordEvidence::Backup
     }
 
@@ -173,8 +173,8 @@ impl<'a> Variant<'a> {
         if !rival.has_same_key_as(self) {
             // Against a linked variant, an unlinked rival counts only if a changed byte can explain
             // the difference and the WAL does not settle it.
-            let is_credible = rival.is_linked()
-                || !self.is_linked()
+            let is_credible = rival.is_in_tree_or_backup()
+                || !self.is_in_tree_or_backup()
                 || (rival.resembles(self) && !self.is_logged);
             return match is_credible && !has_majority {
                 true => Dispute::Key,
@@ -183,11 +183,11 @@ impl<'a> Variant<'a> {
         }
         if has_majority {
             // A majority at a single offset still needs review, because members can lose the same page.
-            match rival.is_linked() && !self.has_several_offsets {
+            match rival.is_in_tree_or_backup() && !self.has_several_offsets {
                 true => Dispute::UnlikelyValue,
                 false => Dispute::None,
             }
-        } else if rival.is_linked() || rival.record.flaw < self.record.flaw {
+        } else if rival.is_in_tree_or_backup() || rival.record.flaw < self.record.flaw {
             Dispute::Value
         } else if self.has_several_offsets && !rival.has_several_offsets {
             Dispute::None
@@ -242,7 +242,7 @@ pub(crate) fn best_copies<'a>(
         // Files that link different keys at many revisions come from different histories.
         let mut others = variants
             .iter()
-            .filter(|v| v.is_linked() && v.record.database != record.database);
+            .filter(|v| v.is_in_tree_or_backup() && v.record.database != record.database);
         if let Some(other) = others.find(|other| other.record.key != record.key) {
             conflicts += 1;
             if conflicts > TOLERATED_CONFLICTS {
@@ -271,7 +271,7 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
             || best_located.page_evidence < RecordEvidence::Linked || v.resembles(best_located);
         let is_same_key_in_leaf =
             v.page_evidence > RecordEvidence::Fragment && v.has_same_key_as(best_located);
-        v.is_linked()
+        v.is_in_tree_or_backup()
             || v.page_evidence == best_located.page_evidence
             || (v.is_logged && log_can_decide())
             || is_same_key_in_leaf
@@ -308,7 +308,9 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
             false => best_located.page_evidence,
         },
         is_damaged: !best.is_intact,
-        replaces_damaged_copy: best_located.is_linked() && !best.is_linked() && !best.is_logged,
+        replaces_damaged_copy: best_located.is_in_tree_or_backup()
+            && !best.is_in_tree_or_backup()
+            && !best.is_logged,
         dispute,
         alternative: alternative.map(|variant| variant.record),
         compaction_sign: CompactionSign::None,

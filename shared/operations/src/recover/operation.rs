@@ -36,7 +36,7 @@ pub struct Recovery {
     pub(super) salvage: Option<Result<Salvage, Refusal>>,
     /// The database and WAL to restore. `choose_source` sets it.
     pub(super) source: Option<Source>,
-    /// The database after the replay. It is set if the node can restore that database itself
+    /// The summary of the replayed database, if that stays on the node and is restored there
     /// (`restores_on_node`). Otherwise `Replay` downloads its result, and `Restore` uploads it again.
     pub(super) replayed_summary: Option<DatabaseSummary>,
     pub(super) programs: Programs,

@@ -40,6 +40,7 @@ pub struct Removal {
     pub(super) snapshot_stamp: String,
     /// `inspect_api_servers` sets this field and the next. `None` if no API server's flags could be read.
     pub(super) api_servers: Option<Vec<ApiServer>>,
+    /// Who uses the API servers that stop working with this member.
     pub(super) api_clients: ApiClients,
 }
 
