@@ -164,7 +164,7 @@ async fn unlock(
         return Ok(UnlockResult::Removed);
     }
     let mut obstacles = view.obstacles.iter();
-    if obstacles.any(|obstacle| obstacle.refusal == RefusalId::HelperFailed) {
+    if obstacles.any(|it| matches!(it.refusal, RefusalId::HelperFailed | RefusalId::NoHelper)) {
         return Ok(UnlockResult::Unknown);
     }
     Ok(UnlockResult::NotHeld)
