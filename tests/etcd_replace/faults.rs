@@ -38,11 +38,11 @@ macro_rules! faults {
 
 faults! {
     multiref: "db-multiref", [advised_repair];
-    page_oob: "db-oob", [advised_repair_of_a_database];
-    page_beyond_end: "db-sigbus", [advised_repair_of_a_database];
+    page_oob: "db-oob", [advised_repair];
+    page_beyond_end: "db-sigbus", [advised_repair];
     page_zeroed: "db-badtype", [cells::listed_started_crash_looping];
-    meta_both: "db-open", [advised_repair_of_a_database];
-    db_truncated: "db-sigbus", [advised_repair_of_a_database];
+    meta_both: "db-open", [advised_repair];
+    db_truncated: "db-sigbus", [advised_repair];
     db_locked: "db-locked", [refusals::a_database_held_by_another_process_is_put_back_as_it_was];
     wal_record: "wal-crc", [advised_repair];
     wal_tail: "raft-tocommit", [advised_repair];
@@ -134,16 +134,6 @@ fn advised_repair(stand: &Stand) {
 fn the_plan_names_the_loss(stand: &Stand) {
     let plan = run_advice(stand, "--dry-run");
     assert!(plan.stdout.contains("any writes that only"), "{plan:?}");
-}
-
-/// Every damaged database is repaired with the same steps, so CI only plans these repairs.
-fn advised_repair_of_a_database(stand: &Stand) {
-    if is_soak() {
-        return advised_repair(stand);
-    }
-    let plan = run_advice(stand, "--dry-run");
-    assert_eq!(plan.code, Some(4), "{plan:?}");
-    assert!(plan.stdout.contains("member add"), "{plan:?}");
 }
 
 fn is_soak() -> bool {
