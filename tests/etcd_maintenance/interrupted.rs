@@ -111,7 +111,7 @@ fn a_recovery_does_not_start_members_that_were_wiped_meanwhile() {
             .contains("etcd-replace resume")
     );
     user.expect(&abandon, 0, &["nothing was undone"]);
-    user.expect(&abandon, 2, &["no reachable node has its lock"]);
+    user.expect(&abandon, 2, &["no node that could be checked has its lock"]);
 }
 
 #[test]

@@ -64,9 +64,9 @@ pub async fn abandon(
         context.write_event(Event::Finished { outcome })?;
     } else if unlocked_count == 0 {
         return Err(ShownError::usage(format!(
-            "run \"{id}\" is not unfinished on this machine, and no reachable node has its lock"
+            "run \"{id}\" is not unfinished on this machine, and no node that could be checked has its lock"
         ))
-        .with_hint("Check the run id. If a node still has its lock, name every node with its own `--ssh` or `--docker-host`, because the member list may not lead to it."));
+        .with_hint("Follow any warning above, and check the run id. If a node still has its lock, name every node with its own `--ssh` or `--docker-host`, because the member list may not lead to it."));
     }
     let result = format!(
         "abandoned: run {} is closed, and nothing was undone",
@@ -129,7 +129,7 @@ async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<us
             UnlockResult::Removed => count += 1,
             UnlockResult::NotHeld => {}
             UnlockResult::Unknown => context.warn(&format!(
-                "the node of {} could not be checked. If it has a lock, repeat this command when its data directory can be read.",
+                "the node of {} could not be checked. If it has a lock, repeat this command when its data directory can be read. That needs access to the node and, if you pass `--helper-binary`, a helper that runs there.",
                 member.label()
             )),
         }

@@ -120,7 +120,8 @@ fn missing_recovery_error(run: &str, stamp: &str, options: &Options) -> ShownErr
         "Run this command as the user and on the machine that started it. If that journal is lost, \
          make sure that the recovery is no longer running, and abandon it:\n  {}\n\
          If the recovered cluster was never started and a node has member.before-{stamp}, that is \
-         its old data. Move `member` aside and rename that directory to `member` before you recover again.",
+         its old data. Move any `member` aside and rename that directory to `member` before you recover again. \
+         Docker containers then keep the restart policy `no`, so restore theirs after the recovery.",
         options.abandon_command(run),
     ))
 }
