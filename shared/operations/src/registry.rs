@@ -121,7 +121,7 @@ fn missing_recovery_error(run: &str, stamp: &str, options: &Options) -> ShownErr
          make sure that the recovery is no longer running, and abandon it:\n  {}\n\
          If the recovered cluster was never started and a node has member.before-{stamp}, that is \
          its old data. Move any `member` aside and rename that directory to `member` before you recover again. \
-         Docker containers then keep the restart policy `no`, so restore theirs after the recovery.",
+         Docker containers then keep the restart policy `no`. Afterwards, set your usual policy on the running etcd containers only.",
         options.abandon_command(run),
     ))
 }
