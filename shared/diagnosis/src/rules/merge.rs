@@ -82,7 +82,7 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     sort(&mut findings);
     super::start_safety::warn_against_unsafe_starts(view, &mut findings);
     super::precautions::correct_owners_first(view, &mut findings);
-    super::precautions::keep_empty_members_stopped(view, &mut findings);
+    super::precautions::keep_unsafe_members_stopped(view, &mut findings);
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
         deduplicate_and_limit(finding);

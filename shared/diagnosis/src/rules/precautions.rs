@@ -25,6 +25,9 @@ impl ClusterView<'_> {
             "has no data, and could form an empty cluster if it starts"
         } else if self.files_differ {
             "must not start, because the members hold different data"
+        } else if lacks_quorum && self.conflicts_with_running_members(member) {
+            "must not start, because its files do not match the running members, as after a restore or \
+             --force-new-cluster"
         } else {
             return None;
         };
@@ -72,8 +75,9 @@ impl ClusterView<'_> {
     }
 }
 
-/// Puts `repair_precaution` before all advice that could let a member without data start.
-pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut [Finding]) {
+/// Puts `repair_precaution` before all advice that could start a member that must stay stopped.
+pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut [Finding]) {
+    warn_before_ending_outage(view, findings);
     let mut precautions = Vec::new();
     for member in &view.members {
         let subject = member.subject();
@@ -86,7 +90,7 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
             .filter(|it| it.subject == subject && (is_storage_fault(it) || is_outage_cause(it)))
             .map(|it| it.id.clone())
             .collect();
-        // Replace the usual remedy, which starts every member with the fault, even this empty one.
+        // Replace the usual remedy, which starts every member with the fault, including this one.
         let has_same_fault = |it: &Finding| is_outage_cause(it) && fault_ids.contains(&it.id);
         for finding in findings.iter_mut().filter(|it| has_same_fault(it)) {
             let text = "Correct this fault without starting etcd, and then check the members' files with the dry run.";
@@ -103,6 +107,21 @@ pub(super) fn keep_empty_members_stopped(view: &ClusterView<'_>, findings: &mut 
             finding.remedy.text.insert_str(0, &precaution.text);
             finding.remedy.prepend_commands(&precaution.commands);
         }
+    }
+}
+
+/// Warns that the remedy for an outage starts members whose data could not be compared with a leader's.
+fn warn_before_ending_outage(view: &ClusterView<'_>, findings: &mut [Finding]) {
+    let has_stopped_member = view.members.iter().any(MemberView::is_down);
+    if view.may_start_members() || view.members.len() == 1 || !has_stopped_member {
+        return;
+    }
+    for finding in findings.iter_mut().filter(|it| is_outage_cause(it)) {
+        finding.remedy.text += &format!(
+            " If any member was wiped, restored or forced, keep the members that are down stopped, and \
+             first run `{}`.",
+            view.recover_dry_run_command()
+        );
     }
 }
 

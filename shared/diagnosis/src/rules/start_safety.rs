@@ -121,6 +121,17 @@ impl ClusterView<'_> {
         Some(UnsafeStart::new(Hazard::Forced, &log.source, text))
     }
 
+    /// Whether the member's files show that it must not rejoin the members that still run.
+    /// Unlike `unsafe_start`, this needs no quorum, so it does not say which side has the right data.
+    pub(super) fn conflicts_with_running_members(&self, member: &MemberView<'_>) -> bool {
+        let found = member
+            .storage()
+            .and_then(|it| self.hazard_in_files(member, it));
+        // Without a quorum, it is normal for one member to be ahead of another.
+        found.is_some_and(|it| it.hazard != Hazard::Ahead)
+            && self.voters().any(|peer| peer.answers_as_listed)
+    }
+
     fn hazard_in_files(
         &self,
         member: &MemberView<'_>,

@@ -3,7 +3,10 @@
 //! Tests when a stopped member may be started.
 
 use super::joins::{REPLACE_COMMAND, advice, with_stopped_member};
-use crate::model::{LogContent, MemberId, Observation, ProcessState, StoredRaftState, WalIdentity};
+use crate::model::{
+    LogContent, MemberId, Observation, Probe, ProbeErrorKind, ProcessState, StoredRaftState,
+    WalIdentity,
+};
 use crate::testing::*;
 
 type Change = fn(&mut StoredRaftState, &mut WalIdentity);
@@ -98,6 +101,37 @@ fn the_repair_of_a_forced_member_has_a_warning_after_its_peers_have_exited() {
         .iter()
         .filter(|it| it.remedy.text.contains("stop etcd-n3 before the repair"));
     assert_eq!(warned.count(), 2, "{findings:#?}");
+}
+
+/// Two nodes have new addresses, so the first member has no quorum. `change` applies to the third.
+fn with_moved_majority(change: Change) -> Observation {
+    let mut observation = nodes::with_moved_members(3, &[2, 3]);
+    member_mut(&mut observation, 1).linearizable_read =
+        Probe::failed(ProbeErrorKind::NoLeader, "no leader");
+    crash_loop(member_mut(&mut observation, 3), &[]);
+    nodes::host(&mut observation, 3).storage =
+        nodes::host(&mut with_files(change), 3).storage.take();
+    observation
+}
+
+#[test]
+fn the_remedy_for_an_outage_does_not_start_a_forced_or_restored_member() {
+    for change in [FORCED, |raft, _| raft.log = LogContent::New] {
+        let findings = findings(with_moved_majority(change));
+        let commands = findings.iter().flat_map(|it| it.remedy.all_commands());
+        let commands = String::from_iter(commands.cloned());
+        assert!(!commands.contains("systemctl start"), "{commands}");
+        assert!(commands.contains("recover --dry-run"), "{commands}");
+        let first = &findings[0].remedy;
+        assert!(first.text.contains("etcd-n3 must not start"), "{first:?}");
+    }
+}
+
+#[test]
+fn the_remedy_for_an_outage_warns_before_it_starts_other_members() {
+    let remedy = findings(with_moved_majority(|_, _| ())).remove(0).remedy;
+    assert!(remedy.commands[0].contains("systemctl start"), "{remedy:?}");
+    assert!(remedy.text.contains("wiped, restored or forced"));
 }
 
 #[test]
