@@ -6,6 +6,7 @@ use std::fs;
 use std::time::Duration;
 
 use lab::Style::{ConfigFile, Debian, Kubeasz};
+use lab::fault::Fault;
 use lab::{Lab, LabSpec, PATIENCE, ServiceLab, Writers};
 use serde_json::Value;
 
@@ -220,6 +221,16 @@ pub fn docker() {
             .all(|it| it.contains("=134217728"))
     );
     user.expect(&user.replace("move-leader --yes"), 0, &[]);
+
+    // The data can diverge while a run is interrupted, so `resume` must compare it again.
+    let mut run = user.run_until(&user.replace("defrag --yes --quota 256MiB"), "snapshot");
+    signal(&run, "KILL");
+    run.wait().unwrap();
+    lab.break_(Fault::named("diverged-data").unwrap(), 2)
+        .unwrap();
+    let before = state();
+    user.expect(RESUME, REFUSED, &["(hash-unequal)"]);
+    assert_eq!(state(), before);
 }
 
 /// The run is resumed while no member responds. Then the settings move to a file that is mounted by itself.

@@ -93,10 +93,14 @@ impl Defrag {
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
         let is_member_named = run.old_id.is_some();
-        let (cluster, observation) = connect(&environment, is_member_named).await?;
+        let quota_bytes = QuotaRecord::load(run)?.new_quota();
+        let (cluster, observation) = match quota_bytes {
+            Some(_) => connect_for_quota(&environment).await?,
+            None => connect(&environment, is_member_named).await?,
+        };
         run.check_cluster(&observation)?;
         let context = environment.context(cluster, run.clone());
-        Self::new(context, observation, QuotaRecord::load(run)?.new_quota()).await
+        Self::new(context, observation, quota_bytes).await
     }
 
     /// Selects and measures the members, and checks their nodes if a quota change is yet to begin.
