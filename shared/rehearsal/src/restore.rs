@@ -54,7 +54,10 @@ pub async fn restore(
                 let directory = request::SNAPSHOT_MOUNT_POINT;
                 let upload =
                     engine.put_archive_stream(container, directory, tar, TAR_TRANSFER_TIMEOUT);
-                Ok(upload.await?)
+                // An `Engine` error would be mistaken below for a missing etcdutl.
+                upload
+                    .await
+                    .map_err(|error| snapshot_error(format!("the upload failed: {error}")))
             })
             .await;
             match result {
