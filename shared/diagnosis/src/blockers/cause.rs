@@ -104,8 +104,7 @@ fn refusal_for_first_cause(
         member.label(),
         cause.description
     );
-    let must_stay_stopped =
-        view.repair_precaution(member).is_some() || view.unsafe_start(member).is_some();
+    let must_stay_stopped = view.must_stay_stopped(member);
     let files_warning = member
         .unchecked_start_warning()
         .filter(|_| view.is_down_despite_quorum(member) && !must_stay_stopped);

@@ -205,9 +205,12 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn restart_service(&self, member: &MemberView<'_>) -> Option<Vec<String>> {
         let unit = quote(member.host()?.unit.as_ref()?);
         let mut commands = vec!["systemctl daemon-reload".to_owned()];
-        if self.unsafe_start(member).is_some() {
-            // The member's data makes a start unsafe, so only stop it. Another finding covers its
-            // replacement.
+        let would_remove_peers = self.start_would_remove_peers(member);
+        if would_remove_peers && member.observed.answered() {
+            return None;
+        }
+        if would_remove_peers || self.must_stay_stopped(member) {
+            // A start is unsafe, so only stop the member. The rest of the report says why.
             commands.push(format!("systemctl stop {unit}"));
         } else if self.quorum_holds() || self.quorum.voters == 1 {
             commands.push(format!("systemctl restart {unit}"));

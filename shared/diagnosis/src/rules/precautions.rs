@@ -5,11 +5,13 @@
 //! to its data directory. Both are added after the findings are merged. An *outage cause* is a fault whose
 //! own remedy also brings the quorum back, such as an expired certificate.
 
+use super::family::addresses::MOVED;
+use super::family::expiry::EXPIRED;
 use super::family::quorum_loss::LOST;
 use super::family::storage::advise_ownership;
 use super::outage::is_outage_cause;
 use crate::blockers::would_fail;
-use crate::model::{Finding, ProcessState, Refusal, Remedy, StorageFacts, Subject};
+use crate::model::{Distribution, Finding, ProcessState, Refusal, Remedy, StorageFacts, Subject};
 use crate::view::{ClusterView, MemberView, labels, process_state};
 
 impl ClusterView<'_> {
@@ -28,6 +30,8 @@ impl ClusterView<'_> {
         } else if lacks_quorum && self.conflicts_with_running_members(member) {
             "must not start, because its files do not match the running members, as after a restore or \
              --force-new-cluster"
+        } else if lacks_quorum && self.start_would_remove_peers(member) {
+            "must not start while force-new-cluster is set"
         } else {
             return None;
         };
@@ -41,6 +45,14 @@ impl ClusterView<'_> {
         };
         let text = format!("Member {} {danger}. {action} ", member.label());
         Some(Remedy::new(text, if is_stopped { None } else { stop }))
+    }
+
+    pub(crate) fn must_stay_stopped(&self, member: &MemberView<'_>) -> bool {
+        self.repair_precaution(member).is_some() || self.unsafe_start(member).is_some()
+    }
+
+    pub(crate) fn start_would_remove_peers(&self, member: &MemberView<'_>) -> bool {
+        member.has_force_new_cluster() && self.quorum.voters > 1
     }
 
     /// Adds a precaution or a warning to a refusal that advises repairing the member's node. The member may
@@ -77,7 +89,6 @@ impl ClusterView<'_> {
 
 /// Puts `repair_precaution` before all advice that could start a member that must stay stopped.
 pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut [Finding]) {
-    warn_before_ending_outage(view, findings);
     let mut precautions = Vec::new();
     for member in &view.members {
         let subject = member.subject();
@@ -87,12 +98,16 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
         };
         let fault_ids: Vec<_> = findings
             .iter()
-            .filter(|it| it.subject == subject && (is_storage_fault(it) || is_outage_cause(it)))
+            .filter(|it| it.subject == subject)
+            .filter(|it| is_storage_fault(it) || is_outage_cause(it) || has_procedure(it))
             .map(|it| it.id.clone())
             .collect();
         // Replace the usual remedy, which starts every member with the fault, including this one.
-        let has_same_fault = |it: &Finding| is_outage_cause(it) && fault_ids.contains(&it.id);
-        for finding in findings.iter_mut().filter(|it| has_same_fault(it)) {
+        let starts_member = |it: &Finding| {
+            let is_safe = has_procedure(it) && procedures_can_skip(view, member);
+            is_outage_cause(it) && fault_ids.contains(&it.id) && !is_safe
+        };
+        for finding in findings.iter_mut().filter(|it| starts_member(it)) {
             let text = "Correct this fault without starting etcd, and then check the members' files with the dry run.";
             finding.remedy = Remedy::new(text, [view.recover_dry_run_command()]);
         }
@@ -101,13 +116,33 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
             precautions.push((subject, precaution));
         }
     }
+    if precautions.is_empty() {
+        warn_before_ending_outage(view, findings);
+    }
     // Each precaution is inserted at the front, so going backwards keeps the members' order.
     for (subject, precaution) in precautions.iter().rev() {
-        for finding in findings.iter_mut().filter(|it| may_repair(it, subject)) {
+        let needs_precaution = |it: &Finding| may_repair(it, subject) || has_procedure(it);
+        for finding in findings.iter_mut().filter(|it| needs_precaution(it)) {
             finding.remedy.text.insert_str(0, &precaution.text);
             finding.remedy.prepend_commands(&precaution.commands);
         }
     }
+}
+
+/// Whether the finding's commands repair every member that has this fault.
+fn has_procedure(finding: &Finding) -> bool {
+    finding.id == MOVED.id || finding.id == EXPIRED.id
+}
+
+/// Whether a procedure leaves this member stopped, and starts only members that were compared with a running
+/// one. `restart_service` does so, but a kubelet or a distribution's own tool starts every member.
+fn procedures_can_skip(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    member.host().is_some_and(|host| host.unit.is_some())
+        && matches!(
+            view.observation.distribution(),
+            None | Some(Distribution::Etcdadm)
+        )
+        && view.voters().any(|peer| peer.answers_as_listed)
 }
 
 /// Warns that the remedy for an outage starts members whose data could not be compared with a leader's.
@@ -116,7 +151,10 @@ fn warn_before_ending_outage(view: &ClusterView<'_>, findings: &mut [Finding]) {
     if view.may_start_members() || view.members.len() == 1 || !has_stopped_member {
         return;
     }
-    for finding in findings.iter_mut().filter(|it| is_outage_cause(it)) {
+    for finding in findings
+        .iter_mut()
+        .filter(|it| is_outage_cause(it) || has_procedure(it))
+    {
         finding.remedy.text += &format!(
             " If any member was wiped, restored or forced, keep the members that are down stopped, and \
              first run `{}`.",

@@ -15,7 +15,7 @@ fn over_ssh(size: usize) -> Observation {
     observation
 }
 
-fn set_flag(observation: &mut Observation, index: usize, flag: &str, value: &str) {
+pub(super) fn set_flag(observation: &mut Observation, index: usize, flag: &str, value: &str) {
     let process = member_mut(observation, index).process.as_mut().unwrap();
     process
         .config

@@ -2,7 +2,7 @@
 
 //! Tests when a stopped member may be started.
 
-use super::joins::{REPLACE_COMMAND, advice, with_stopped_member};
+use super::joins::{REPLACE_COMMAND, advice, set_flag, with_stopped_member};
 use crate::model::{
     LogContent, MemberId, Observation, Probe, ProbeErrorKind, ProcessState, StoredRaftState,
     WalIdentity,
@@ -116,14 +116,16 @@ fn with_moved_majority(change: Change) -> Observation {
 
 #[test]
 fn the_remedy_for_an_outage_does_not_start_a_forced_or_restored_member() {
-    for change in [FORCED, |raft, _| raft.log = LogContent::New] {
-        let findings = findings(with_moved_majority(change));
-        let commands = findings.iter().flat_map(|it| it.remedy.all_commands());
-        let commands = String::from_iter(commands.cloned());
-        assert!(!commands.contains("systemctl start"), "{commands}");
-        assert!(commands.contains("recover --dry-run"), "{commands}");
-        let first = &findings[0].remedy;
-        assert!(first.text.contains("etcd-n3 must not start"), "{first:?}");
+    let mut with_flag = with_moved_majority(|_, _| ());
+    set_flag(&mut with_flag, 3, "force-new-cluster", "true");
+    let restored = with_moved_majority(|raft, _| raft.log = LogContent::New);
+    for observation in [with_moved_majority(FORCED), restored, with_flag] {
+        let remedy = findings(observation).remove(0).remedy;
+        assert!(remedy.text.contains("etcd-n3 must not start"), "{remedy:?}");
+        let commands = remedy.commands.join("\n");
+        let edits = commands.lines().filter(|it| it.contains("sed -E"));
+        let starts = Vec::from_iter(edits.map(|it| it.contains("systemctl start")));
+        assert_eq!(starts, [true, false], "{commands}");
     }
 }
 
