@@ -281,7 +281,7 @@ impl ClusterView<'_> {
         }
     }
 
-    fn quota_command(&self, bytes: u64) -> String {
+    pub fn quota_command(&self, bytes: u64) -> String {
         let size = match bytes {
             _ if bytes.is_multiple_of(GIB) => format!("{}GiB", bytes / GIB),
             _ if bytes.is_multiple_of(MIB) => format!("{}MiB", bytes / MIB),

@@ -69,7 +69,8 @@ impl Step<Defrag> for RaiseQuota {
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         // The interrupted restart is this voter's, because a resumed run puts its step first.
         if defrag.quota.is_restarting {
-            return defrag.apply_or_undo_last_change(Direction::Apply).await;
+            defrag.apply_or_undo_last_change(Direction::Apply).await?;
+            return defrag.check_data_is_equal().await;
         }
         let Self(voter) = self;
         let node = defrag.open_voter_node(voter).await?;
@@ -100,6 +101,17 @@ impl Defrag {
         view.member(id)
             .filter(|member| member.health.is_healthy() && !view.is_behind(member))?
             .reported_quota()
+    }
+
+    /// Refuses further restarts if the data has diverged. An interrupted restart is finished without that check.
+    async fn check_data_is_equal(&mut self) -> Result<(), Failure> {
+        if self.view().has_nospace_alarm() {
+            return Ok(());
+        }
+        self.observation = self.context.observe(/* with_hashes */ true).await?;
+        let mut blockers = self.view().defrag_blockers();
+        blockers.retain(|blocker| blocker.id == RefusalId::HashUnequal);
+        Failure::check_refusals(blockers)
     }
 
     pub(super) fn was_removed(&self, id: MemberId) -> bool {

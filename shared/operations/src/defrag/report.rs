@@ -234,7 +234,11 @@ impl Defrag {
         report.outcome = Outcome::Raised;
         for voter in self.quota.members.iter().filter(|v| self.was_removed(v.id)) {
             let name = &voter.target.name;
-            let warning = format!("{name} has left the cluster since the run began");
+            let warning = format!(
+                "{name} has left the cluster since the run began. If it was replaced, the new member may have the \
+                 old quota. To raise that too, run:\n  {}",
+                view.quota_command(bytes)
+            );
             report.warnings.push(warning);
         }
         let done_steps = self.context.run().done;
