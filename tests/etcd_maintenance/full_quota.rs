@@ -60,6 +60,7 @@ pub fn follow_printed_commands(lab: &Lab) {
     let before = manifests();
     kill_when(&user, &raise, || manifests() != before);
     let result = user.expect(RESUME, 0, &["etcd accepts writes", "kubeadm-config"]);
+    assert!(!result.contains("heartbeat"), "{result}");
     let [old, new] = [QUOTA_BYTES, 2 * QUOTA_BYTES].map(|bytes| bytes.to_string());
     assert_eq!(manifests(), before.map(|text| text.replace(&old, &new)));
 

@@ -38,7 +38,7 @@ pub use error::NodeError;
 pub use fatal_line::{fatal_line, log_message};
 pub use kind::{NodeKind, NodeRequest};
 pub use kinds::{KINDS, OpenOutcome, open};
-pub use manager::{DataAccess, JoinSettings, MemberData, MemberManager, NodeStep};
+pub use manager::{DataAccess, JoinSettings, MemberData, MemberManager, NodeStep, WaitFor};
 pub use static_pod::{kubeconfig_server, leads_to_node};
 pub use transport::docker::cleanup::remove_all as remove_helper_containers;
 pub use transport::docker::names::LABEL as CONTAINER_LABEL;

@@ -19,6 +19,15 @@ use crate::quota::{Direction, QuotaChange, QuotaPlan};
 use crate::transport::HelperRunner;
 use crate::view::{Leftover, LockHolder, MemberDefinition, NodeView, ProgressCallback, RunRecord};
 
+/// What must recover after a member has restarted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WaitFor {
+    /// Only the node's API server. A kubelet cannot report that it is ready while etcd rejects writes.
+    ApiServer,
+    /// The API server, the kubelet's heartbeat and the node's Ready condition.
+    Node,
+}
+
 /// Stops, configures and starts etcd on one node.
 ///
 /// Every call can be repeated, and skips what is already done.
@@ -161,7 +170,11 @@ pub trait MemberManager {
 
     /// Waits for the Kubernetes components that depend on the member. Returns a sentence for the final
     /// report, as an error if they have not recovered, or `None` if the manager knows of none.
-    async fn wait_ready(&self, _: &base::stop_flag::StopFlag) -> Option<Result<String, String>> {
+    async fn wait_ready(
+        &self,
+        _: WaitFor,
+        _: &base::stop_flag::StopFlag,
+    ) -> Option<Result<String, String>> {
         None
     }
 }

@@ -218,7 +218,11 @@ impl MemberManager for ServiceManager {
     }
 
     /// Waits for an RKE2 or k3s server. `None` for a plain etcd unit, which needs no further wait.
-    async fn wait_ready(&self, stop: &StopFlag) -> Option<Result<String, String>> {
+    async fn wait_ready(
+        &self,
+        _: crate::WaitFor,
+        stop: &StopFlag,
+    ) -> Option<Result<String, String>> {
         match self.rancher {
             Some(_) => Some(self.wait_until_active(stop).await),
             None => None,

@@ -23,6 +23,7 @@ use serde_json::Value;
 use super::names;
 use super::own_api_server::ApiServers;
 use super::pod_watch::node_readiness;
+use crate::WaitFor;
 
 /// The default grace period of a pod.
 const ETCD_GRACE: Duration = Duration::from_secs(30);
@@ -96,7 +97,7 @@ impl ControlPlane<'_> {
     }
 
     /// Checks with the kubelet's credentials that the node and its API server are ready.
-    pub async fn readiness(&self, address: &str) -> Result<(), String> {
+    pub async fn readiness(&self, address: &str, goal: WaitFor) -> Result<(), String> {
         let tls = self
             .credentials()
             .await
@@ -124,6 +125,9 @@ impl ControlPlane<'_> {
             }
         };
         get("/readyz").await?;
+        if goal == WaitFor::ApiServer {
+            return Ok(());
+        }
         // A node stays Ready for up to a minute after its kubelet's last heartbeat, and can still become
         // NotReady after its API server has returned.
         let lease = format!("{NODE_LEASES}/{}", self.node);

@@ -17,8 +17,8 @@ use super::manifest::Manifest;
 use super::names;
 use super::own_api_server::ApiServers;
 use super::pod_watch::PodObserver;
-use crate::NodeError;
 use crate::view::Obstacle;
+use crate::{NodeError, WaitFor};
 
 const DOCKER_TIMEOUT: Duration = Duration::from_secs(5);
 /// etcd logs its version within this many bytes of its start.
@@ -150,8 +150,13 @@ impl PodObserver for MachinePodObserver {
         servers.kubelet_depends_on_member(&self.member).await
     }
 
-    async fn readiness(&self, servers: &ApiServers, address: &str) -> Result<(), String> {
-        self.control_plane(servers).readiness(address).await
+    async fn readiness(
+        &self,
+        servers: &ApiServers,
+        address: &str,
+        goal: WaitFor,
+    ) -> Result<(), String> {
+        self.control_plane(servers).readiness(address, goal).await
     }
 
     async fn end_back_off(&self, servers: &ApiServers) {

@@ -28,7 +28,7 @@ use crate::quota::{Direction, QuotaChange, QuotaPlan};
 use crate::view::NodeView;
 use crate::{
     DataAccess, JoinSettings, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager,
-    NodeError, NodeStep,
+    NodeError, NodeStep, WaitFor,
 };
 
 /// A kubelet that cannot watch its directory polls it every 20 s, and the pod then has 30 s to exit.
@@ -271,7 +271,7 @@ impl MemberManager for StaticPodNode {
 
     /// Waits until the node is Ready and its API server answers, and may restart the kubelet to end that
     /// server's crash-loop back-off. Returns `None` if the node has no API server.
-    async fn wait_ready(&self, stop: &StopFlag) -> Option<Result<String, String>> {
+    async fn wait_ready(&self, goal: WaitFor, stop: &StopFlag) -> Option<Result<String, String>> {
         let node = &self.node;
         let servers = match self.manifests().await {
             Ok(manifests) => manifests.api_servers,
@@ -285,9 +285,11 @@ impl MemberManager for StaticPodNode {
         self.observer.end_back_off(&servers).await;
         let began = Instant::now();
         loop {
-            let Err(reason) = self.observer.readiness(&servers, address).await else {
-                let report = format!("node {node} is Ready and its API server answers");
-                return Some(Ok(report));
+            let Err(reason) = self.observer.readiness(&servers, address, goal).await else {
+                return Some(Ok(match goal {
+                    WaitFor::ApiServer => format!("the API server of node {node} answers"),
+                    WaitFor::Node => format!("node {node} is Ready and its API server answers"),
+                }));
             };
             if stop.is_set() || began.elapsed() > READY_DEADLINE {
                 return Some(Err(format!(

@@ -17,8 +17,8 @@ use kubernetes::pods::{ContainerRef, log_with_previous};
 use kubernetes::{EtcdPod, KubeError, KubeTarget, etcd_pod};
 
 use super::own_api_server::{self, ApiServers};
-use crate::NodeError;
 use crate::view::Obstacle;
+use crate::{NodeError, WaitFor};
 
 const LOG_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -45,7 +45,12 @@ pub trait PodObserver {
     }
 
     /// Checks once that the node is Ready and that its API server, at `address`, answers.
-    async fn readiness(&self, servers: &ApiServers, address: &str) -> Result<(), String>;
+    async fn readiness(
+        &self,
+        servers: &ApiServers,
+        address: &str,
+        goal: WaitFor,
+    ) -> Result<(), String>;
 
     /// Makes the kubelet start an API server that is in a crash-loop back-off, if that is possible.
     async fn end_back_off(&self, _: &ApiServers) {}
@@ -112,7 +117,7 @@ impl PodObserver for MirrorPodObserver {
     }
 
     /// Relies on Ready conditions, because this machine may be unable to reach the node's own API server.
-    async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
+    async fn readiness(&self, _: &ApiServers, _: &str, _: WaitFor) -> Result<(), String> {
         let pods: Api<Pod> = Api::namespaced(self.api.client.clone(), &self.namespace);
         let name = format!("kube-apiserver-{}", self.node.name);
         let pod = with_retries(&self.api, "the API server pod", || pods.get(&name)).await;

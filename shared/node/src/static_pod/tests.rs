@@ -19,7 +19,7 @@ use super::pod_watch::PodObserver;
 use crate::command_line::has_join_settings;
 use crate::transport::{HelperRunner, lock_holders};
 use crate::view::Obstacle;
-use crate::{JoinSettings, MemberDefinition, MemberManager as _, NodeError};
+use crate::{JoinSettings, MemberDefinition, MemberManager as _, NodeError, WaitFor};
 
 const OLD_MANIFEST: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  \
                    - name: etcd\n    command:\n    - etcd\n    - --name=n1\n    - --data-dir=/var/lib/etcd\n    \
@@ -194,7 +194,7 @@ struct InstantKubelet;
 
 #[async_trait(?Send)]
 impl PodObserver for InstantKubelet {
-    async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
+    async fn readiness(&self, _: &ApiServers, _: &str, _: WaitFor) -> Result<(), String> {
         Err("it is NotReady".to_owned())
     }
 
@@ -320,14 +320,22 @@ async fn a_node_that_has_not_recovered_is_reported() {
     let node = node(&disk, usize::MAX);
     let stop = base::stop_flag::StopFlag::default();
     stop.stop();
-    assert_eq!(node.wait_ready(&stop).await, None, "it has no API server");
+    assert_eq!(
+        node.wait_ready(WaitFor::Node, &stop).await,
+        None,
+        "it has no API server"
+    );
     let api_server = "kind: Pod\nmetadata: {name: api}\nspec:\n  containers:\n  - name: api\n    \
                       command: [kube-apiserver, --advertise-address=10.0.0.1]\n";
     disk.put(
         &names::active_manifest_path("kube-apiserver.yaml"),
         api_server,
     );
-    let warning = node.wait_ready(&stop).await.unwrap().unwrap_err();
+    let warning = node
+        .wait_ready(WaitFor::Node, &stop)
+        .await
+        .unwrap()
+        .unwrap_err();
     assert!(
         warning.contains("n1 has not recovered yet: it is NotReady"),
         "{warning}"

@@ -9,6 +9,7 @@ use base::error::ShownError;
 use diagnosis::model::{MemberId, RefusalId};
 use engine::journal::Outcome;
 use engine::{Failure, Step, StepId, StepText, refuse};
+use node::WaitFor;
 use node::quota::Direction;
 use node::view::{NodeView, RuntimeState};
 
@@ -211,8 +212,12 @@ impl Defrag {
         let _progress = self
             .context
             .progress("waiting for the node's API server", None);
+        let goal = match self.view().has_nospace_alarm() {
+            true => WaitFor::ApiServer,
+            false => WaitFor::Node,
+        };
         // Without this wait, the next restart could take down the last API server that works.
-        if let Some(Err(warning)) = node.manager.wait_ready(&self.context.stop).await {
+        if let Some(Err(warning)) = node.manager.wait_ready(goal, &self.context.stop).await {
             self.context.check_stop()?;
             self.context.warn(&warning);
         }

@@ -52,7 +52,9 @@ impl Recovery {
         // directory. This future never completes, so `select!` runs it only until then.
         let end_api_server_backoff = async {
             tokio::time::sleep(WAIT_READY_DELAY).await;
-            node.manager.wait_ready(&self.context.stop).await;
+            node.manager
+                .wait_ready(node::WaitFor::Node, &self.context.stop)
+                .await;
             pending::<Infallible>().await
         };
         tokio::select! {
@@ -206,7 +208,10 @@ impl Recovery {
     pub(super) async fn wait_for_joined_nodes(&self) -> Vec<Result<String, String>> {
         let joined = self.members.iter().filter(|m| m.record.has_joined);
         let nodes = joined.filter_map(|member| member.node.as_ref());
-        let waits = nodes.map(|node| node.manager.wait_ready(&self.context.stop));
+        let waits = nodes.map(|node| {
+            node.manager
+                .wait_ready(node::WaitFor::Node, &self.context.stop)
+        });
         join_all(waits).await.into_iter().flatten().collect()
     }
 

@@ -55,7 +55,11 @@ impl Step<Replacement> for Verify {
             return Ok(());
         }
         let _progress = context.progress("waiting for the node and its API server", None);
-        replacement.api_server_status = match replacement.node.wait_ready(&context.stop).await {
+        replacement.api_server_status = match replacement
+            .node
+            .wait_ready(node::WaitFor::Node, &context.stop)
+            .await
+        {
             // The member manager knows of no Kubernetes component to wait for.
             None => api_server::readiness(&context.cluster, &context.stop).await,
             node_status => node_status,
