@@ -74,6 +74,41 @@ pub fn systemd() {
     }
 }
 
+/// The operator has stopped two members by moving their manifests.
+pub fn kubeadm_with_moved_manifests() {
+    let lab = Lab::shared(LabSpec::kubeadm("recover")).unwrap();
+    let access = lab
+        .members()
+        .iter()
+        .map(|node| format!("--ssh=ubuntu@{}", node.address));
+    let user = Operator::new(access.collect(), lab.ssh().wrapper_folder);
+    let stopped = [lab.node(1), lab.node(2)];
+    for node in stopped {
+        Fault::named("one-down").unwrap().apply(&lab, node).unwrap();
+    }
+    let path = "/etc/kubernetes/kubectl-etcd/etcd.yaml.stopped";
+    user.expect(&["recover", "--dry-run"], 3, path);
+    for node in stopped {
+        let target = node.host_path(path);
+        fs::create_dir_all(target.parent().unwrap()).unwrap();
+        fs::rename(
+            node.host_path("/etc/kubernetes/lab-stopped/etcd.yaml"),
+            target,
+        )
+        .unwrap();
+    }
+    let refusal = user.expect(&["recover", "--dry-run"], 3, "members-intact");
+    let text = refusal.stdout + &refusal.stderr;
+    let starts = Vec::from_iter(text.lines().filter(|it| it.contains("restart kubelet")));
+    assert_eq!(starts.len(), 2);
+    for command in starts {
+        let output = user.paste(command.trim().trim_start_matches("$ "), &[]);
+        assert_eq!(output.code, Some(0));
+    }
+    lab.wait_healthy(PATIENCE).unwrap();
+    lab.assert_consistent();
+}
+
 pub fn kubeadm() {
     let lab = Lab::shared(LabSpec::kubeadm("recover")).unwrap();
     let mut user = Operator::new(

@@ -507,7 +507,7 @@ impl Commands<'_> {
 }
 
 /// Quotes a root command for the remote shell, with the more readable double quotes if safe.
-fn ssh(destination: &str, command: &str) -> String {
+pub(crate) fn ssh(destination: &str, command: &str) -> String {
     let (destination, command) = (quote(destination), format!("sudo {command}"));
     let is_special = |c: char| "\"$`!".contains(c) || c.is_control() || !c.is_ascii();
     if command.split(' ').all(|word| quote(word) == word) {

@@ -185,7 +185,7 @@ pub const ENTRIES: &[Entry] = &[
     },
     Entry {
         name: "recover-kubeadm",
-        what: "recovery of a kubeadm cluster over ssh, with an open watch, and after a restore on one node",
+        what: "recovery of a kubeadm cluster over ssh, with an open watch, after a restore on one node, and with moved manifests",
         cargo: RECOVER,
         env: &[("ETCD_RECOVER_SCENARIOS", "kubeadm")],
     },

@@ -7,16 +7,17 @@
 
 use base::error::ShownError;
 use diagnosis::blockers::CLUSTER_API_DIRECTORY;
-use diagnosis::model::{ClusterId, Refusal, RefusalId, Version};
+use diagnosis::model::{ClusterId, Distribution, ProcessState, Refusal, RefusalId, Version};
 use diagnosis::recovery::{
-    BaseData, Candidate, Evidence, Loss, Presence, Role, Source, start_command,
+    BaseData, Candidate, Evidence, Loss, Presence, Role, Source, moved_manifest_hint,
+    start_command, static_pod_start_command,
 };
 use engine::{Failure, refuse};
 use etcd_files::DatabaseSummary;
 
 use super::Recovery;
 use super::distributions;
-use super::member::Member;
+use super::member::{Member, Node};
 use super::programs::{Programs, ReplayRequirements};
 use super::record::Salvaged;
 use crate::member_files::files::state_if_sound;
@@ -141,8 +142,35 @@ impl Recovery {
         };
         let members = self.members.iter().zip(&evidence.candidates);
         let stopped = members.filter(|(_, m)| m.is_intact && m.presence == Presence::Down);
-        let processes = stopped.filter_map(|(member, _)| member.process.as_ref());
-        refuse(refusal.with_commands(processes.filter_map(|p| start_command(&self.observation, p))))
+        refuse(refusal.with_commands(stopped.filter_map(|(member, _)| self.start_command(member))))
+    }
+
+    fn start_command(&self, member: &Member) -> Option<String> {
+        let process = member.process.as_ref();
+        if self.is_kubeadm()
+            && process.is_none_or(|it| it.is_kubelet_managed() && it.state != ProcessState::Paused)
+        {
+            let Node { address, view, .. } = member.node.as_ref()?;
+            return static_pod_start_command(
+                &self.observation,
+                address,
+                &view.settings,
+                view.restarts_by_itself,
+            );
+        }
+        start_command(&self.observation, process?)
+    }
+
+    fn is_kubeadm(&self) -> bool {
+        self.observation.distribution() == Some(Distribution::Kubeadm)
+    }
+
+    /// Explains that a kubeadm node without an etcd manifest counts as unreachable.
+    fn with_manifest_hint(&self, mut refusal: Refusal) -> Refusal {
+        if self.is_kubeadm() && refusal.id == RefusalId::OldMajorityMayLive {
+            refusal.remedy = format!("{} Otherwise, {}", moved_manifest_hint(), refusal.remedy);
+        }
+        refusal
     }
 
     /// Chooses and stores the data to restore, or refuses. It runs again once the members are stopped.
@@ -165,6 +193,7 @@ impl Recovery {
         let blocker = evidence.blocker(self.record.choices.accept_data_loss);
         let blocker = self.with_salvage_advice(blocker, evidence);
         let blocker = blocker.map(|refusal| self.with_consent_command(refusal));
+        let blocker = blocker.map(|refusal| self.with_manifest_hint(refusal));
         let foreign_snapshot = self.foreign_snapshot_refusal();
         let foreign_data = foreign_snapshot.or_else(|| self.foreign_database_refusal());
         if let Some(refusal) = foreign_data.or(blocker) {

@@ -142,7 +142,8 @@ impl Opener {
             } else if let Some(node_survey) = visit.survey {
                 if node_survey.endpoints.is_empty() && node_survey.engine_failure.is_none() {
                     let error = ShownError::unknown(format!("no etcd was found on {source_url}"))
-                        .with_hint("name a node that runs etcd, usually a control-plane node");
+                        .with_hint("name a node that runs etcd, usually a control-plane node")
+                        .with_hint(diagnosis::recovery::moved_manifest_hint());
                     process_results.push(SourceResult::Missing { source_url, error });
                 }
                 reached_hosts.push(visit.destination.host);

@@ -4,7 +4,10 @@
 
 use base::shell::quote;
 
-use crate::model::{Finding, MemberHealth, ProbeErrorKind, ProcessState, Severity, Via};
+use crate::model::{
+    Distribution, Finding, MemberHealth, ProbeErrorKind, ProcessState, Severity, Via,
+};
+use crate::recovery::moved_manifest_hint;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::health::listens_only_on_loopback;
 use crate::view::host;
@@ -287,6 +290,34 @@ fn failed_read(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
     Some(advise(view, member, finding))
 }
 
+/// Says how to start a kubeadm member for which a check over ssh saw no pod.
+fn advise_on_missing_pod(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    finding: Finding,
+) -> Finding {
+    let is_kubeadm = view.observation.distribution() == Some(Distribution::Kubeadm);
+    if !is_kubeadm || view.observation.access.via != Via::Ssh || member.is_seen_on_node() {
+        return finding;
+    }
+    if !view.may_start_members() {
+        let finding = finding.with_remedy(format!(
+            "No etcd pod was seen on its node. {}",
+            moved_manifest_hint()
+        ));
+        return finding.with_command(view.recover_dry_run_command());
+    }
+    let remedy = format!(
+        "No etcd pod was seen on its node.{} Otherwise, if you moved its manifest, move it back to \
+         /etc/kubernetes/manifests/etcd.yaml. Then restart the kubelet.",
+        member.unchecked_start_warning().unwrap_or_default()
+    );
+    let restart = view
+        .commands()
+        .on_member(member.observed, "systemctl restart kubelet");
+    finding.with_remedy(remedy).with_command(restart)
+}
+
 /// Adds the commands that investigate the failure, and a removal if the machine may be gone.
 fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
     let inspection = member.observed.process.as_ref().map(|process| {
@@ -306,6 +337,9 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
         }
         let ping = host(member.endpoint()).map(|host| format!("ping -c 3 {}", quote(host)));
         return view.advise_removal_if_gone(finding.with_commands(ping), member);
+    }
+    if finding.id == REFUSED.id {
+        finding = advise_on_missing_pod(view, member, finding);
     }
     // `next_check` may switch to ssh. If it only repeats this check, it is useful only after another command.
     let next_check = view.commands().next_health_command();

@@ -117,7 +117,7 @@ async fn detect_kubeadm(machine: &dyn Machine) -> Option<Installation> {
     for file in [
         "/etc/kubernetes/manifests/etcd.yaml",
         "/etc/kubernetes/kubectl-etcd/etcd.yaml.new",
-        "/etc/kubernetes/kubectl-etcd/etcd.yaml.stopped",
+        diagnosis::recovery::STOPPED_MANIFEST,
     ] {
         let text = machine.read_text(file).await;
         let Some(config) = text.ok().as_deref().and_then(etcd_config) else {

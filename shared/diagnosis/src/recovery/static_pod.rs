@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Advice for a kubeadm member that the operator stopped by moving its manifest.
+
+use crate::commands::ssh;
+use crate::model::{EtcdConfig, Observation, Via};
+use crate::script::bash;
+
+/// Where the plugins keep the manifest of a stopped member. The kubelet does not run it from there.
+pub const STOPPED_MANIFEST: &str = "/etc/kubernetes/kubectl-etcd/etcd.yaml.stopped";
+
+/// Says how to let the plugins check the member. Moving the manifest back would start it unchecked.
+pub fn moved_manifest_hint() -> String {
+    format!(
+        "If you stopped etcd on kubeadm by moving its manifest, move that file to {STOPPED_MANIFEST} on \
+         each such node (create the directory first), and try again. etcd stays stopped, and its data can then be checked."
+    )
+}
+
+/// Returns the command that starts the static pod on the machine at `address`, unless its settings forbid it.
+pub fn static_pod_start_command(
+    observation: &Observation,
+    address: &str,
+    settings: &EtcdConfig,
+    has_active_manifest: bool,
+) -> Option<String> {
+    if settings.is_true("force-new-cluster") {
+        return None;
+    }
+    // A kubelet whose API server is down can ignore a new manifest for minutes, unless it is restarted.
+    let mut command = "systemctl restart kubelet".to_owned();
+    if !has_active_manifest {
+        let activate = format!("mv -nT {STOPPED_MANIFEST} /etc/kubernetes/manifests/etcd.yaml");
+        command = bash(&[activate, command]);
+    }
+    match observation.access.via {
+        Via::Local => Some(format!("sudo {command}")),
+        Via::Ssh => Some(ssh(address, &command)),
+        _ => None,
+    }
+}
