@@ -84,8 +84,7 @@ impl<'a> ClusterView<'a> {
         }
         if self.needs_ssh(member) {
             if self.kubelet_depends_on(member) {
-                finding.remedy.text +=
-                    " Its node is NotReady while this member is down, so ssh is required.";
+                finding.remedy.text += " Its kubelet depends on this member, so ssh is required.";
             }
             finding.remedy.text += &format!(" {SSH_USER_HINT}");
         }

@@ -78,11 +78,11 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
-    title: "a database page was overwritten by another page"
+    title: "a database page was overwritten"
     cause: "page {page} of member/snap/db has the header of page {found}"
     meaning: >-
       Newer bbolt versions compare the number in a page header with the page's position in the file.
-      They differ, so another page was written over this one.
+      They differ, so this page was overwritten with zeros or with another page.
     remedy: >-
       Replace this member while the others have quorum. If there is no quorum, use
       `kubectl etcd-replace recover` instead.

@@ -219,7 +219,7 @@ fn check_probes(
     if count < MIN_FAILED_PROBES {
         return None;
     }
-    let cause = format!("{count} probes failed; repeated failures restart etcd");
+    let cause = format!("{count} probes failed; repeated liveness failures restart etcd");
     let mut finding = PROBES_FAIL
         .finding(member.subject(), cause)
         .with_evidence(evidence_source(process), &last.message)
