@@ -1,7 +1,10 @@
 #!/bin/sh
-# A stand-in for systemctl on nodes without systemd. It supports only `try-restart kubelet`.
-[ "$*" = "try-restart kubelet" ] || exit 1
-[ ! -e /run/lab/kubelet.off ] || exit 0
+# A stand-in for systemctl on nodes without systemd. It can only restart a running kubelet.
+case $* in
+"try-restart kubelet") [ ! -e /run/lab/kubelet.off ] || exit 0 ;;
+"restart kubelet") [ ! -e /run/lab/kubelet.off ] || exit 1 ;;
+*) exit 1 ;;
+esac
 old=$(cat /run/lab/kubelet.pid)
 kill "$old"
 until new=$(cat /run/lab/kubelet.pid) && [ "$new" != "$old" ] &&
