@@ -74,29 +74,32 @@ pub fn systemd() {
     }
 }
 
-/// The operator has stopped two members by moving their manifests.
+/// The operator has stopped two members by moving their manifests, and later moves their data too.
 pub fn kubeadm_with_moved_manifests() {
-    let lab = Lab::shared(LabSpec::kubeadm("recover")).unwrap();
+    let lab = Lab::temporary(LabSpec::kubeadm("stopped")).unwrap();
     let access = lab
         .members()
         .iter()
         .map(|node| format!("--ssh=ubuntu@{}", node.address));
     let user = Operator::new(access.collect(), lab.ssh().wrapper_folder);
     let stopped = [lab.node(1), lab.node(2)];
-    for node in stopped {
-        Fault::named("one-down").unwrap().apply(&lab, node).unwrap();
-    }
-    let path = "/etc/kubernetes/kubectl-etcd/etcd.yaml.stopped";
-    user.expect(&["recover", "--dry-run"], 3, path);
-    for node in stopped {
-        let target = node.host_path(path);
-        fs::create_dir_all(target.parent().unwrap()).unwrap();
-        fs::rename(
-            node.host_path("/etc/kubernetes/lab-stopped/etcd.yaml"),
-            target,
-        )
-        .unwrap();
-    }
+    let stop_and_follow_hint = || {
+        for node in stopped {
+            Fault::named("one-down").unwrap().apply(&lab, node).unwrap();
+        }
+        let path = "/etc/kubernetes/kubectl-etcd/etcd.yaml.stopped";
+        user.expect(&["recover", "--dry-run"], 3, path);
+        for node in stopped {
+            let target = node.host_path(path);
+            fs::create_dir_all(target.parent().unwrap()).unwrap();
+            fs::rename(
+                node.host_path("/etc/kubernetes/lab-stopped/etcd.yaml"),
+                target,
+            )
+            .unwrap();
+        }
+    };
+    stop_and_follow_hint();
     let refusal = user.expect(&["recover", "--dry-run"], 3, "members-intact");
     let text = refusal.stdout + &refusal.stderr;
     let starts = Vec::from_iter(text.lines().filter(|it| it.contains("restart kubelet")));
@@ -106,6 +109,15 @@ pub fn kubeadm_with_moved_manifests() {
         assert_eq!(output.code, Some(0));
     }
     lab.wait_healthy(PATIENCE).unwrap();
+    lab.assert_consistent();
+
+    lab.wait_control_plane().unwrap();
+    stop_and_follow_hint();
+    for node in stopped {
+        let data = node.host_path("/var/lib/etcd");
+        fs::rename(&data, data.with_extension("away")).unwrap();
+    }
+    user.expect(&["recover", "--yes", &etcdutl()], 0, "recovered");
     lab.assert_consistent();
 }
 

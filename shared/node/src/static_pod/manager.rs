@@ -81,6 +81,10 @@ impl MemberManager for StaticPodNode {
         if moves_data && !manifests.active.is_empty() {
             return Err(self.foreign_manifest_error());
         }
+        // The kubelet creates a missing data directory only for a pod that it runs.
+        if matches!(access, DataAccess::Lock) && manifests.active.is_empty() {
+            data::create_data_dir(&*self.runner, &paths).await?;
+        }
         self.invalidate_data_cache();
         let runner = Rc::clone(&self.runner);
         Ok(Some(MemberData { runner, paths }))

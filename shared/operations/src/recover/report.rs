@@ -78,7 +78,10 @@ impl Recovery {
                 && (member.record.role != Role::Removed || member.node.is_some())
         });
         let count = pluralize(members.len() as u64, "member");
-        let old_data = format!("{} in each member's data directory", self.old_data_name());
+        let old_data = format!(
+            "{} in the data directory of each member that had any",
+            self.old_data_name()
+        );
         let schema = "kubectl-etcd/recover-report/v1";
         Ok(Report {
             subject: format!("the cluster with {count}"),
