@@ -6,7 +6,8 @@
 //! and starts it. If no kind matches, the user gets a *refusal*: the reason, and what to do instead.
 
 use base::error::{Kind, ShownError};
-use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::model::{Distribution, Refusal, RefusalId};
+use diagnosis::recovery::moved_manifest_hint;
 
 use super::docker::Docker;
 use super::service::SystemdService;
@@ -77,7 +78,10 @@ fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refus
     } else {
         "Do not remove, replace or wipe anything until a majority of the members responds."
     };
-    let remedy = format!("{ACCESS_METHODS}\n{removal_advice}");
+    let mut remedy = format!("{ACCESS_METHODS}\n{removal_advice}");
+    if request.observation.distribution() == Some(Distribution::Kubeadm) && !request.is_healthy() {
+        remedy += &format!("\n{}", moved_manifest_hint());
+    }
 
     let mut commands = vec![health_command.to_owned()];
     if access_notes.contains("403 Forbidden") {

@@ -12,8 +12,9 @@ pub const STOPPED_MANIFEST: &str = "/etc/kubernetes/kubectl-etcd/etcd.yaml.stopp
 /// Says how to let the plugins check the member. Moving the manifest back would start it unchecked.
 pub fn moved_manifest_hint() -> String {
     format!(
-        "If you stopped etcd on kubeadm by moving its manifest, move that file to {STOPPED_MANIFEST} on \
-         each such node (create the directory first), and try again. etcd stays stopped, and its data can then be checked."
+        "If you stopped etcd on kubeadm by moving its manifest, make sure that the file is at \
+         {STOPPED_MANIFEST} on each such node, creating the directory if necessary. etcd then stays stopped, \
+         and `kubectl etcd-replace` can check its data."
     )
 }
 
