@@ -7,8 +7,8 @@ use etcd_logs::{MemberState, Origin, Severity};
 
 use super::{Candidate, Check};
 use crate::model::{
-    Distribution, MemberHealth, ProbeErrorKind, ProcessObservation, ProcessState, Refusal,
-    RefusalId, Via,
+    CertificateRole, Distribution, MemberHealth, ProbeErrorKind, ProcessObservation, ProcessState,
+    Refusal, RefusalId, Via,
 };
 use crate::view::log_reading::signature;
 use crate::view::{ClusterView, MemberView, host};
@@ -98,7 +98,8 @@ fn refusal_for_first_cause(
         .or_else(|| moved_node_cause(view, member))
         .or_else(|| logged_cause(member, Origin::Node, is_running))
         .or_else(|| address_cause(view, member, process, is_running))
-        .or_else(|| connection_cause(view, member, is_running))?;
+        .or_else(|| connection_cause(view, member, is_running))
+        .or_else(|| expiry_cause(view, member))?;
     let sentence = format!(
         "member {} fails for a reason that new data does not fix: {}",
         member.label(),
@@ -126,6 +127,26 @@ fn refusal_for_first_cause(
     let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
         .with_commands([view.commands().health_command()]);
     Some(view.with_repair_precaution(member, refusal))
+}
+
+/// Returns an expired certificate that would block a recovery. A stopped member's log need not show it.
+fn expiry_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
+    use CertificateRole::{Ca, Peer, Server};
+    let renews_at_start = matches!(
+        view.observation.distribution(),
+        Some(Distribution::Rke2 | Distribution::K3s)
+    );
+    if view.may_start_members() || renews_at_start {
+        return None;
+    }
+    let mut files = member.host()?.certificates.iter();
+    let file = files
+        .find(|it| matches!(it.role, Server | Peer | Ca) && it.facts.not_after < view.now())?;
+    Some(Cause {
+        description: format!("the certificate {:?} has expired", file.path),
+        remedy: "Renew it first, as the finding `cert-expired` of the health report advises."
+            .to_owned(),
+    })
 }
 
 /// Returns the cause if the kubelet or the container runtime does not start etcd, or kills it.

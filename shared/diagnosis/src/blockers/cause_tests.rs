@@ -10,7 +10,7 @@ use crate::model::{
     ProcessObservation, ProcessState, Refusal, RefusalId, Via,
 };
 use crate::testing::{
-    cluster, crash_loop, fail_all_probes, findings, isolate, member_mut, now, set_log,
+    cluster, crash_loop, fail_all_probes, findings, isolate, member_mut, nodes, now, set_log,
 };
 use crate::view::{ClusterView, Target};
 
@@ -253,6 +253,17 @@ fn a_process_that_the_runtime_does_not_run_is_refused() {
     let mut damaged = crashed(&["3.5.16/multiref"]);
     process(&mut damaged).oom_killed = true;
     assert_allowed(&damaged);
+}
+
+#[test]
+fn an_expired_certificate_of_a_stopped_member_blocks_a_recovery() {
+    for (days_left, is_refused) in [(-1, true), (1, false)] {
+        let mut observation = nodes::cluster_over_ssh(1, None);
+        nodes::expire(&mut observation, 1, days_left);
+        crash_loop(member_mut(&mut observation, 1), &[]);
+        let view = ClusterView::new(&observation);
+        assert_eq!(would_fail(&view, &view.members[0]).is_some(), is_refused);
+    }
 }
 
 #[test]
