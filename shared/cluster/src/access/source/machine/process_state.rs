@@ -127,7 +127,14 @@ async fn observe_running(
             }
             // Prefer the process's settings to the unit's, unless its `config-file` was unreadable.
             if server.config.get("config-file").is_none() {
-                process.config = server.config.clone();
+                let configured = std::mem::replace(&mut process.config, server.config.clone());
+                // This flag matters even if it was added after the start, because it makes a restart unsafe.
+                if configured.is_true("force-new-cluster") {
+                    process
+                        .config
+                        .flags
+                        .insert("force-new-cluster".to_owned(), "true".to_owned());
+                }
             }
             process
         } else {
