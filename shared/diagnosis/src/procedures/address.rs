@@ -6,7 +6,7 @@
 
 use base::shell::{join, quote};
 
-use crate::model::{CertificateRole, Distribution, ProcessKind, Remedy, Via};
+use crate::model::{CertificateRole, Distribution, ProcessKind, ProcessState, Remedy, Via};
 use crate::script::chain_if_any;
 use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback};
 
@@ -206,7 +206,8 @@ impl<'a> ClusterView<'a> {
         let unit = quote(member.host()?.unit.as_ref()?);
         let mut commands = vec!["systemctl daemon-reload".to_owned()];
         let would_remove_peers = self.start_would_remove_peers(member);
-        if would_remove_peers && member.observed.answered() {
+        if would_remove_peers && member.process_state() == ProcessState::Running {
+            // It may be needed for the quorum, even if it cannot be reached from here.
             return None;
         }
         if would_remove_peers || self.must_stay_stopped(member) {

@@ -48,6 +48,13 @@ impl<'a> ClusterView<'a> {
         } else {
             text += " etcd reads its CA only at startup, so restart the members afterwards, and \
                      give the new CA file to every client.";
+            if due
+                .iter()
+                .any(|(member, _)| self.start_would_remove_peers(member))
+            {
+                text += " The commands do not restart a member that has force-new-cluster set. Remove \
+                         that flag before you restart it.";
+            }
             let restarts = due.iter().filter(|_| manual_members.is_empty());
             commands.extend(restarts.filter_map(|(member, _)| {
                 Some(self.script_on_member(member, &self.restart_service(member)?))

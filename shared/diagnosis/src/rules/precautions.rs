@@ -30,7 +30,7 @@ impl ClusterView<'_> {
         } else if lacks_quorum && self.conflicts_with_running_members(member) {
             "must not start, because its files do not match the running members, as after a restore or \
              --force-new-cluster"
-        } else if lacks_quorum && self.start_would_remove_peers(member) {
+        } else if lacks_quorum && member.is_down() && self.start_would_remove_peers(member) {
             "must not start while force-new-cluster is set"
         } else {
             return None;

@@ -130,6 +130,18 @@ fn the_remedy_for_an_outage_does_not_start_a_forced_or_restored_member() {
 }
 
 #[test]
+fn a_running_member_with_force_new_cluster_is_not_stopped_for_a_renewal() {
+    let mut observation = nodes::all_expired(None);
+    set_flag(&mut observation, 3, "force-new-cluster", "true");
+    let findings = findings(observation);
+    let commands = String::from_iter(findings.iter().flat_map(|it| it.remedy.commands.clone()));
+    assert!(
+        commands.contains("openssl") && !commands.contains("systemctl stop"),
+        "{commands}"
+    );
+}
+
+#[test]
 fn the_remedy_for_an_outage_warns_before_it_starts_other_members() {
     let remedy = findings(with_moved_majority(|_, _| ())).remove(0).remedy;
     assert!(remedy.commands[0].contains("systemctl start"), "{remedy:?}");
