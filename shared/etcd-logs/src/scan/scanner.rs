@@ -367,12 +367,17 @@ impl<'c> Scanner<'c> {
 
     /// Takes the previous run if it crashed and the log ends before the last start shows a result.
     fn take_crash_before_restart(&mut self) -> Option<Run> {
-        // Minor problems, and those that outlast a restart, do not show how the new start went.
-        let is_inconclusive = |index: usize| {
-            let signature = &self.catalogue.signatures()[index];
-            signature.persists || signature.is_alarm() || signature.severity < Severity::Warning
-        };
-        if self.run.has_start_ended() || !self.run.active.signature_indexes().all(is_inconclusive) {
+        // Minor problems, and those that outlast a restart, do not show how the new start went. Nor does a
+        // message that is normal in small numbers, such as an unknown peer while etcd replays its WAL.
+        let mut problems = self.run.active.by_signature.iter();
+        let is_inconclusive = problems.all(|(index, tally)| {
+            let signature = &self.catalogue.signatures()[*index];
+            signature.persists
+                || signature.is_alarm()
+                || signature.severity < Severity::Warning
+                || tally.count < u64::from(signature.min_count)
+        });
+        if self.run.has_start_ended() || !is_inconclusive {
             return None;
         }
         let mut crashed_run = self.previous_run.take_if(|run| run.crashed())?;

@@ -46,7 +46,7 @@ impl Sample {
 /// The lines that matched one signature between a start of etcd and its exit.
 #[derive(Clone, Debug)]
 pub(super) struct Tally {
-    count: u64,
+    pub(super) count: u64,
     first: Sample,
     /// The last line that each of the signature's patterns matched, with the pattern's index,
     /// oldest first. One is kept for each pattern, because they capture different values.
