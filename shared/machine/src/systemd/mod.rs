@@ -4,6 +4,7 @@
 
 mod command;
 mod etcd_service;
+mod pending;
 mod rancher;
 mod rancher_join;
 mod rancher_reset;
@@ -14,6 +15,7 @@ mod tests;
 mod unit;
 
 pub use etcd_service::EtcdService;
+pub use pending::inherited_etcd_variable;
 pub use rancher::{RancherServer, SettingSource};
 pub use rancher_join::Mismatch;
 pub use rancher_reset::ResetCommand;

@@ -279,3 +279,32 @@ async fn servers_are_compared_by_the_values_in_effect() {
         assert_eq!(names.join(" "), expected, "{flags} {own}");
     }
 }
+
+#[tokio::test]
+async fn files_that_a_reload_would_add_are_found() {
+    let unit = Unit(
+        "Id=etcd-main.service\nNames=etcd-main.service etcd2.service\nNeedDaemonReload=no\n\
+         FragmentPath=/lib/systemd/system/etcd-main.service\n\
+         DropInPaths=/run/systemd/system/etcd-main.service.d/loaded.conf"
+            .to_owned(),
+    );
+    for (root, name, is_unloaded) in [
+        ("etc", "etcd-main.service.d/new.conf", true),
+        ("run", "etcd2.service.d/new.conf", true),
+        ("etc", "etcd-.service.d/new.conf", true),
+        ("etc", "service.d/new.conf", true),
+        ("etc", "etcd-main.service", true),
+        ("etc", "etcd-main.service.d/loaded.conf", true),
+        ("lib", "etcd-main.service.d/loaded.conf", false),
+        ("etc", "etcd-main.service.d/new.conf.bak", false),
+        ("etc", "etcd.service.d/new.conf", false),
+    ] {
+        let path = format!("{root}/systemd/system/{name}");
+        let mut files = Vec::from_iter(unit.files().map(|path| (&path[1..], "old")));
+        files.push((&path, "new"));
+        let (machine, _, _root) = node("/etcd", "/etcd", &files);
+        let change = unit.unloaded_change(&machine).await;
+        let names_file = change.map(|change| change.to_string().contains(&path));
+        assert_eq!(names_file, is_unloaded.then_some(true), "{path}");
+    }
+}

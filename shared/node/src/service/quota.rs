@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 
 use diagnosis::model::RefusalId;
 use diagnosis::quota::FLAG;
+use machine::systemd::inherited_etcd_variable;
 
 use super::drop_ins::{self, NewFile};
 use super::state::{Program, Service, ServiceManager};
@@ -44,24 +45,15 @@ impl ServiceManager {
 
     /// Refuses if a restart would pick up settings from outside the unit's loaded files.
     async fn check_hidden_settings(&self, service: &Service) -> Result<(), NodeError> {
-        let variables = self.control.run(&["systemctl", "show-environment"]).await?;
-        let mut names = variables.lines().filter_map(|line| line.split('=').next());
-        if let Some(name) = names.find(|name| name.starts_with("ETCD_")) {
-            let why = format!("systemd's own environment sets {name}");
-            return Err(self.unchecked_settings_error(&why));
+        let machine = self.control.machine();
+        if let Some(variable) = inherited_etcd_variable(machine).await {
+            return Err(self.unchecked_settings_error(&variable.to_string()));
         }
-        // A reload would activate any drop-in that is not loaded yet, which is wanted only for the quota's.
-        // List the files, because systemd's `NeedDaemonReload` misses a new drop-in directory.
-        for root in ["/etc", "/run", "/usr/lib"] {
-            let directory = format!("{root}/systemd/system/{}.d", self.control.name);
-            let names = self.control.machine().list(&directory).await;
-            let is_drop_in = |name: &&String| name.ends_with(".conf") && !name.starts_with('.');
-            let found = names.iter().flatten().filter(is_drop_in);
-            let mut other_drop_ins = found.filter(|name| *name != QUOTA_DROP_IN);
-            if let Some(name) = other_drop_ins.find(|name| !service.unit.has_drop_in(name)) {
-                let why = format!("systemd has not loaded \"{directory}/{name}\"");
-                return Err(self.unchecked_settings_error(&why));
-            }
+        // A reload would activate any file that is not loaded yet, which is wanted only for the quota's.
+        let unloaded = service.unit.unloaded_files(machine).await;
+        if let Some(path) = unloaded.iter().find(|path| !path.ends_with(QUOTA_DROP_IN)) {
+            let why = format!("systemd has not loaded {path:?}");
+            return Err(self.unchecked_settings_error(&why));
         }
         Ok(())
     }

@@ -71,7 +71,7 @@ impl ServiceManager {
             view.exit_log_line = self.exit_log_line().await;
         }
 
-        self.check_unit(&service, running_etcd, &mut view);
+        self.check_unit(&service, running_etcd, &mut view).await;
         match &service.program {
             Program::Etcd(_) => view.forbidden_flags = flags_to_remove(&service.config),
             Program::Rancher(server) => self.inspect_rancher(&service, server, &mut view).await?,
@@ -79,7 +79,12 @@ impl ServiceManager {
         Ok(view)
     }
 
-    fn check_unit(&self, service: &Service, etcd: Option<RunningServer>, view: &mut NodeView) {
+    async fn check_unit(
+        &self,
+        service: &Service,
+        etcd: Option<RunningServer>,
+        view: &mut NodeView,
+    ) {
         // The settings of the running process are unknown if its config file is gone. Only then is
         // `config-file` still among its flags.
         let running_config = etcd
@@ -92,10 +97,8 @@ impl ServiceManager {
             problems.push(UnitError::new("initial-advertise-peer-urls", problem));
         }
         // An unfinished operation may have written a drop-in without a reload.
-        let has_operation_lock_file = view.lock.is_some();
-        if service.unit.get("NeedDaemonReload") == "yes" && !has_operation_lock_file {
-            let problem = "means that its files have changed since systemd loaded them";
-            problems.push(UnitError::new("NeedDaemonReload=yes", problem));
+        if view.lock.is_none() {
+            problems.extend(service.unit.unloaded_change(self.control.machine()).await);
         }
         view.obstacles
             .extend(problems.iter().map(|problem| self.unit_obstacle(problem)));
