@@ -21,6 +21,12 @@ pub struct HostFacts {
     /// The name of the systemd unit that runs etcd. If a program such as k3s or k0s manages etcd, this is
     /// that program's unit.
     pub unit: Option<String>,
+    /// Why the unit may start with other settings than those that were read, such as an unloaded drop-in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unchecked_settings: Option<String>,
+    /// Whether the unit's next start uses `force-new-cluster`. `None` unless all its settings were read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit_forces_new_cluster: Option<bool>,
     /// Why the kubelet may be restarting etcd. Only read for a static pod that has restarted.
     pub kubelet: Option<KubeletFacts>,
     /// The state of the data directory. Only read if etcd is down or has logged an error about its files.

@@ -6,7 +6,7 @@
 
 use base::shell::{join, quote};
 
-use crate::model::{CertificateRole, Distribution, ProcessKind, ProcessState, Remedy, Via};
+use crate::model::{CertificateRole, Distribution, ProcessKind, Remedy, Via};
 use crate::script::chain_if_any;
 use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback};
 
@@ -27,6 +27,11 @@ impl<'a> ClusterView<'a> {
             }
             false => "Correct the member list. The data is not changed.",
         });
+        let restarted = moves.iter().filter(|(_, change)| change.has_old_settings);
+        // The old address is not offered, because it would also let a member in a crash loop start.
+        if let Some(remedy) = self.restart_prerequisite(restarted.map(|(member, _)| *member)) {
+            return remedy;
+        }
         if moves.iter().any(|(_, change)| change.has_old_settings)
             && let Some(remedy) = procedures.change_address(self, moves)
         {
@@ -200,27 +205,6 @@ impl<'a> ClusterView<'a> {
         );
         let procedures = self.observation.procedures();
         self.script_on_member(member, &procedures.edit_settings(self, member, files, edit))
-    }
-
-    pub(crate) fn restart_service(&self, member: &MemberView<'_>) -> Option<Vec<String>> {
-        let unit = quote(member.host()?.unit.as_ref()?);
-        let mut commands = vec!["systemctl daemon-reload".to_owned()];
-        let would_remove_peers = self.start_would_remove_peers(member);
-        if would_remove_peers && member.process_state() == ProcessState::Running {
-            // It may be needed for the quorum, even if it cannot be reached from here.
-            return None;
-        }
-        if would_remove_peers || self.must_stay_stopped(member) {
-            // A start is unsafe, so only stop the member. The rest of the report says why.
-            commands.push(format!("systemctl stop {unit}"));
-        } else if self.quorum_holds() || self.quorum.voters == 1 {
-            commands.push(format!("systemctl restart {unit}"));
-        } else {
-            // `restart` would hang, because etcd reports that it is ready only once it has a quorum.
-            commands.push(format!("systemctl stop {unit}"));
-            commands.push(format!("systemctl start --no-block {unit}"));
-        }
-        Some(commands)
     }
 }
 

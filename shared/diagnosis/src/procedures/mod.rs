@@ -5,6 +5,7 @@
 mod address;
 mod cgroups;
 mod renewal;
+mod restart;
 mod shell;
 mod signing;
 

@@ -2,7 +2,7 @@
 
 //! Builds the remedy that the health check prints for certificates that are *due*: expired, or about to be.
 
-use crate::model::{CertificateFile, CertificateRole, Remedy, Via};
+use crate::model::{CertificateFile, CertificateRole, Distribution, ProcessState, Remedy, Via};
 use crate::script::chain;
 use crate::view::{ClusterView, MemberView, labels};
 
@@ -16,6 +16,16 @@ pub(crate) type DueCertificates<'v, 'a> = (&'v MemberView<'a>, Vec<&'a Certifica
 impl<'a> ClusterView<'a> {
     /// Returns the distribution's renewal commands as one chain, followed by a health check.
     pub(crate) fn renewal_remedy(&self, due: &[DueCertificates<'_, 'a>]) -> Remedy {
+        // These installers can restart every member, whichever certificate is due.
+        let restarts_all = matches!(
+            self.observation.distribution(),
+            Some(Distribution::Kubespray | Distribution::Rke1)
+        );
+        if (restarts_all || includes_ca(due))
+            && let Some(remedy) = self.restart_prerequisite(self.members.iter())
+        {
+            return remedy;
+        }
         let mut remedy = self.observation.procedures().renew_certificates(self, due);
         if !remedy.commands.is_empty() {
             remedy.commands = vec![chain(remedy.commands), self.commands().health_command()];
@@ -48,19 +58,41 @@ impl<'a> ClusterView<'a> {
         } else {
             text += " etcd reads its CA only at startup, so restart the members afterwards, and \
                      give the new CA file to every client.";
-            if due
-                .iter()
-                .any(|(member, _)| self.start_would_remove_peers(member))
-            {
-                text += " The commands do not restart a member that has force-new-cluster set. Remove \
-                         that flag before you restart it.";
+            if manual_members.is_empty() {
+                commands.extend(due.iter().filter_map(|(it, _)| self.restart_for_new_ca(it)));
             }
-            let restarts = due.iter().filter(|_| manual_members.is_empty());
-            commands.extend(restarts.filter_map(|(member, _)| {
-                Some(self.script_on_member(member, &self.restart_service(member)?))
-            }));
+            if due.iter().any(|(member, _)| is_stopped(member)) {
+                text +=
+                    " Leave stopped members stopped. The next check says whether they may start.";
+            }
         }
         Remedy::new(text, commands)
+    }
+
+    /// Advises a restart of a member that still trusts the CA from before a renewal.
+    pub(crate) fn outdated_ca_remedy(&self, member: &MemberView<'a>) -> Option<Remedy> {
+        let started_at = member.observed.process.as_ref()?.started_at?;
+        let mut files = member.host()?.certificates.iter();
+        let ca =
+            files.find(|it| it.role == CertificateRole::Ca && it.facts.not_before > started_at)?;
+        let restart = self.restart_for_new_ca(member)?;
+        let text = format!(
+            "{:?} was issued after etcd started, and etcd reads its CA only at startup. Restart the member.",
+            ca.path
+        );
+        let remedy = Remedy::new(text, [restart, self.commands().health_command()]);
+        Some(
+            self.restart_prerequisite([member].into_iter())
+                .unwrap_or(remedy),
+        )
+    }
+
+    /// Returns `None` for a stopped member. It needs no restart, and it may have been restored or forced.
+    fn restart_for_new_ca(&self, member: &MemberView<'_>) -> Option<String> {
+        let script = self
+            .restart_service(member)
+            .filter(|_| !is_stopped(member))?;
+        Some(self.script_on_member(member, &script))
     }
 
     /// Returns an openssl command for each wanted file. It skips those that no node can sign.
@@ -97,4 +129,8 @@ impl<'a> ClusterView<'a> {
 pub(crate) fn includes_ca(due: &[DueCertificates<'_, '_>]) -> bool {
     let mut files = due.iter().flat_map(|(_, files)| files);
     files.any(|file| file.role == CertificateRole::Ca)
+}
+
+fn is_stopped(member: &MemberView<'_>) -> bool {
+    member.process_state() == ProcessState::Exited
 }

@@ -30,6 +30,9 @@ impl ClusterView<'_> {
         } else if lacks_quorum && self.conflicts_with_running_members(member) {
             "must not start, because its files do not match the running members, as after a restore or \
              --force-new-cluster"
+        } else if lacks_quorum && self.has_removed_running_members(member) {
+            "last ran as a cluster of its own, as after --force-new-cluster, and would make the other \
+             members exit once they reach it"
         } else if lacks_quorum && member.is_down() && self.start_would_remove_peers(member) {
             "must not start while force-new-cluster is set"
         } else {
@@ -49,10 +52,6 @@ impl ClusterView<'_> {
 
     pub(crate) fn must_stay_stopped(&self, member: &MemberView<'_>) -> bool {
         self.repair_precaution(member).is_some() || self.unsafe_start(member).is_some()
-    }
-
-    pub(crate) fn start_would_remove_peers(&self, member: &MemberView<'_>) -> bool {
-        member.has_force_new_cluster() && self.quorum.voters > 1
     }
 
     /// Adds a precaution or a warning to a refusal that advises repairing the member's node. The member may
@@ -104,7 +103,7 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
             .collect();
         // Replace the usual remedy, which starts every member with the fault, including this one.
         let starts_member = |it: &Finding| {
-            let is_safe = has_procedure(it) && procedures_can_skip(view, member);
+            let is_safe = has_procedure(it) && procedure_can_skip(view, it, member);
             is_outage_cause(it) && fault_ids.contains(&it.id) && !is_safe
         };
         for finding in findings.iter_mut().filter(|it| starts_member(it)) {
@@ -135,14 +134,15 @@ fn has_procedure(finding: &Finding) -> bool {
 }
 
 /// Whether a procedure leaves this member stopped, and starts only members that were compared with a running
-/// one. `restart_service` does so, but a kubelet or a distribution's own tool starts every member.
-fn procedures_can_skip(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+/// one. `restart_service` does so, but a kubelet or a distribution's own tool starts every member. A renewal
+/// needs no comparison, because it starts no stopped service.
+fn procedure_can_skip(view: &ClusterView<'_>, finding: &Finding, member: &MemberView<'_>) -> bool {
     member.host().is_some_and(|host| host.unit.is_some())
         && matches!(
             view.observation.distribution(),
             None | Some(Distribution::Etcdadm)
         )
-        && view.voters().any(|peer| peer.answers_as_listed)
+        && (finding.id == EXPIRED.id || view.voters().any(|peer| peer.answers_as_listed))
 }
 
 /// Warns that the remedy for an outage starts members whose data could not be compared with a leader's.

@@ -132,6 +132,20 @@ impl ClusterView<'_> {
             && self.voters().any(|peer| peer.answers_as_listed)
     }
 
+    /// Whether the member became the only voter while other members still run. This needs no response from
+    /// any member, so it also works when all certificates have expired.
+    pub(super) fn has_removed_running_members(&self, member: &MemberView<'_>) -> bool {
+        let ran_alone = |it: &MemberView<'_>| it.log().is_some_and(|log| log.voter_count == 1);
+        // A start that fails during the replay of the log can also end with one voter.
+        let raft = member.storage().and_then(|it| it.raft.as_ref());
+        let has_removed_none = raft.is_some_and(|it| it.removed_members.is_empty());
+        let mut others = self.members.iter().filter(|it| !ran_alone(it));
+        self.quorum.voters != 1
+            && ran_alone(member)
+            && !has_removed_none
+            && others.any(|it| it.process_state() == ProcessState::Running)
+    }
+
     fn hazard_in_files(
         &self,
         member: &MemberView<'_>,

@@ -189,4 +189,15 @@ pub(crate) fn advise_renewal(view: &ClusterView<'_>, findings: &mut [Finding]) {
             finding.remedy.text.insert_str(0, warning);
         }
     }
+    // A log finding keeps this id only if the member's own certificates are valid.
+    for finding in findings.iter_mut().filter(|it| it.id == "tls-expired") {
+        let member = view
+            .members
+            .iter()
+            .find(|it| it.subject() == finding.subject);
+        let member = member.filter(|it| !view.must_stay_stopped(it));
+        if let Some(remedy) = member.and_then(|it| view.outdated_ca_remedy(it)) {
+            finding.remedy = remedy;
+        }
+    }
 }

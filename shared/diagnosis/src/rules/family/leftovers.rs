@@ -52,7 +52,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let Some(etcd_process) = &member.observed.process else {
             continue;
         };
-        let source = format!("flags of {}", process::evidence_source(etcd_process));
+        let source = format!("settings of {}", process::evidence_source(etcd_process));
         if etcd_process.config.is_true("force-new-cluster") {
             let cause = "its next restart would remove all other members";
             let finding = FORCE_NEW

@@ -4,8 +4,8 @@
 
 use super::joins::{REPLACE_COMMAND, advice, set_flag, with_stopped_member};
 use crate::model::{
-    LogContent, MemberId, Observation, Probe, ProbeErrorKind, ProcessState, StoredRaftState,
-    WalIdentity,
+    CertificateRole, Distribution, LogContent, MemberId, Observation, Probe, ProbeErrorKind,
+    ProcessState, StoredRaftState, WalIdentity,
 };
 use crate::testing::*;
 
@@ -116,10 +116,8 @@ fn with_moved_majority(change: Change) -> Observation {
 
 #[test]
 fn the_remedy_for_an_outage_does_not_start_a_forced_or_restored_member() {
-    let mut with_flag = with_moved_majority(|_, _| ());
-    set_flag(&mut with_flag, 3, "force-new-cluster", "true");
     let restored = with_moved_majority(|raft, _| raft.log = LogContent::New);
-    for observation in [with_moved_majority(FORCED), restored, with_flag] {
+    for observation in [with_moved_majority(FORCED), restored] {
         let remedy = findings(observation).remove(0).remedy;
         assert!(remedy.text.contains("etcd-n3 must not start"), "{remedy:?}");
         let commands = remedy.commands.join("\n");
@@ -139,6 +137,68 @@ fn a_running_member_with_force_new_cluster_is_not_stopped_for_a_renewal() {
         commands.contains("openssl") && !commands.contains("systemctl stop"),
         "{commands}"
     );
+}
+
+fn with_expired_ca(distribution: Option<Distribution>) -> Observation {
+    let mut observation = nodes::all_expired(distribution);
+    for index in 1..=3 {
+        let ca = &mut nodes::host(&mut observation, index).certificates[0];
+        ca.role = CertificateRole::Ca;
+        ca.facts.subject.clone_from(&ca.facts.issuer);
+    }
+    observation
+}
+
+/// Returns the text and the commands of the renewal or the address change.
+fn procedure(observation: Observation) -> (String, String) {
+    let mut findings = findings(observation).into_iter();
+    let finding = findings.find(|it| it.id == "cert-expired" || it.id == "member-moved");
+    let remedy = finding.unwrap().remedy;
+    (remedy.text, remedy.commands.join("\n"))
+}
+
+#[test]
+fn no_restart_is_printed_while_settings_are_unsafe_or_unchecked() {
+    for observation in [
+        with_expired_ca(None),
+        with_expired_ca(Some(Distribution::Kubeadm)),
+        nodes::all_expired(Some(Distribution::Rke1)),
+        nodes::with_moved_members(3, &[3]),
+    ] {
+        let (mut forced, mut unchecked) = (observation.clone(), observation);
+        set_flag(&mut forced, 3, "force-new-cluster", "true");
+        nodes::host(&mut unchecked, 3).unchecked_settings = Some("new.conf".to_owned());
+        for (observation, cause) in [(forced, "Remove force-new"), (unchecked, "new.conf")] {
+            let (text, commands) = procedure(observation);
+            assert!(text.contains(cause) && text.contains("etcd-n3"), "{text}");
+            assert_eq!(commands, "kubectl etcd-health --ssh n1");
+        }
+    }
+}
+
+#[test]
+fn a_renewal_is_printed_once_the_flag_is_removed_from_the_unit() {
+    let mut observation = with_expired_ca(None);
+    set_flag(&mut observation, 3, "force-new-cluster", "true");
+    nodes::host(&mut observation, 3).unit_forces_new_cluster = Some(false);
+    let (_, commands) = procedure(observation);
+    assert_eq!(commands.matches("start ").count(), 3, "{commands}");
+}
+
+#[test]
+fn a_renewal_starts_neither_a_stopped_nor_a_forced_member() {
+    let (mut stopped, mut forced) = (with_expired_ca(None), with_expired_ca(None));
+    nodes::process(&mut stopped, 3).state = ProcessState::Exited;
+    let line = "raft2026/11/22 07:59:58 INFO: 3 switched to configuration voters=(3)";
+    set_log(member_mut(&mut forced, 3), &[line]);
+    for (observation, needs_stop) in [(stopped, false), (forced, true)] {
+        let (_, commands) = procedure(observation);
+        let starts = Vec::from_iter(commands.lines().filter(|it| it.contains("start ")));
+        assert_eq!(starts.len(), 2, "{commands}");
+        assert!(!starts.concat().contains("10.0.0.3"), "{commands}");
+        let first = commands.lines().next().unwrap();
+        assert_eq!(first.contains("systemctl stop"), needs_stop, "{commands}");
+    }
 }
 
 #[test]

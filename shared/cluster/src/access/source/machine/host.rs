@@ -10,6 +10,7 @@ use etcd_api::certificate_facts;
 use futures_util::future::join_all;
 use kubernetes::pod_from_yaml;
 use machine::Machine;
+use machine::systemd::{Unit, UnitError, inherited_etcd_variable};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
@@ -44,11 +45,13 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
     if installation.file.starts_with("/proc/") {
         return None;
     }
-    let (addresses, (certificates, empty_certificates), settings_files) = tokio::join!(
+    let (addresses, (certificates, empty_certificates), settings_files, unchecked) = tokio::join!(
         machine.run(&["ip", "-oneline", "address", "show"]),
         certificates(machine, installation),
         settings_files(machine, installation),
+        unchecked_settings(machine, installation),
     );
+    let is_unit_understood = !installation.unit_files.is_empty() && unchecked.is_none();
     let addresses = addresses.unwrap_or_default().stdout;
     Some(HostFacts {
         addresses: parse_addresses(&String::from_utf8_lossy(&addresses)),
@@ -56,8 +59,27 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
         empty_certificates,
         settings_files,
         unit: installation.unit.clone(),
+        unchecked_settings: unchecked.map(|reason| reason.to_string()),
+        unit_forces_new_cluster: is_unit_understood
+            .then(|| installation.config.is_true("force-new-cluster")),
         ..HostFacts::default()
     })
+}
+
+async fn unchecked_settings(
+    machine: &dyn Machine,
+    installation: &Installation,
+) -> Option<UnitError> {
+    let units = Unit::list(machine, &[installation.unit.as_deref()?]).await;
+    let Ok(units) = units else {
+        return Some(UnitError::new("`systemctl show`", "failed"));
+    };
+    let unit = units.first()?;
+    let (change, variable) = tokio::join!(
+        unit.unloaded_change(machine),
+        inherited_etcd_variable(machine)
+    );
+    change.or(variable)
 }
 
 /// Parses the global addresses in `ip address`, except kube-proxy's Service addresses.
