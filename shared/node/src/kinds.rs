@@ -80,7 +80,7 @@ fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refus
     };
     let mut remedy = format!("{ACCESS_METHODS}\n{removal_advice}");
     if request.observation.distribution() == Some(Distribution::Kubeadm) && !request.is_healthy() {
-        remedy += &format!("\n{}", moved_manifest_hint());
+        remedy = format!("{}\n{remedy}", moved_manifest_hint());
     }
 
     let mut commands = vec![health_command.to_owned()];

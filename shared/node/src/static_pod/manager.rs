@@ -262,8 +262,7 @@ impl MemberManager for StaticPodNode {
 
     fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String> {
         let file = self.cache.borrow().manifest_file.clone();
-        let file = file.as_deref().unwrap_or(names::MANIFEST_FILE);
-        let mut commands = script::manual_commands(&self.node, file, step);
+        let mut commands = script::manual_commands(&self.node, file.as_deref(), step);
         // A kubelet whose API server needs this member would hang before it acts on the moved manifest.
         if matches!(step, NodeStep::Stop) && self.cache.borrow().restarts_kubelet == Some(true) {
             commands

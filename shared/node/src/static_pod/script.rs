@@ -44,18 +44,24 @@ pub fn rescue_script(file: &str, manifest: &str, required_dir: Option<&str>) -> 
     )
 }
 
-/// Returns the manual commands that are equivalent to a step. `file` is the name of the manifest.
-pub fn manual_commands(node: &str, file: &str, step: NodeStep<'_>) -> Vec<String> {
-    let manifest = quote(&names::active_manifest_path(file));
+/// Returns the manual commands that are equivalent to a step. `file` is the name of the manifest in the
+/// kubelet's directory, or `None` if it was already moved from there.
+pub fn manual_commands(node: &str, file: Option<&str>, step: NodeStep<'_>) -> Vec<String> {
+    let manifest = quote(&names::active_manifest_path(
+        file.unwrap_or(names::MANIFEST_FILE),
+    ));
     let stopped = names::stopped_manifest_path();
     let staged = names::staged_manifest_path();
+    let wait_for_exit = "while pgrep -x etcd; do sleep 1; done".to_owned();
     let heading = format!("# on node {node}");
     let mut lines = match step {
+        NodeStep::Save if file.is_none() => vec![format!("cp -p {stopped} ~/")],
         NodeStep::Save => vec![format!("cp -p {manifest} ~/")],
+        NodeStep::Stop if file.is_none() => vec![wait_for_exit],
         NodeStep::Stop => vec![
             format!("mkdir -p -m 700 {}", names::BACKUP_DIR),
             format!("mv -nT {manifest} {stopped}"),
-            "while pgrep -x etcd; do sleep 1; done".to_owned(),
+            wait_for_exit,
         ],
         NodeStep::SetAside { view, stamp } => set_aside_commands(&view.data, stamp),
         NodeStep::Recreate { new, stamp } => {
@@ -130,14 +136,16 @@ mod tests {
             removed: vec!["force-new-cluster".to_owned()],
         };
         let stamp = "20261122T101530Z";
-        let commands = manual_commands("n1", "etcd.yaml", NodeStep::Recreate { new: &new, stamp });
+        let commands = manual_commands("n1", None, NodeStep::Recreate { new: &new, stamp });
         let rename = r"-e 's/\bETCD_FORCE_NEW_CLUSTER\b/REMOVED_&/'";
         assert!(commands[1].contains(rename), "{commands:?}");
     }
 
     #[test]
     fn manual_commands_name_the_manifest_of_the_member() {
-        let commands = manual_commands("n1", "my etcd.yml", NodeStep::Save);
+        let commands = manual_commands("n1", None, NodeStep::Save);
+        assert!(commands[1].contains("etcd.yaml.stopped"), "{commands:?}");
+        let commands = manual_commands("n1", Some("my etcd.yml"), NodeStep::Save);
         assert_eq!(
             commands[1],
             "cp -p '/etc/kubernetes/manifests/my etcd.yml' ~/"

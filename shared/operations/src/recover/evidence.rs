@@ -286,10 +286,12 @@ fn new_record(entry: ListedMember) -> MemberRecord {
     }
 }
 
+pub(super) const NO_DATA: &str = "it has no data";
+
 fn file_problems(files: &MemberFiles) -> Vec<String> {
     let mut problems = files.read_errors.clone();
     let Some(summary) = &files.summary else {
-        problems.push("it has no data".to_owned());
+        problems.push(NO_DATA.to_owned());
         return problems;
     };
     if let Some(database) = files.database().filter(|database| !database.is_sound) {

@@ -221,13 +221,13 @@ impl Step<Recovery> for Stage {
                 "Restore it with a new cluster id and a higher revision, so that clients reload their data.".to_owned()
             }
             Self::Swap => {
-                format!("Rename the old data of {first}, and put the restored data in its place.")
+                format!("Rename any old data of {first}, and put the restored data in its place.")
             }
             Self::Start => {
                 format!("Start {first} alone. After its first write, there is no rollback.")
             }
             Self::Join { name, .. } => {
-                format!("Rename the old data of {name}, and add it as a new member.")
+                format!("Rename any old data of {name}, and add it as a new member.")
             }
             Self::Unlock => "Release the locks.".to_owned(),
         };

@@ -13,6 +13,7 @@ use engine::{Report, Summary, Table};
 use serde_json::json;
 
 use super::Recovery;
+use super::evidence::NO_DATA;
 use super::member::Member;
 use super::record::Salvaged;
 
@@ -39,6 +40,12 @@ impl Recovery {
             let problems = member.problems.iter();
             problems.map(|problem| format!("{}: {problem}", member.name))
         });
+        let lacks_data = |member: &Candidate| member.problems.iter().any(|it| it == NO_DATA);
+        let missing_data = plan.candidates.iter().any(lacks_data).then(|| {
+            "If a member's data was only moved or is not mounted, keep that member stopped, put its data \
+             back and repeat the dry run. That data can hold writes that the others lack."
+                .to_owned()
+        });
         Summary {
             schema: "kubectl-etcd/recover-plan/v1",
             cluster_id: plan.cluster_id,
@@ -59,6 +66,7 @@ impl Recovery {
                 "members": plan.members,
             }),
             notes: problems
+                .chain(missing_data)
                 .chain(plan.has_cluster_api.then(|| CLUSTER_API_WARNING.to_owned()))
                 .collect(),
             refusals: plan.refusals.clone(),

@@ -114,7 +114,9 @@ impl Step<Replacement> for Recreate {
         if replacement.state.has_join_settings() {
             let place = &view.place;
             let effect = format!("Start {place}. Its configuration is already correct.");
-            return StepText::new(effect, []);
+            // The commands start from the old definition, which an unfinished run may have replaced.
+            let is_new_run = replacement.state.unfinished_run.is_none();
+            return StepText::new(effect, commands.into_iter().filter(|_| is_new_run));
         }
         let flags = new.removed.iter();
         let removed: String = flags.map(|flag| format!(", without --{flag}")).collect();
