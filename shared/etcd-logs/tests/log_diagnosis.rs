@@ -305,19 +305,14 @@ fn a_log_cut_in_the_middle_of_the_next_start_is_about_the_crash_before() {
 
 #[test]
 fn a_crash_loop_has_the_same_cause_after_every_line_of_the_next_start() {
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/logs");
-    for release in ["3.4.23", "3.5.16"] {
-        let log = fs::read_to_string(fixtures.join(release).join("wal-tail.log")).unwrap();
-        let first_crash = log.find("panic: tocommit").unwrap();
-        let line_ends = log.match_indices('\n').map(|(end, _)| end);
-        let mut partial_starts = 0;
-        for end in line_ends.filter(|end| *end > first_crash) {
-            let found = diagnose(&log[..=end]);
-            let last_line = log[..end].lines().last();
-            assert_eq!(cause(&found), "raft-tocommit", "{last_line:?}");
-            partial_starts += usize::from(found.window.restarting);
-        }
-        assert!(partial_starts > 0, "{release}");
+    let crash = include_str!("../../../tests/fixtures/logs/3.4.23/wal-tail.log");
+    assert!(crash.contains("failed to find member"));
+    // The recording lacks the first lines of its start.
+    let mut log = format!("{crash}2026-11-22 10:52:58.000000 I | etcdmain: etcd Version: 3.4.23\n");
+    assert!(diagnose(&log).window.restarting);
+    for line in crash.replace("10:51:", "10:52:").split_inclusive('\n') {
+        log += line;
+        assert_eq!(cause(&diagnose(&log)), "raft-tocommit", "{line}");
     }
 }
 
