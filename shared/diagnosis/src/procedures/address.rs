@@ -28,11 +28,12 @@ impl<'a> ClusterView<'a> {
             false => "Correct the member list. The data is not changed.",
         });
         let restarted = moves.iter().filter(|(_, change)| change.has_old_settings);
+        let restarted = Vec::from_iter(restarted.map(|(member, _)| *member));
         // The old address is not offered, because it would also let a member in a crash loop start.
-        if let Some(remedy) = self.restart_prerequisite(restarted.map(|(member, _)| *member)) {
+        if let Some(remedy) = self.restart_prerequisite(&restarted) {
             return remedy;
         }
-        if moves.iter().any(|(_, change)| change.has_old_settings)
+        if !restarted.is_empty()
             && let Some(remedy) = procedures.change_address(self, moves)
         {
             return Remedy::new(format!("{text} {}", remedy.text), remedy.commands);
@@ -71,6 +72,7 @@ impl<'a> ClusterView<'a> {
                 procedures.other_users_of_address()
             );
         }
+        text.extend(self.manual_restart_note(&restarted));
         text.extend(procedures.caveat());
         Remedy::new(text, chain_if_any(commands).into_iter().chain(final_check))
     }

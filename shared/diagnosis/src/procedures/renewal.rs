@@ -3,7 +3,7 @@
 //! Builds the remedy that the health check prints for certificates that are *due*: expired, or about to be.
 
 use crate::model::{CertificateFile, CertificateRole, Distribution, ProcessState, Remedy, Via};
-use crate::script::chain;
+use crate::script::{chain, chain_if_any};
 use crate::view::{ClusterView, MemberView, labels};
 
 /// The file in the working directory that receives the new kubeconfig.
@@ -22,7 +22,7 @@ impl<'a> ClusterView<'a> {
             Some(Distribution::Kubespray | Distribution::Rke1)
         );
         if (restarts_all || includes_ca(due))
-            && let Some(remedy) = self.restart_prerequisite(self.members.iter())
+            && let Some(remedy) = self.restart_prerequisite(&Vec::from_iter(&self.members))
         {
             return remedy;
         }
@@ -58,41 +58,40 @@ impl<'a> ClusterView<'a> {
         } else {
             text += " etcd reads its CA only at startup, so restart the members afterwards, and \
                      give the new CA file to every client.";
-            if manual_members.is_empty() {
-                commands.extend(due.iter().filter_map(|(it, _)| self.restart_for_new_ca(it)));
-            }
-            if due.iter().any(|(member, _)| is_stopped(member)) {
+            // A stopped member needs no restart, and it may have been restored or forced.
+            let mut members = Vec::from_iter(due.iter().map(|(member, _)| *member));
+            members.retain(|member| member.process_state() != ProcessState::Exited);
+            if members.len() < due.len() {
                 text +=
                     " Leave stopped members stopped. The next check says whether they may start.";
+            }
+            if manual_members.is_empty() {
+                commands.extend(self.restart_commands(&members));
+                text.extend(self.manual_restart_note(&members));
             }
         }
         Remedy::new(text, commands)
     }
 
-    /// Advises a restart of a member that still trusts the CA from before a renewal.
-    pub(crate) fn outdated_ca_remedy(&self, member: &MemberView<'a>) -> Option<Remedy> {
-        let started_at = member.observed.process.as_ref()?.started_at?;
-        let mut files = member.host()?.certificates.iter();
-        let ca =
-            files.find(|it| it.role == CertificateRole::Ca && it.facts.not_before > started_at)?;
-        let restart = self.restart_for_new_ca(member)?;
-        let text = format!(
-            "{:?} was issued after etcd started, and etcd reads its CA only at startup. Restart the member.",
-            ca.path
-        );
-        let remedy = Remedy::new(text, [restart, self.commands().health_command()]);
-        Some(
-            self.restart_prerequisite([member].into_iter())
-                .unwrap_or(remedy),
-        )
+    /// Advises a restart of the members that still trust the CA from before a renewal.
+    pub(crate) fn ca_reload_remedy(&self, members: &[&MemberView<'_>]) -> Remedy {
+        self.restart_prerequisite(members).unwrap_or_else(|| {
+            let mut text = "Restart etcd, because it reads its CA only at startup.".to_owned();
+            text.extend(self.manual_restart_note(members));
+            let restarts = chain_if_any(self.restart_commands(members));
+            Remedy::new(
+                text,
+                restarts
+                    .into_iter()
+                    .chain([self.commands().health_command()]),
+            )
+        })
     }
 
-    /// Returns `None` for a stopped member. It needs no restart, and it may have been restored or forced.
-    fn restart_for_new_ca(&self, member: &MemberView<'_>) -> Option<String> {
-        let script = self
-            .restart_service(member)
-            .filter(|_| !is_stopped(member))?;
-        Some(self.script_on_member(member, &script))
+    fn restart_commands(&self, members: &[&MemberView<'_>]) -> Vec<String> {
+        let restart =
+            |it: &&MemberView<'_>| Some(self.script_on_member(it, &self.restart_service(it)?));
+        members.iter().filter_map(restart).collect()
     }
 
     /// Returns an openssl command for each wanted file. It skips those that no node can sign.
@@ -129,8 +128,4 @@ impl<'a> ClusterView<'a> {
 pub(crate) fn includes_ca(due: &[DueCertificates<'_, '_>]) -> bool {
     let mut files = due.iter().flat_map(|(_, files)| files);
     files.any(|file| file.role == CertificateRole::Ca)
-}
-
-fn is_stopped(member: &MemberView<'_>) -> bool {
-    member.process_state() == ProcessState::Exited
 }

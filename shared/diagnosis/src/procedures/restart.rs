@@ -4,19 +4,13 @@
 
 use base::shell::quote;
 
-use crate::model::Remedy;
-use crate::view::{ClusterView, MemberView};
+use crate::model::{Distribution, Remedy};
+use crate::view::{ClusterView, MemberView, labels};
 
-impl<'a> ClusterView<'a> {
+impl ClusterView<'_> {
     /// Returns what the user must do before a procedure can restart these members, if anything.
-    pub(crate) fn restart_prerequisite<'v>(
-        &self,
-        members: impl Iterator<Item = &'v MemberView<'a>>,
-    ) -> Option<Remedy>
-    where
-        'a: 'v,
-    {
-        let steps = String::from_iter(members.filter_map(|member| self.settings_step(member)));
+    pub(crate) fn restart_prerequisite(&self, members: &[&MemberView<'_>]) -> Option<Remedy> {
+        let steps = String::from_iter(members.iter().filter_map(|it| self.settings_step(it)));
         let text = format!(
             "The repair restarts etcd, which is not safe yet. {steps}Then run the check again to get the \
              commands."
@@ -48,8 +42,47 @@ impl<'a> ClusterView<'a> {
         in_unit.unwrap_or_else(|| member.has_force_new_cluster()) && self.quorum.voters != 1
     }
 
+    /// Whether a systemd unit runs etcd itself, and not a distribution's program such as k3s.
+    pub(crate) fn is_plain_service(&self, member: &MemberView<'_>) -> bool {
+        use Distribution::{Etcdadm, Kubespray};
+        member.host().is_some_and(|host| host.unit.is_some())
+            && matches!(
+                self.observation.distribution(),
+                None | Some(Etcdadm | Kubespray)
+            )
+    }
+
+    /// Whether the unit could set `force-new-cluster` unnoticed, for example in a wrapper script.
+    fn needs_manual_restart(&self, member: &MemberView<'_>) -> bool {
+        self.is_plain_service(member)
+            && self.quorum.voters != 1
+            && member
+                .host()
+                .is_some_and(|host| host.unit_forces_new_cluster.is_none())
+            && !self.must_stay_stopped(member)
+    }
+
+    /// Names those of the members for which [`Self::restart_service`] leaves the restart to the user.
+    pub(crate) fn manual_restart_note(&self, members: &[&MemberView<'_>]) -> Option<String> {
+        let names = labels(
+            members
+                .iter()
+                .copied()
+                .filter(|it| self.needs_manual_restart(it)),
+        );
+        (!names.is_empty()).then(|| {
+            format!(
+                " The commands do not restart {names}, whose unit could not be interpreted. Afterwards, make \
+                 sure that nothing sets force-new-cluster there, reload systemd and restart etcd yourself."
+            )
+        })
+    }
+
     /// Returns the script lines that restart the member's unit. Check [`Self::restart_prerequisite`] first.
     pub(crate) fn restart_service(&self, member: &MemberView<'_>) -> Option<Vec<String>> {
+        if self.needs_manual_restart(member) {
+            return None;
+        }
         let unit = quote(member.host()?.unit.as_ref()?);
         let mut commands = vec!["systemctl daemon-reload".to_owned()];
         if self.must_stay_stopped(member) {

@@ -4,7 +4,7 @@
 //! to hide the symptoms, such as the lost quorum, so that the report shows only the remedy for the cause.
 
 use super::family::{
-    addresses, certificates, expiry, identity, kubelet, kubernetes, membership, process,
+    access, addresses, certificates, expiry, identity, kubelet, kubernetes, membership, process,
     quorum_loss,
 };
 use super::{ClusterView, MemberView, rank};
@@ -13,6 +13,7 @@ use crate::model::{Finding, ProcessState, Severity, Subject};
 /// The rules whose own remedy also brings the quorum back, so that a lost quorum needs no separate remedy.
 const OUTAGE_CAUSES: &[&str] = &[
     expiry::EXPIRED.id,
+    expiry::CA_NOT_LOADED.id,
     certificates::EMPTY_FILE.id,
     addresses::MOVED.id,
     kubelet::CGROUPS.id,
@@ -45,6 +46,11 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
     hide_symptoms(findings, is_move, |it| {
         it.id == certificates::MISSING_ADDRESS.id && moved_members.contains(&it.subject)
     });
+    // A member with an expired CA rejects every client certificate, so another one would not help.
+    let is_expiry = |it: &Finding| {
+        (it.id == expiry::EXPIRED.id || it.id == expiry::CA_NOT_LOADED.id) && is_outage_cause(it)
+    };
+    hide_symptoms(findings, is_expiry, |it| it.id == access::CLIENT_CERT.id);
     if cause(view, findings).is_none() {
         return;
     }

@@ -6,12 +6,13 @@
 //! own remedy also brings the quorum back, such as an expired certificate.
 
 use super::family::addresses::MOVED;
-use super::family::expiry::EXPIRED;
+use super::family::expiry::{CA_NOT_LOADED, EXPIRED};
 use super::family::quorum_loss::LOST;
 use super::family::storage::advise_ownership;
 use super::outage::is_outage_cause;
 use crate::blockers::would_fail;
 use crate::model::{Distribution, Finding, ProcessState, Refusal, Remedy, StorageFacts, Subject};
+use crate::script::chain;
 use crate::view::{ClusterView, MemberView, labels, process_state};
 
 impl ClusterView<'_> {
@@ -30,9 +31,9 @@ impl ClusterView<'_> {
         } else if lacks_quorum && self.conflicts_with_running_members(member) {
             "must not start, because its files do not match the running members, as after a restore or \
              --force-new-cluster"
-        } else if lacks_quorum && self.has_removed_running_members(member) {
-            "last ran as a cluster of its own, as after --force-new-cluster, and would make the other \
-             members exit once they reach it"
+        } else if lacks_quorum && self.has_left_running_members(member) {
+            "must not reconnect to the other members, because its files show a restore, a wipe or \
+             --force-new-cluster"
         } else if lacks_quorum && member.is_down() && self.start_would_remove_peers(member) {
             "must not start while force-new-cluster is set"
         } else {
@@ -123,26 +124,30 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
         let needs_precaution = |it: &Finding| may_repair(it, subject) || has_procedure(it);
         for finding in findings.iter_mut().filter(|it| needs_precaution(it)) {
             finding.remedy.text.insert_str(0, &precaution.text);
-            finding.remedy.prepend_commands(&precaution.commands);
+            if has_procedure(finding)
+                && let Some(first) = finding.remedy.commands.first_mut()
+            {
+                // The procedure must not run if the stop fails.
+                *first = chain(precaution.commands.iter().cloned().chain([first.clone()]));
+            } else {
+                finding.remedy.prepend_commands(&precaution.commands);
+            }
         }
     }
 }
 
 /// Whether the finding's commands repair every member that has this fault.
 fn has_procedure(finding: &Finding) -> bool {
-    finding.id == MOVED.id || finding.id == EXPIRED.id
+    [MOVED.id, EXPIRED.id, CA_NOT_LOADED.id].contains(&finding.id.as_str())
 }
 
 /// Whether a procedure leaves this member stopped, and starts only members that were compared with a running
 /// one. `restart_service` does so, but a kubelet or a distribution's own tool starts every member. A renewal
 /// needs no comparison, because it starts no stopped service.
 fn procedure_can_skip(view: &ClusterView<'_>, finding: &Finding, member: &MemberView<'_>) -> bool {
-    member.host().is_some_and(|host| host.unit.is_some())
-        && matches!(
-            view.observation.distribution(),
-            None | Some(Distribution::Etcdadm)
-        )
-        && (finding.id == EXPIRED.id || view.voters().any(|peer| peer.answers_as_listed))
+    view.is_plain_service(member)
+        && view.observation.distribution() != Some(Distribution::Kubespray)
+        && (finding.id != MOVED.id || view.voters().any(|peer| peer.answers_as_listed))
 }
 
 /// Warns that the remedy for an outage starts members whose data could not be compared with a leader's.

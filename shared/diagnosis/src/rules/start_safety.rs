@@ -132,18 +132,24 @@ impl ClusterView<'_> {
             && self.voters().any(|peer| peer.answers_as_listed)
     }
 
-    /// Whether the member became the only voter while other members still run. This needs no response from
-    /// any member, so it also works when all certificates have expired.
-    pub(super) fn has_removed_running_members(&self, member: &MemberView<'_>) -> bool {
-        let ran_alone = |it: &MemberView<'_>| it.log().is_some_and(|log| log.voter_count == 1);
-        // A start that fails during the replay of the log can also end with one voter.
-        let raft = member.storage().and_then(|it| it.raft.as_ref());
-        let has_removed_none = raft.is_some_and(|it| it.removed_members.is_empty());
-        let mut others = self.members.iter().filter(|it| !ran_alone(it));
-        self.quorum.voters != 1
-            && ran_alone(member)
-            && !has_removed_none
-            && others.any(|it| it.process_state() == ProcessState::Running)
+    /// Whether the member was forced or restored while other members kept running. This compares the members'
+    /// files with each other, so it also works when no member responds because of expired certificates.
+    pub(super) fn has_left_running_members(&self, member: &MemberView<'_>) -> bool {
+        let Some(raft) = member.storage().and_then(|it| it.raft.as_ref()) else {
+            return false;
+        };
+        let others = self
+            .members
+            .iter()
+            .filter(|it| it.subject() != member.subject());
+        let running = others.filter(|it| it.process_state() == ProcessState::Running);
+        let files = Vec::from_iter(running.filter_map(MemberView::storage));
+        let ids = Vec::from_iter(files.iter().filter_map(|it| Some(it.identity?.member)));
+        // The removal of only some running members is an ordinary change that they have missed.
+        let was_forced = !ids.is_empty() && ids.iter().all(|id| raft.removed_members.contains(id));
+        let mut logs = files.iter().filter_map(|it| it.raft.as_ref());
+        let was_restored = raft.log == LogContent::New && logs.any(|it| it.log == LogContent::Used);
+        self.quorum.voters != 1 && (was_forced || was_restored)
     }
 
     fn hazard_in_files(

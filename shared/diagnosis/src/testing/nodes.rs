@@ -41,6 +41,7 @@ pub fn cluster_over_ssh(size: usize, distribution: Option<Distribution>) -> Obse
             certificates: vec![file(CertificateRole::Server), file(CertificateRole::Peer)],
             settings_files: vec!["/etc/etcd.env".to_owned()],
             unit: Some("etcd.service".to_owned()),
+            unit_forces_new_cluster: Some(false),
             ..HostFacts::default()
         });
         let address = format!("10.0.0.{index}");

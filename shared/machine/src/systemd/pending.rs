@@ -9,7 +9,9 @@ use super::unit::{Unit, UnitError};
 use crate::Machine;
 
 /// The directories for units, in order of precedence (systemd.unit(5)).
-const UNIT_DIRECTORIES: [&str; 5] = [
+const UNIT_DIRECTORIES: [&str; 7] = [
+    "/etc/systemd/system.control",
+    "/run/systemd/system.control",
     "/etc/systemd/system",
     "/run/systemd/system",
     "/usr/local/lib/systemd/system",
@@ -21,7 +23,7 @@ impl Unit {
     /// Describes a change to the unit's files that `systemctl daemon-reload` would apply.
     pub async fn unloaded_change(&self, machine: &dyn Machine) -> Option<UnitError> {
         if let Some(path) = self.unloaded_files(machine).await.first() {
-            let problem = "has not been loaded by systemd";
+            let problem = "would take effect at the next `systemctl daemon-reload`";
             return Some(UnitError::new(format!("{path:?}"), problem));
         }
         let problem = "means that its files have changed since systemd loaded them";
@@ -93,8 +95,10 @@ pub async fn inherited_etcd_variable(machine: &dyn Machine) -> Option<UnitError>
         return Some(UnitError::new("`systemctl show-environment`", "failed"));
     };
     let variables = String::from_utf8_lossy(&output.stdout);
-    let mut names = variables.lines().filter_map(|line| line.split('=').next());
-    let name = names.find(|name| name.starts_with("ETCD_"))?;
+    let mut pairs = variables.lines().filter_map(|line| line.split_once('='));
+    // A unit can pass any variable as arguments, as in `ExecStart=etcd $OPTIONS`.
+    let (name, _) = pairs
+        .find(|(name, value)| name.starts_with("ETCD_") || value.contains("force-new-cluster"))?;
     let problem = format!("sets {name}, which `systemctl unset-environment` removes");
     Some(UnitError::new("systemd's own environment", problem))
 }

@@ -47,7 +47,7 @@ const ALL_REFUSED: Rule = Rule {
     remedy: "Check the endpoints (the default port is 2379), or use `--ssh` to see the processes.",
     reference: "docs/guides/access.md",
 };
-const CLIENT_CERT: Rule = Rule {
+pub(crate) const CLIENT_CERT: Rule = Rule {
     id: "access-client-certificate",
     title: "the client certificate is missing or was rejected",
     severity: Severity::Critical,

@@ -6,13 +6,14 @@ use base::human::pluralize;
 use jiff::Timestamp;
 
 use crate::model::{
-    CertificateFacts, CertificateFile, CertificateRole, Finding, ProcessState, Severity,
+    CertificateFacts, CertificateFile, CertificateRole, Finding, ProbeErrorKind, ProcessState,
+    Severity,
 };
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "expiry",
-    rules: &[EXPIRED, EXPIRING, NOT_YET_VALID],
+    rules: &[EXPIRED, EXPIRING, CA_NOT_LOADED, NOT_YET_VALID],
     check,
 };
 
@@ -43,6 +44,18 @@ const EXPIRING: Rule = Rule {
     meaning: "After it expires, new connections fail.",
     remedy: "Renew it. `kubectl etcd-health --ssh USER@HOST` prints the commands for your \
              distribution.",
+    reference: "docs/guides/certificates.md",
+};
+pub(crate) const CA_NOT_LOADED: Rule = Rule {
+    id: "cert-ca-not-loaded",
+    title: "etcd has not loaded its renewed CA",
+    severity: Severity::Warning,
+    rank: rank::INDEPENDENT,
+    condition: "the CA of an etcd systemd service was renewed after the service started; the severity is \
+                degraded if the member rejects the client certificate",
+    authority: "observed on 3.5.30",
+    meaning: "etcd reads its CA only at startup, and rejects new connections once that copy has expired.",
+    remedy: "Restart the members one at a time. `kubectl etcd-health --ssh USER@HOST` prints the commands.",
     reference: "docs/guides/certificates.md",
 };
 const NOT_YET_VALID: Rule = Rule {
@@ -77,6 +90,61 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
         findings.extend(expiry_finding(view, member));
     }
+    // Nothing may be restarted before all certificates are renewed.
+    if view
+        .members
+        .iter()
+        .all(|it| due_for_renewal(view.now(), it).is_empty())
+    {
+        let outdated = view
+            .members
+            .iter()
+            .filter_map(|it| Some((it, unloaded_ca_finding(view, it)?)));
+        let (members, found): (Vec<_>, Vec<_>) = outdated.unzip();
+        findings.extend(found.into_iter().map(|finding| Finding {
+            remedy: view.ca_reload_remedy(&members),
+            ..finding
+        }));
+    }
+}
+
+fn unloaded_ca_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    // k3s and similar programs create the CA after their own start.
+    if !view.is_plain_service(member) || member.process_state() != ProcessState::Running {
+        return None;
+    }
+    let started_at = member.observed.process.as_ref()?.started_at?;
+    let files = &member.host()?.certificates;
+    let is_ca = |file: &&CertificateFile| file.role == CertificateRole::Ca;
+    let is_new = |time: Timestamp| started_at < time && time <= view.now();
+    let ca = files
+        .iter()
+        .filter(is_ca)
+        .find(|ca| is_new(ca.facts.not_before))?;
+    // If the file holds an unrelated CA, a restart would cut the member off.
+    if !files
+        .iter()
+        .any(|file| !is_ca(&file) && file.facts.issuer == ca.facts.subject)
+    {
+        return None;
+    }
+    let evidence = format!(
+        "{:?} is valid from {}, and etcd started at {started_at}",
+        ca.path, ca.facts.not_before
+    );
+    let finding = CA_NOT_LOADED
+        .finding(member.subject(), "the CA was renewed after etcd started")
+        .with_evidence(format!("certificates of {}", member.label()), evidence);
+    let rejections = [
+        ProbeErrorKind::ClientCertificate,
+        ProbeErrorKind::CertificateExpired,
+    ];
+    Some(match member.no_response_error(&rejections) {
+        Some(_) => finding
+            .with_severity(Severity::Degraded)
+            .with_rank(EXPIRED.rank + 1),
+        None => finding,
+    })
 }
 
 /// Lists a member's certificates. Files come before ports, because they show what to renew.
@@ -187,17 +255,6 @@ pub(crate) fn advise_renewal(view: &ClusterView<'_>, findings: &mut [Finding]) {
             let warning = "Expiry leaves the data intact. Restart nothing before you renew, because \
                          open connections still work. ";
             finding.remedy.text.insert_str(0, warning);
-        }
-    }
-    // A log finding keeps this id only if the member's own certificates are valid.
-    for finding in findings.iter_mut().filter(|it| it.id == "tls-expired") {
-        let member = view
-            .members
-            .iter()
-            .find(|it| it.subject() == finding.subject);
-        let member = member.filter(|it| !view.must_stay_stopped(it));
-        if let Some(remedy) = member.and_then(|it| view.outdated_ca_remedy(it)) {
-            finding.remedy = remedy;
         }
     }
 }

@@ -130,6 +130,7 @@ fn the_remedy_for_an_outage_does_not_start_a_forced_or_restored_member() {
 #[test]
 fn a_running_member_with_force_new_cluster_is_not_stopped_for_a_renewal() {
     let mut observation = nodes::all_expired(None);
+    nodes::host(&mut observation, 3).unit_forces_new_cluster = Some(true);
     set_flag(&mut observation, 3, "force-new-cluster", "true");
     let findings = findings(observation);
     let commands = String::from_iter(findings.iter().flat_map(|it| it.remedy.commands.clone()));
@@ -167,6 +168,7 @@ fn no_restart_is_printed_while_settings_are_unsafe_or_unchecked() {
     ] {
         let (mut forced, mut unchecked) = (observation.clone(), observation);
         set_flag(&mut forced, 3, "force-new-cluster", "true");
+        nodes::host(&mut forced, 3).unit_forces_new_cluster = None;
         nodes::host(&mut unchecked, 3).unchecked_settings = Some("new.conf".to_owned());
         for (observation, cause) in [(forced, "Remove force-new"), (unchecked, "new.conf")] {
             let (text, commands) = procedure(observation);
@@ -185,18 +187,68 @@ fn a_renewal_is_printed_once_the_flag_is_removed_from_the_unit() {
     assert_eq!(commands.matches("start ").count(), 3, "{commands}");
 }
 
+/// All members run with an expired CA, and their files were read. `change` applies to the third.
+fn with_expired_ca_and_files(change: Change) -> Observation {
+    let mut observation = with_expired_ca(None);
+    for index in 1..=3 {
+        let mut source = with_files(if index == 3 { change } else { |_, _| () });
+        let mut storage = nodes::host(&mut source, 3).storage.take().unwrap();
+        storage.identity.as_mut().unwrap().member = listed(index).id;
+        nodes::host(&mut observation, index).storage = Some(storage);
+    }
+    observation
+}
+
 #[test]
-fn a_renewal_starts_neither_a_stopped_nor_a_forced_member() {
-    let (mut stopped, mut forced) = (with_expired_ca(None), with_expired_ca(None));
+fn the_removal_of_one_running_member_is_not_a_forced_start() {
+    let one_removed: Change = |raft, _| raft.removed_members.push(listed(1).id);
+    let (text, _) = procedure(with_expired_ca_and_files(one_removed));
+    assert!(!text.contains("must not"), "{text}");
+}
+
+#[test]
+fn a_member_that_started_before_its_ca_was_renewed_is_restarted() {
+    for (has_restarted, is_rejecting) in [(true, false), (false, false), (false, true)] {
+        let mut observation = nodes::cluster_over_ssh(3, None);
+        let ca = &mut nodes::host(&mut observation, 2).certificates[0];
+        (ca.role, ca.facts.not_before) = (CertificateRole::Ca, now());
+        ca.facts.subject.clone_from(&ca.facts.issuer);
+        let uptime = jiff::SignedDuration::from_hours(if has_restarted { 0 } else { 1 });
+        nodes::process(&mut observation, 2).started_at = Some(now() - uptime);
+        if is_rejecting {
+            fail_all_probes(
+                member_mut(&mut observation, 2),
+                ProbeErrorKind::ClientCertificate,
+            );
+        }
+        let first = findings(observation).into_iter().next();
+        let found = first.filter(|it| it.id == "cert-ca-not-loaded");
+        let restarts = found.map(|it| it.remedy.commands[0].matches("restart etcd").count());
+        assert_eq!(restarts, (!has_restarted).then_some(1));
+    }
+}
+
+#[test]
+fn a_renewal_starts_no_member_that_is_stopped_forced_restored_or_not_understood() {
+    let (mut stopped, mut wrapped) = (with_expired_ca(None), with_expired_ca(None));
     nodes::process(&mut stopped, 3).state = ProcessState::Exited;
-    let line = "raft2026/11/22 07:59:58 INFO: 3 switched to configuration voters=(3)";
-    set_log(member_mut(&mut forced, 3), &[line]);
-    for (observation, needs_stop) in [(stopped, false), (forced, true)] {
+    nodes::host(&mut wrapped, 3).unit_forces_new_cluster = None;
+    let forced = with_expired_ca_and_files(|raft, _| {
+        raft.removed_members = vec![listed(1).id, listed(2).id]
+    });
+    let restored = with_expired_ca_and_files(|raft, _| raft.log = LogContent::New);
+    for (observation, needs_stop) in [
+        (stopped, false),
+        (wrapped, false),
+        (forced, true),
+        (restored, true),
+    ] {
         let (_, commands) = procedure(observation);
         let starts = Vec::from_iter(commands.lines().filter(|it| it.contains("start ")));
         assert_eq!(starts.len(), 2, "{commands}");
         assert!(!starts.concat().contains("10.0.0.3"), "{commands}");
         let first = commands.lines().next().unwrap();
+        assert!(first.ends_with("&&"), "{commands}");
         assert_eq!(first.contains("systemctl stop"), needs_stop, "{commands}");
     }
 }

@@ -79,8 +79,8 @@ pub(super) async fn wal_directory(
     }
 }
 
-/// Reads the storage of a process that is down or restarting, or has logged denied access or a full disk.
-/// Returns `None` for any other, or if its directories cannot be located.
+/// Reads the storage of a process that is down or restarting, has an expired certificate, or has logged denied
+/// access or a full disk. Returns `None` for any other, or if its directories cannot be located.
 pub(super) async fn read(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
@@ -91,9 +91,13 @@ pub(super) async fn read(
         lines.any(|line| line.contains(text))
     };
     let (is_denied, is_full) = (has_logged("permission denied"), has_logged("no space left"));
-    let is_up = process.state == ProcessState::Running
-        && !process.has_just_restarted(jiff::Timestamp::now());
-    if is_up && !is_denied && !is_full {
+    let now = jiff::Timestamp::now();
+    let is_up = process.state == ProcessState::Running && !process.has_just_restarted(now);
+    // A member with expired certificates cannot be asked, and a renewal reconnects it to its peers.
+    let mut certificates = process.host.iter().flat_map(|host| &host.certificates);
+    let has_expired = certificates.any(|file| file.facts.not_after <= now)
+        || has_logged("certificate has expired");
+    if is_up && !is_denied && !is_full && !has_expired {
         return None;
     }
     let data_dir = process.config.get("data-dir")?;
