@@ -89,7 +89,8 @@ impl Procedures for Kubeadm {
         }
         commands.extend(view.save_kubeconfig(due, "cat /etc/kubernetes/admin.conf"));
         let mut text =
-            "These commands renew on every node, then restart the control plane pods".to_owned();
+            "These commands renew on the nodes below, then restart the control plane pods"
+                .to_owned();
         text += match view.quorum_holds() {
             true => " one node at a time, and wait for each API server to return.",
             false => ".",

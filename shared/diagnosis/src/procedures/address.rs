@@ -135,7 +135,7 @@ impl<'a> ClusterView<'a> {
             ));
         }
         (!has_files).then(|| {
-            format!("put {new} in the URLs and the certificates of {name}, and restart it.")
+            format!("put {new} in the URLs and the certificates of {name}, make sure that force-new-cluster is not set, and restart it.")
         })
     }
 

@@ -21,8 +21,8 @@ impl<'a> ClusterView<'a> {
             self.observation.distribution(),
             Some(Distribution::Kubespray | Distribution::Rke1)
         );
-        if (restarts_all || includes_ca(due))
-            && let Some(remedy) = self.restart_prerequisite(&Vec::from_iter(&self.members))
+        let members = Vec::from_iter(due.iter().map(|(member, _)| *member));
+        if let Some(remedy) = self.renewal_prerequisite(&members, restarts_all || includes_ca(due))
         {
             return remedy;
         }
@@ -34,6 +34,52 @@ impl<'a> ClusterView<'a> {
                             and detects the distribution.";
         }
         remedy
+    }
+
+    /// Returns what the user must do before these members get new certificates, if anything.
+    fn renewal_prerequisite(
+        &self,
+        members: &[&MemberView<'_>],
+        restarts_etcd: bool,
+    ) -> Option<Remedy> {
+        let running = members
+            .iter()
+            .copied()
+            .filter(|it| it.process_state() == ProcessState::Running);
+        let cut_off = Vec::from_iter(running.filter(|it| !it.observed.answered()));
+        let unlisted = labels(cut_off.iter().copied().filter(|it| it.listed().is_none()));
+        let unhealthy = labels(self.voters().filter(|it| !it.health.is_healthy()));
+        let text = if self.quorum_holds() && !unlisted.is_empty() {
+            let listed = labels(self.voters());
+            format!(
+                "etcd runs on {unlisted}, outside the cluster of {listed}, and would exit once it reconnects. \
+                 After --force-new-cluster, it can hold writes that this cluster lacks. To keep that data, \
+                 stop {listed}. Otherwise, stop {unlisted}."
+            )
+        } else if !restarts_etcd {
+            return None;
+        } else if let Some(remedy) = self.restart_prerequisite(&Vec::from_iter(&self.members)) {
+            return Some(remedy);
+        } else if self.quorum_holds() && self.quorum.tolerance <= 0 && !unhealthy.is_empty()
+            // If a certificate has already failed, the renewal is what brings the member back.
+            && cut_off.is_empty()
+            && !members.iter().any(|it| self.may_have_expired_certificate(it))
+        {
+            format!(
+                "The repair restarts etcd, which would interrupt the quorum. First bring back {unhealthy}."
+            )
+        } else {
+            return None;
+        };
+        let text = format!("{text} Then run the check again to get the commands.");
+        Some(Remedy::new(text, [self.commands().health_command()]))
+    }
+
+    fn may_have_expired_certificate(&self, member: &MemberView<'_>) -> bool {
+        match member.host().map(|host| &host.certificates[..]) {
+            None | Some([]) => !member.health.is_healthy(),
+            Some(files) => files.iter().any(|file| file.facts.not_after <= self.now()),
+        }
     }
 
     /// Signs the due files again, CAs first, and names the members for which that is impossible.
@@ -75,22 +121,26 @@ impl<'a> ClusterView<'a> {
 
     /// Advises a restart of the members that still trust the CA from before a renewal.
     pub(crate) fn ca_reload_remedy(&self, members: &[&MemberView<'_>]) -> Remedy {
-        self.restart_prerequisite(members).unwrap_or_else(|| {
-            let mut text = "Restart etcd, because it reads its CA only at startup.".to_owned();
-            text.extend(self.manual_restart_note(members));
-            let restarts = chain_if_any(self.restart_commands(members));
-            Remedy::new(
-                text,
-                restarts
-                    .into_iter()
-                    .chain([self.commands().health_command()]),
-            )
-        })
+        self.renewal_prerequisite(members, /* restarts_etcd */ true)
+            .unwrap_or_else(|| {
+                let mut text = "Restart etcd, because it reads its CA only at startup.".to_owned();
+                text.extend(self.manual_restart_note(members));
+                let restarts = chain_if_any(self.restart_commands(members));
+                Remedy::new(
+                    text,
+                    restarts
+                        .into_iter()
+                        .chain([self.commands().health_command()]),
+                )
+            })
     }
 
     fn restart_commands(&self, members: &[&MemberView<'_>]) -> Vec<String> {
         let restart =
             |it: &&MemberView<'_>| Some(self.script_on_member(it, &self.restart_service(it)?));
+        // Unhealthy members go first, because restarting them takes no working member away.
+        let mut members = members.to_vec();
+        members.sort_by_key(|member| member.health.is_healthy());
         members.iter().filter_map(restart).collect()
     }
 

@@ -88,7 +88,7 @@ impl ClusterView<'_> {
         if self.must_stay_stopped(member) {
             // A start is unsafe, so only stop the member. The rest of the report says why.
             commands.push(format!("systemctl stop {unit}"));
-        } else if self.quorum_holds() || self.quorum.voters == 1 {
+        } else if self.quorum_holds() || (self.quorum.voters == 1 && member.is_voter()) {
             commands.push(format!("systemctl restart {unit}"));
         } else {
             // `restart` would hang, because etcd reports that it is ready only once it has a quorum.

@@ -28,7 +28,10 @@ impl ClusterView<'_> {
             "has no data, and could form an empty cluster if it starts"
         } else if self.files_differ {
             "must not start, because the members hold different data"
-        } else if lacks_quorum && self.conflicts_with_running_members(member) {
+        } else if !self.is_down_despite_quorum(member)
+            && self.conflicts_with_running_members(member)
+        {
+            // `unsafe_start` covers a member that is down while the others have a quorum.
             "must not start, because its files do not match the running members, as after a restore or \
              --force-new-cluster"
         } else if lacks_quorum && self.has_left_running_members(member) {
@@ -108,8 +111,15 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
             is_outage_cause(it) && fault_ids.contains(&it.id) && !is_safe
         };
         for finding in findings.iter_mut().filter(|it| starts_member(it)) {
-            let text = "Correct this fault without starting etcd, and then check the members' files with the dry run.";
-            finding.remedy = Remedy::new(text, [view.recover_dry_run_command()]);
+            finding.remedy = if view.may_start_members() {
+                Remedy::new(
+                    "Then run the check again.",
+                    [view.commands().health_command()],
+                )
+            } else {
+                let text = "Correct this fault without starting etcd, and then check the members' files with the dry run.";
+                Remedy::new(text, [view.recover_dry_run_command()])
+            };
         }
         // `would_fail` finds other faults that keep etcd down, whose repair could also let it start.
         if !fault_ids.is_empty() || would_fail(view, member).is_some() {

@@ -269,6 +269,14 @@ pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut 
             continue;
         }
         let unsafe_start = view.unsafe_start(member);
+        // Correcting the member's other fault can start it.
+        if unsafe_start.is_none()
+            && view.start_would_remove_peers(member)
+            && !already_rejects_data(member, finding)
+        {
+            let warning = "First remove force-new-cluster from its settings, or its next start removes all other members. ";
+            finding.remedy.text.insert_str(0, warning);
+        }
         if already_rejects_data(member, finding) {
             // Still warn if the member is listed as never started. If the other members were restored, they
             // can list it that way although it has data.

@@ -102,8 +102,8 @@ fn forced_restart_finding(
         .finding(member.subject(), cause)
         .with_title("force-new-cluster reduced the cluster to one member")
         .with_remedy(
-            "Keep every data directory. Remove the flag from this member's configuration, if it is \
-             still there, and restart it. Then check again, and \
+            "Keep every data directory. If the forced start was a mistake, stop this member and check again. \
+             Otherwise, remove the flag from its configuration, if it is still there, and restart it. Then check again, and \
              replace the other members one at a time. Their old data can hold acknowledged writes \
              that this member lacks.",
         )

@@ -19,5 +19,6 @@ mod pods;
 mod procedures;
 mod quorum;
 mod reachability;
+mod restarts;
 mod slowness;
 mod starts;

@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Tests which members a printed procedure starts, restarts or reconnects.
+
+use super::joins::set_flag;
+use super::starts::{Change, FORCED, with_files};
+use crate::model::{
+    CertificateRole, Distribution, LogContent, Observation, Probe, ProbeErrorKind, ProcessState,
+};
+use crate::testing::*;
+
+/// Two nodes have new addresses, so the first member has no quorum. `change` applies to the third.
+fn with_moved_majority(change: Change) -> Observation {
+    let mut observation = nodes::with_moved_members(3, &[2, 3]);
+    member_mut(&mut observation, 1).linearizable_read =
+        Probe::failed(ProbeErrorKind::NoLeader, "no leader");
+    crash_loop(member_mut(&mut observation, 3), &[]);
+    nodes::host(&mut observation, 3).storage =
+        nodes::host(&mut with_files(change), 3).storage.take();
+    observation
+}
+
+#[test]
+fn the_remedy_for_an_outage_does_not_start_a_forced_or_restored_member() {
+    let restored = with_moved_majority(|raft, _| raft.log = LogContent::New);
+    for observation in [with_moved_majority(FORCED), restored] {
+        let remedy = findings(observation).remove(0).remedy;
+        assert!(remedy.text.contains("etcd-n3 must not start"), "{remedy:?}");
+        let commands = remedy.commands.join("\n");
+        let edits = commands.lines().filter(|it| it.contains("sed -E"));
+        let starts = Vec::from_iter(edits.map(|it| it.contains("systemctl start")));
+        assert_eq!(starts, [true, false], "{commands}");
+    }
+}
+
+#[test]
+fn a_running_member_with_force_new_cluster_is_not_stopped_for_a_renewal() {
+    let mut observation = nodes::all_expired(None);
+    nodes::host(&mut observation, 3).unit_forces_new_cluster = Some(true);
+    set_flag(&mut observation, 3, "force-new-cluster", "true");
+    let findings = findings(observation);
+    let commands = String::from_iter(findings.iter().flat_map(|it| it.remedy.commands.clone()));
+    assert!(
+        commands.contains("openssl") && !commands.contains("systemctl stop"),
+        "{commands}"
+    );
+}
+
+fn with_expired_ca(distribution: Option<Distribution>) -> Observation {
+    let mut observation = nodes::all_expired(distribution);
+    for index in 1..=3 {
+        let ca = &mut nodes::host(&mut observation, index).certificates[0];
+        ca.role = CertificateRole::Ca;
+        ca.facts.subject.clone_from(&ca.facts.issuer);
+    }
+    observation
+}
+
+/// Returns the text and the commands of the renewal or the address change.
+fn procedure(observation: Observation) -> (String, String) {
+    let mut findings = findings(observation).into_iter();
+    let finding =
+        findings.find(|it| it.id.as_str().starts_with("cert-expir") || it.id == "member-moved");
+    let remedy = finding.unwrap().remedy;
+    (remedy.text, remedy.commands.join("\n"))
+}
+
+#[test]
+fn no_restart_is_printed_while_settings_are_unsafe_or_unchecked() {
+    for observation in [
+        with_expired_ca(None),
+        with_expired_ca(Some(Distribution::Kubeadm)),
+        nodes::all_expired(Some(Distribution::Rke1)),
+        nodes::with_moved_members(3, &[3]),
+    ] {
+        let (mut forced, mut unchecked) = (observation.clone(), observation);
+        set_flag(&mut forced, 3, "force-new-cluster", "true");
+        nodes::host(&mut forced, 3).unit_forces_new_cluster = None;
+        nodes::host(&mut unchecked, 3).unchecked_settings = Some("new.conf".to_owned());
+        for (observation, cause) in [(forced, "Remove force-new"), (unchecked, "new.conf")] {
+            let (text, commands) = procedure(observation);
+            assert!(text.contains(cause) && text.contains("etcd-n3"), "{text}");
+            assert_eq!(commands, "kubectl etcd-health --ssh n1");
+        }
+    }
+}
+
+#[test]
+fn a_renewal_is_printed_once_the_flag_is_removed_from_the_unit() {
+    let mut observation = with_expired_ca(None);
+    set_flag(&mut observation, 3, "force-new-cluster", "true");
+    nodes::host(&mut observation, 3).unit_forces_new_cluster = Some(false);
+    let (_, commands) = procedure(observation);
+    assert_eq!(commands.matches("start ").count(), 3, "{commands}");
+}
+
+/// All members run with an expired CA, and their files were read. `change` applies to the third.
+fn with_expired_ca_and_files(change: Change) -> Observation {
+    let mut observation = with_expired_ca(None);
+    for index in 1..=3 {
+        let mut source = with_files(if index == 3 { change } else { |_, _| () });
+        let mut storage = nodes::host(&mut source, 3).storage.take().unwrap();
+        storage.identity.as_mut().unwrap().member = listed(index).id;
+        nodes::host(&mut observation, index).storage = Some(storage);
+    }
+    observation
+}
+
+#[test]
+fn the_removal_of_one_running_member_is_not_a_forced_start() {
+    let one_removed: Change = |raft, _| raft.removed_members.push(listed(1).id);
+    let (text, _) = procedure(with_expired_ca_and_files(one_removed));
+    assert!(!text.contains("must not"), "{text}");
+}
+
+#[test]
+fn a_member_that_started_before_its_ca_was_renewed_is_restarted() {
+    for (has_restarted, is_rejecting) in [(true, false), (false, false), (false, true)] {
+        let mut observation = nodes::cluster_over_ssh(3, None);
+        let ca = &mut nodes::host(&mut observation, 2).certificates[0];
+        (ca.role, ca.facts.not_before) = (CertificateRole::Ca, now());
+        ca.facts.subject.clone_from(&ca.facts.issuer);
+        let uptime = jiff::SignedDuration::from_hours(if has_restarted { 0 } else { 1 });
+        nodes::process(&mut observation, 2).started_at = Some(now() - uptime);
+        if is_rejecting {
+            fail_all_probes(
+                member_mut(&mut observation, 2),
+                ProbeErrorKind::ClientCertificate,
+            );
+        }
+        let first = findings(observation).into_iter().next();
+        let found = first.filter(|it| it.id == "cert-ca-not-loaded");
+        let restarts = found.map(|it| it.remedy.commands[0].matches("restart etcd").count());
+        assert_eq!(restarts, (!has_restarted).then_some(1));
+    }
+}
+
+#[test]
+fn a_renewal_starts_no_member_that_is_stopped_forced_restored_or_not_understood() {
+    let (mut stopped, mut wrapped) = (with_expired_ca(None), with_expired_ca(None));
+    nodes::process(&mut stopped, 3).state = ProcessState::Exited;
+    nodes::host(&mut wrapped, 3).unit_forces_new_cluster = None;
+    let forced = with_expired_ca_and_files(|raft, _| {
+        raft.removed_members = vec![listed(1).id, listed(2).id]
+    });
+    let restored = with_expired_ca_and_files(|raft, _| raft.log = LogContent::New);
+    for (observation, needs_stop) in [
+        (stopped, false),
+        (wrapped, false),
+        (forced, true),
+        (restored, true),
+    ] {
+        let (_, commands) = procedure(observation);
+        let starts = Vec::from_iter(commands.lines().filter(|it| it.contains("start ")));
+        assert_eq!(starts.len(), 2, "{commands}");
+        assert!(!starts.concat().contains("10.0.0.3"), "{commands}");
+        let first = commands.lines().next().unwrap();
+        assert!(first.ends_with("&&"), "{commands}");
+        assert_eq!(first.contains("systemctl stop"), needs_stop, "{commands}");
+    }
+}
+
+/// Only the third member's certificate has expired.
+fn with_one_expired(change: Change) -> Observation {
+    let mut observation = nodes::cluster_over_ssh(3, None);
+    nodes::expire(&mut observation, 3, -3);
+    fail_all_probes(
+        member_mut(&mut observation, 3),
+        ProbeErrorKind::CertificateExpired,
+    );
+    nodes::host(&mut observation, 3).storage =
+        nodes::host(&mut with_files(change), 3).storage.take();
+    observation
+}
+
+#[test]
+fn a_renewal_does_not_reconnect_a_forced_member_to_a_quorum() {
+    for (change, needs_stop) in [(FORCED, true), (|_, _| (), false)] {
+        let (_, commands) = procedure(with_one_expired(change));
+        let (before_signing, _) = commands.split_once("openssl").unwrap();
+        assert_eq!(
+            before_signing.contains("systemctl stop"),
+            needs_stop,
+            "{commands}"
+        );
+    }
+}
+
+#[test]
+fn a_renewal_does_not_reconnect_a_process_that_the_cluster_has_removed() {
+    let mut observation = with_one_expired(|_, _| ());
+    member_mut(&mut observation, 3).listed = None;
+    let (text, commands) = procedure(observation);
+    assert!(text.contains("outside the cluster"), "{text}");
+    assert_eq!(commands, "kubectl etcd-health --ssh n1");
+}
+
+#[test]
+fn an_early_ca_renewal_waits_for_a_member_that_is_down() {
+    let mut observation = nodes::cluster_over_ssh(3, None);
+    nodes::expire(&mut observation, 1, 3);
+    nodes::host(&mut observation, 1).certificates[0].role = CertificateRole::Ca;
+    crash_loop(member_mut(&mut observation, 3), &[]);
+    let (text, commands) = procedure(observation);
+    assert!(text.contains("First bring back etcd-n3"), "{text}");
+    assert_eq!(commands, "kubectl etcd-health --ssh n1");
+}
+
+#[test]
+fn force_new_cluster_is_removed_before_another_fault_is_corrected() {
+    let mut observation = with_files(|_, _| ());
+    set_flag(&mut observation, 3, "force-new-cluster", "true");
+    crash_loop(
+        member_mut(&mut observation, 3),
+        &["flag provided but not defined: -bogus"],
+    );
+    let text = findings(observation).remove(0).remedy.text;
+    assert!(text.starts_with("First remove force-new-cluster"), "{text}");
+}
+
+#[test]
+fn the_remedy_for_an_outage_warns_before_it_starts_other_members() {
+    let remedy = findings(with_moved_majority(|_, _| ())).remove(0).remedy;
+    assert!(remedy.commands[0].contains("systemctl start"), "{remedy:?}");
+    assert!(remedy.text.contains("wiped, restored or forced"));
+}
