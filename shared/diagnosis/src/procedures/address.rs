@@ -50,15 +50,16 @@ impl<'a> ClusterView<'a> {
             let text = format!("{text} To keep the new address, {step} Then run the check again.");
             return Remedy::new(text, [next_check]);
         }
-        if has_new_address {
+        let needs_recovery =
+            self.have_all_moved() && self.quorum.voters > 1 && !self.quorum_holds();
+        if has_new_address && !needs_recovery {
             text += " The following steps keep the new address, and all data.";
         }
         let mut commands = self.address_change_commands(moves);
-        let have_lost_each_other = self.have_all_moved() && self.quorum.voters > 1;
         let mut final_check = None;
-        if have_lost_each_other && !self.quorum_holds() {
-            text += " No member can reach another, so the last command recovers the cluster at the \
-                     new addresses. It needs access to every node.";
+        if needs_recovery {
+            text += " No member can reach another, so these steps recover the cluster at the new \
+                     addresses. They need every node.";
             commands.push(self.recover_command_with(""));
         } else if commands.is_empty() {
             // Only the member list is outdated, and it cannot be updated without a quorum.
@@ -135,7 +136,10 @@ impl<'a> ClusterView<'a> {
             ));
         }
         (!has_files).then(|| {
-            format!("put {new} in the URLs and the certificates of {name}, make sure that force-new-cluster is not set, and restart it.")
+            format!(
+                "put {new} in the URLs and the certificates of {name}, make sure that \
+                 force-new-cluster is not set, and restart it."
+            )
         })
     }
 

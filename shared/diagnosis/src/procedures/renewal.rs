@@ -54,7 +54,8 @@ impl<'a> ClusterView<'a> {
             format!(
                 "etcd runs on {unlisted}, outside the cluster of {listed}, and would exit once it reconnects. \
                  After --force-new-cluster, it can hold writes that this cluster lacks. To keep that data, \
-                 stop {listed}. Otherwise, stop {unlisted}."
+                 stop {listed}, and repair the certificates before you try a recovery. \
+                 Otherwise, stop {unlisted}."
             )
         } else if !restarts_etcd {
             return None;
@@ -75,7 +76,7 @@ impl<'a> ClusterView<'a> {
         Some(Remedy::new(text, [self.commands().health_command()]))
     }
 
-    fn may_have_expired_certificate(&self, member: &MemberView<'_>) -> bool {
+    pub(crate) fn may_have_expired_certificate(&self, member: &MemberView<'_>) -> bool {
         match member.host().map(|host| &host.certificates[..]) {
             None | Some([]) => !member.health.is_healthy(),
             Some(files) => files.iter().any(|file| file.facts.not_after <= self.now()),

@@ -121,8 +121,11 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
                 Remedy::new(text, [view.recover_dry_run_command()])
             };
         }
+        // A procedure for its peers also reconnects a running member that has no fault of its own.
+        let would_reconnect =
+            member.process_state() == ProcessState::Running && findings.iter().any(has_procedure);
         // `would_fail` finds other faults that keep etcd down, whose repair could also let it start.
-        if !fault_ids.is_empty() || would_fail(view, member).is_some() {
+        if !fault_ids.is_empty() || would_reconnect || would_fail(view, member).is_some() {
             precautions.push((subject, precaution));
         }
     }
@@ -170,11 +173,19 @@ fn warn_before_ending_outage(view: &ClusterView<'_>, findings: &mut [Finding]) {
         .iter_mut()
         .filter(|it| is_outage_cause(it) || has_procedure(it))
     {
-        finding.remedy.text += &format!(
-            " If any member was wiped, restored or forced, keep the members that are down stopped, and \
-             first run `{}`.",
-            view.recover_dry_run_command()
-        );
+        let recover = view.recover_command_with("");
+        let action = match finding
+            .remedy
+            .all_commands()
+            .any(|it| it.ends_with(&recover))
+        {
+            true => "start none before the recovery".to_owned(),
+            false => format!(
+                "keep the members that are down stopped, and first run `{}`",
+                view.recover_dry_run_command()
+            ),
+        };
+        finding.remedy.text += &format!(" If any member was wiped, restored or forced, {action}.");
     }
 }
 

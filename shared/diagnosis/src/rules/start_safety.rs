@@ -274,7 +274,8 @@ pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut 
             && view.start_would_remove_peers(member)
             && !already_rejects_data(member, finding)
         {
-            let warning = "First remove force-new-cluster from its settings, or its next start removes all other members. ";
+            let warning = "First remove force-new-cluster from its settings, or its next start removes \
+                           all other members. ";
             finding.remedy.text.insert_str(0, warning);
         }
         if already_rejects_data(member, finding) {

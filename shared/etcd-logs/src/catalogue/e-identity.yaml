@@ -144,7 +144,7 @@ signatures:
     rank: 18
     origin: data
     title: "this member was removed from the cluster"
-    cause: "member {member} was permanently removed from the cluster; its data directory cannot be used again"
+    cause: "member {member} was permanently removed from the cluster"
     meaning: >-
       The data directory belongs to a member id that was removed, and etcd never accepts such an id
       again. A wiped member started with state "new" and the original list gets the same id and

@@ -94,7 +94,8 @@ fn forced_restart_finding(
         .filter(|m| m.listed().is_none() && m.observed.process.is_some())
         .map(|m| m.label())
         .collect();
-    if initial_size <= 1 && unlisted.is_empty() {
+    // A member that is down may have been stopped to keep the others' data, so advise no restart.
+    if member.is_down() || (initial_size <= 1 && unlisted.is_empty()) {
         return None;
     }
     let cause = "it restarted with the flag, which removed all other members";
@@ -103,9 +104,9 @@ fn forced_restart_finding(
         .with_title("force-new-cluster reduced the cluster to one member")
         .with_remedy(
             "Keep every data directory. If the forced start was a mistake, stop this member and check again. \
-             Otherwise, remove the flag from its configuration, if it is still there, and restart it. Then check again, and \
-             replace the other members one at a time. Their old data can hold acknowledged writes \
-             that this member lacks.",
+             Otherwise, remove the flag from its configuration, if it is still there, and restart it. Then \
+             check again, and replace the other members one at a time. Their old data can hold \
+             acknowledged writes that this member lacks.",
         )
         .with_evidence(source, "force-new-cluster is true")
         .with_evidence("member list", "1 voting member");

@@ -75,7 +75,13 @@ fn unhealthy_findings(
 ) -> Vec<Finding> {
     let mut responding = view.responding_members();
     let has_alarm_list = responding.any(|m| m.observed.alarms.value().is_some());
-    let is_superseded = |it: &LogFinding| has_alarm_list && ALARM_SIGNATURES.contains(&id(it));
+    // A stopped member's log keeps its errors after the certificates were renewed.
+    let is_renewed = member.process_state() == ProcessState::Exited
+        && !view.may_have_expired_certificate(member);
+    let is_superseded = |it: &LogFinding| {
+        (has_alarm_list && ALARM_SIGNATURES.contains(&id(it)))
+            || (is_renewed && id(it) == "tls-expired" && !log.is_crash_cause(it))
+    };
     let has_crashed = log.all_findings().any(|it| log.is_crash_cause(it));
     let mut findings = Vec::new();
     for log_finding in log.all_findings().filter(|it| !is_superseded(it)) {

@@ -309,7 +309,8 @@ fn advise_on_missing_pod(
     }
     let remedy = format!(
         "No etcd pod was seen on its node.{} Otherwise, if you moved its manifest, make sure that it does \
-         not set --force-new-cluster, and move it back to /etc/kubernetes/manifests/etcd.yaml. Then restart the kubelet.",
+         not set --force-new-cluster, and move it back to /etc/kubernetes/manifests/etcd.yaml. \
+         Then restart the kubelet.",
         member.unchecked_start_warning().unwrap_or_default()
     );
     let restart = view

@@ -224,3 +224,58 @@ fn the_remedy_for_an_outage_warns_before_it_starts_other_members() {
     assert!(remedy.commands[0].contains("systemctl start"), "{remedy:?}");
     assert!(remedy.text.contains("wiped, restored or forced"));
 }
+
+#[test]
+fn a_restored_member_with_a_valid_certificate_stops_before_its_peers_are_renewed() {
+    let mut observation = with_expired_ca_and_files(|raft, _| raft.log = LogContent::New);
+    nodes::expire(&mut observation, 3, 300);
+    fail_all_probes(
+        member_mut(&mut observation, 3),
+        ProbeErrorKind::HandshakeTimeout,
+    );
+    let (_, commands) = procedure(observation);
+    let (before_signing, _) = commands.split_once("openssl").unwrap();
+    assert!(before_signing.contains("systemctl stop"), "{commands}");
+}
+
+#[test]
+fn a_forced_member_that_was_stopped_is_not_restarted() {
+    for state in [ProcessState::Running, ProcessState::Exited] {
+        let mut observation = nodes::cluster_over_ssh(1, None);
+        set_flag(&mut observation, 1, "force-new-cluster", "true");
+        set_flag(
+            &mut observation,
+            1,
+            "initial-cluster",
+            "a=https://a:2380,b=https://b:2380",
+        );
+        nodes::process(&mut observation, 1).state = state;
+        let commands = String::from_iter(
+            findings(observation)
+                .into_iter()
+                .flat_map(|it| it.remedy.commands),
+        );
+        assert_eq!(
+            commands.contains("restart"),
+            state == ProcessState::Running,
+            "{commands}"
+        );
+    }
+}
+
+#[test]
+fn the_log_of_a_stopped_member_does_not_override_its_valid_certificates() {
+    for has_files in [true, false] {
+        let mut observation = nodes::cluster_over_ssh(3, None);
+        let line = "2026-11-22 07:59:58.000000 W | rafthttp: x509: certificate has expired or is not yet valid";
+        crash_loop(member_mut(&mut observation, 3), &[line; 20]);
+        nodes::process(&mut observation, 3).state = ProcessState::Exited;
+        nodes::host(&mut observation, 3)
+            .certificates
+            .retain(|_| has_files);
+        let is_reported = findings(observation)
+            .iter()
+            .any(|it| it.id == "cert-expired");
+        assert_eq!(is_reported, !has_files);
+    }
+}
