@@ -62,6 +62,16 @@ fn has_outdated_permission_error(member: &MemberView<'_>) -> bool {
     member.process_state() == ProcessState::Exited && was_denied && has_access_now
 }
 
+/// Whether a stopped member last failed to listen at an old address, which its settings no longer have.
+fn has_outdated_bind_error(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    let cause = member.log().and_then(|log| log.diagnosis.cause.as_ref());
+    let (Some(cause), Some(change)) = (cause, view.address_change(member)) else {
+        return false;
+    };
+    let was_at_old_address = cause.id == "bind-addr" && cause.last.text.contains(&change.old);
+    member.process_state() == ProcessState::Exited && was_at_old_address && !change.has_old_settings
+}
+
 /// Like [`would_fail`], for a proposed or resumed replacement (`candidate`). It ignores file ownership.
 fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     // Once the old member is removed, a refusal would protect nothing, and its log is outdated.
@@ -96,7 +106,10 @@ fn refusal_for_first_cause(
     // A changed address also causes TLS errors, so it is checked before the connections.
     let cause = runtime_cause(view, member)
         .or_else(|| moved_node_cause(view, member))
-        .or_else(|| logged_cause(member, Origin::Node, is_running))
+        .or_else(|| {
+            logged_cause(member, Origin::Node, is_running)
+                .filter(|_| !has_outdated_bind_error(view, member))
+        })
         .or_else(|| address_cause(view, member, process, is_running))
         .or_else(|| connection_cause(view, member, is_running))
         .or_else(|| expiry_cause(view, member))?;
@@ -132,10 +145,10 @@ fn refusal_for_first_cause(
 /// Returns an expired certificate that would block a recovery. A stopped member's log need not show it.
 fn expiry_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
     use CertificateRole::{Ca, Peer, Server};
-    let renews_at_start = matches!(
-        view.observation.distribution(),
-        Some(Distribution::Rke2 | Distribution::K3s)
-    );
+    let renews_at_start = view
+        .observation
+        .distribution()
+        .is_some_and(Distribution::joins_automatically);
     if view.may_start_members() || renews_at_start {
         return None;
     }

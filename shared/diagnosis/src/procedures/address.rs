@@ -50,8 +50,7 @@ impl<'a> ClusterView<'a> {
             let text = format!("{text} To keep the new address, {step} Then run the check again.");
             return Remedy::new(text, [next_check]);
         }
-        let needs_recovery =
-            self.have_all_moved() && self.quorum.voters > 1 && !self.quorum_holds();
+        let needs_recovery = self.needs_recovery_at_new_addresses();
         if has_new_address && !needs_recovery {
             text += " The following steps keep the new address, and all data.";
         }
@@ -76,6 +75,10 @@ impl<'a> ClusterView<'a> {
         text.extend(self.manual_restart_note(&restarted));
         text.extend(procedures.caveat());
         Remedy::new(text, chain_if_any(commands).into_iter().chain(final_check))
+    }
+
+    pub(crate) fn needs_recovery_at_new_addresses(&self) -> bool {
+        self.have_all_moved() && self.quorum.voters > 1 && !self.quorum_holds()
     }
 
     /// Returns the commands that update the certificates, the member list and the settings.

@@ -156,11 +156,13 @@ fn has_procedure(finding: &Finding) -> bool {
 
 /// Whether a procedure leaves this member stopped, and starts only members that were compared with a running
 /// one. `restart_service` does so, but a kubelet or a distribution's own tool starts every member. A renewal
-/// needs no comparison, because it starts no stopped service.
+/// and the move of all members need no comparison, because they start no stopped service.
 fn procedure_can_skip(view: &ClusterView<'_>, finding: &Finding, member: &MemberView<'_>) -> bool {
     view.is_plain_service(member)
         && view.observation.distribution() != Some(Distribution::Kubespray)
-        && (finding.id != MOVED.id || view.voters().any(|peer| peer.answers_as_listed))
+        && (finding.id != MOVED.id
+            || view.needs_recovery_at_new_addresses()
+            || view.voters().any(|peer| peer.answers_as_listed))
 }
 
 /// Warns that the remedy for an outage starts members whose data could not be compared with a leader's.
@@ -173,13 +175,8 @@ fn warn_before_ending_outage(view: &ClusterView<'_>, findings: &mut [Finding]) {
         .iter_mut()
         .filter(|it| is_outage_cause(it) || has_procedure(it))
     {
-        let recover = view.recover_command_with("");
-        let action = match finding
-            .remedy
-            .all_commands()
-            .any(|it| it.ends_with(&recover))
-        {
-            true => "start none before the recovery".to_owned(),
+        let action = match finding.id == MOVED.id && view.needs_recovery_at_new_addresses() {
+            true => "keep etcd stopped until the recovery".to_owned(),
             false => format!(
                 "keep the members that are down stopped, and first run `{}`",
                 view.recover_dry_run_command()

@@ -149,7 +149,7 @@ impl ClusterView<'_> {
         let was_forced = !ids.is_empty() && ids.iter().all(|id| raft.removed_members.contains(id));
         let mut logs = files.iter().filter_map(|it| it.raft.as_ref());
         let was_restored = raft.log == LogContent::New && logs.any(|it| it.log == LogContent::Used);
-        self.quorum.voters != 1 && (was_forced || was_restored)
+        was_forced || was_restored
     }
 
     fn hazard_in_files(

@@ -279,3 +279,13 @@ fn the_log_of_a_stopped_member_does_not_override_its_valid_certificates() {
         assert_eq!(is_reported, !has_files);
     }
 }
+
+#[test]
+fn no_service_starts_before_the_recovery_at_new_addresses() {
+    let (_, commands) = procedure(nodes::with_moved_members(3, &[1, 2, 3]));
+    assert_eq!(commands.matches("systemctl stop").count(), 3, "{commands}");
+    assert!(
+        commands.contains(" recover ") && !commands.contains("start"),
+        "{commands}"
+    );
+}
