@@ -2,6 +2,8 @@
 
 //! Builds the remedy that the health check prints for certificates that are *due*: expired, or about to be.
 
+use base::shell::quote;
+
 use crate::model::{CertificateFile, CertificateRole, Distribution, ProcessState, Remedy, Via};
 use crate::script::{chain, chain_if_any};
 use crate::view::{ClusterView, MemberView, labels};
@@ -122,18 +124,36 @@ impl<'a> ClusterView<'a> {
 
     /// Advises a restart of the members that still trust the CA from before a renewal.
     pub(crate) fn ca_reload_remedy(&self, members: &[&MemberView<'_>]) -> Remedy {
-        self.renewal_prerequisite(members, /* restarts_etcd */ true)
-            .unwrap_or_else(|| {
-                let mut text = "Restart etcd, because it reads its CA only at startup.".to_owned();
-                text.extend(self.manual_restart_note(members));
-                let restarts = chain_if_any(self.restart_commands(members));
-                Remedy::new(
-                    text,
-                    restarts
-                        .into_iter()
-                        .chain([self.commands().health_command()]),
-                )
-            })
+        if let Some(remedy) = self.renewal_prerequisite(members, /* restarts_etcd */ true) {
+            return remedy;
+        }
+        let mut text = "etcd reads its CA only at startup. These commands verify the certificates with the new \
+                        CA, and then restart etcd. If the verification fails, restart nothing and put the old \
+                        CA file back."
+            .to_owned();
+        text.extend(self.manual_restart_note(members));
+        let checks = members.iter().filter_map(|it| self.verify_ca_command(it));
+        let steps = chain_if_any(checks.chain(self.restart_commands(members)).collect());
+        let health = self.commands().health_command();
+        Remedy::new(text, steps.into_iter().chain([health]))
+    }
+
+    /// A CA with a new key can have the old name. A restart would then cut the member off from its peers.
+    fn verify_ca_command(&self, member: &MemberView<'_>) -> Option<String> {
+        let files = member.host()?.certificates.iter();
+        let (cas, issued): (Vec<_>, Vec<_>) = files.partition(|it| it.role == CertificateRole::Ca);
+        let mut script = Vec::new();
+        for ca in cas {
+            for file in issued
+                .iter()
+                .filter(|it| it.facts.issuer == ca.facts.subject)
+            {
+                let (ca, file) = (quote(&ca.path), quote(&file.path));
+                script.push(format!("openssl verify -partial_chain -CAfile {ca} {file}"));
+            }
+        }
+        script.dedup();
+        Some(self.script_on_member(member, &script))
     }
 
     fn restart_commands(&self, members: &[&MemberView<'_>]) -> Vec<String> {

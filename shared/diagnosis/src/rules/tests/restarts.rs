@@ -130,7 +130,11 @@ fn a_member_that_started_before_its_ca_was_renewed_is_restarted() {
         }
         let first = findings(observation).into_iter().next();
         let found = first.filter(|it| it.id == "cert-ca-not-loaded");
-        let restarts = found.map(|it| it.remedy.commands[0].matches("restart etcd").count());
+        let restarts = found.map(|it| {
+            let (first, rest) = it.remedy.commands[0].split_once("&&").unwrap();
+            assert!(first.contains("openssl verify"), "{first}");
+            rest.matches("restart etcd").count()
+        });
         assert_eq!(restarts, (!has_restarted).then_some(1));
     }
 }
