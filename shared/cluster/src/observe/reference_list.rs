@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use diagnosis::model::{AccessReport, ClusterId, ListSource, ListedMember, ProcessObservation};
+use diagnosis::model::{
+    AccessReport, ClusterId, ListSource, ListedMember, ProcessObservation, ProcessState,
+};
 use diagnosis::recovery::supersedes;
 use diagnosis::rules::{bootstrap_ids, parse_initial_cluster};
 
@@ -67,14 +69,32 @@ pub fn choose(
     if let Some(list) = best.and_then(|(cluster, answers)| most_advanced_list(cluster, answers)) {
         return list;
     }
-    if !cached.is_empty() {
-        return ReferenceList {
-            cluster_id: None,
-            members: sorted(cached.to_vec()),
-            source: ListSource::Cache,
-        };
+    let configured = from_configuration(processes);
+    let is_incomplete =
+        configured.members.len() > cached.len() && is_outnumbered(cached, processes);
+    if cached.is_empty() || is_incomplete {
+        return configured;
     }
-    from_configuration(processes)
+    ReferenceList {
+        cluster_id: None,
+        members: sorted(cached.to_vec()),
+        source: ListSource::Cache,
+    }
+}
+
+/// Whether the cached list omits as many processes with data as it has members. A list that was cached after
+/// `--force-new-cluster` does, and the omitted members may still have their own quorum.
+fn is_outnumbered(cached: &[ListedMember], processes: &[ProcessObservation]) -> bool {
+    let is_omitted = |process: &&ProcessObservation| {
+        let urls = process.config.urls("initial-advertise-peer-urls");
+        let is_cached = cached.iter().any(|member| {
+            process.config.get("name") == Some(&member.name) || member.peer_urls == urls
+        });
+        let storage = process.host.as_ref().and_then(|it| it.storage.as_ref());
+        !is_cached
+            && (process.state == ProcessState::Running || storage.is_some_and(|it| !it.is_empty))
+    };
+    processes.iter().filter(is_omitted).count() >= cached.len()
 }
 
 /// Whether cluster `new` was recovered from cluster `old`, whose members have since come back. Such clusters
@@ -324,6 +344,31 @@ mod tests {
             processes.extend(logged.iter().map(logging));
             let list = choose(&[], &processes, &[]);
             assert_eq!((list.cluster_id, list.members.len()), (expected, 2));
+        }
+    }
+
+    #[test]
+    fn a_cached_list_does_not_hide_the_members_that_a_forced_start_removed() {
+        let peers = "--initial-cluster=m1=https://1:2380,m2=https://2:2380,m3=https://3:2380";
+        for (cached, state, expected) in [
+            (
+                vec![entry(3)],
+                ProcessState::Running,
+                ListSource::Configuration,
+            ),
+            (vec![entry(3)], ProcessState::Exited, ListSource::Cache),
+            (
+                vec![entry(2), entry(3)],
+                ProcessState::Running,
+                ListSource::Cache,
+            ),
+        ] {
+            let processes = ["m1", "m2", "m3"].map(|name| ProcessObservation {
+                config: EtcdConfig::from_command([peers, "--name", name], []),
+                state,
+                ..diagnosis::testing::process(1)
+            });
+            assert_eq!(choose(&[], &processes, &cached).source, expected);
         }
     }
 
