@@ -70,6 +70,21 @@ pub fn inspected_then_moved() {
     operator.assert_evidence("inspected_then_moved");
 }
 
+pub fn stopped_then_all_moved() {
+    let (lab, operator) = cluster(EVERY_NODE);
+    let keys = data(lab.etcdctl_on([lab.node(0)]), "/registry/lab.");
+    let stopped = lab.node(2).host_path(diagnosis::recovery::STOPPED_MANIFEST);
+    fs::create_dir_all(stopped.parent().unwrap()).unwrap();
+    fs::rename(lab.node(2).host_path(MANIFEST), stopped).unwrap();
+    operator.follow("process-exited");
+    operator.assert_healthy(3);
+
+    let moved = [0, 1, 2].map(|node| lab.node(node).change_address().unwrap());
+    assert_eq!(operator.follow("member-moved").matches("mv -T").count(), 3);
+    operator.assert_healthy(3);
+    assert!(data(lab.etcdctl_on(&moved), "/registry/lab.") == keys);
+}
+
 fn wait_for_kubectl(operator: &Operator, arguments: &str, expected: &str) {
     until(arguments, 2 * PATIENCE, || {
         let output = operator.run(&format!("sleep 2; kubectl {KUBECONFIG} {arguments}"));

@@ -29,6 +29,7 @@ fn the_printed_commands_repair_the_cluster() {
             "kubeadm-expiring" => kubeadm::expiring,
             "kubeadm-probe" => kubeadm::failing_probe,
             "kubeadm-moved" => kubeadm::inspected_then_moved,
+            "kubeadm-all-moved" => kubeadm::stopped_then_all_moved,
             other => panic!("there is no scenario {other}"),
         };
         scenarios.run(name, scenario);

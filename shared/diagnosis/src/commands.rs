@@ -12,6 +12,7 @@ use crate::model::{
     Distribution, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
     ProcessState, Via,
 };
+use crate::recovery::static_pod_start_command;
 use crate::releases::ETCDCTL_API_VARIABLE;
 use crate::script::{bracket_ipv6, chain_if_any};
 
@@ -229,6 +230,14 @@ impl Commands<'_> {
 
     /// Returns the command that starts a stopped process, unless it is unknown or would do harm.
     pub(crate) fn start_command(&self, process: &ProcessObservation) -> Option<String> {
+        if process.has_stopped_manifest() {
+            // An unfinished replacement also keeps the manifest there, after it has moved the data.
+            process.host.as_ref()?.storage.as_ref()?.identity?;
+            let (address, settings) = (&process.seen_on, &process.config);
+            return static_pod_start_command(
+                self.0, address, settings, /* has_active_manifest */ false,
+            );
+        }
         if process.config.is_true("force-new-cluster")
             || process.is_kubelet_managed()
             || process.start_hazard().is_some()

@@ -66,6 +66,7 @@ pub fn certificate(index: usize) -> CertificateFacts {
         client_auth: Some(true),
         is_ca: false,
         sha256: format!("{index:064x}"),
+        public_key_sha256: None,
     }
 }
 

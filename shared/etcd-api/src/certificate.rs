@@ -38,11 +38,14 @@ pub fn certificate_facts(der: &[u8]) -> Result<CertificateFacts, String> {
         server_auth: usage.as_ref().map(|u| u.value.server_auth || u.value.any),
         client_auth: usage.as_ref().map(|u| u.value.client_auth || u.value.any),
         is_ca: certificate.is_ca(),
-        sha256: Sha256::digest(der)
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect(),
+        sha256: sha256(der),
+        public_key_sha256: Some(sha256(certificate.public_key().raw)),
     })
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    let digest = Sha256::digest(bytes);
+    digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn ip_text(bytes: &[u8]) -> Option<String> {

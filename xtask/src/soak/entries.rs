@@ -424,7 +424,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: PROCEDURES,
         env: &[(
             "ETCD_PROCEDURES_SOAK",
-            "kubeadm-expired,kubeadm-expiring,kubeadm-probe,kubeadm-moved",
+            "kubeadm-expired,kubeadm-expiring,kubeadm-probe,kubeadm-moved,kubeadm-all-moved",
         )],
     },
     Entry {

@@ -2,11 +2,12 @@
 
 //! The manual steps that are printed for kubeadm, which runs etcd and the control plane as static pods.
 
-use base::shell::quote;
+use base::shell::{join, quote};
 
 use super::{Procedures, RemovalContext};
 use crate::model::{CertificateRole, Remedy};
 use crate::procedures::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};
+use crate::recovery::{ACTIVE_MANIFEST, STOPPED_MANIFEST};
 use crate::script::{bracket_ipv6, step};
 use crate::view::{ClusterView, MemberView, host};
 
@@ -102,13 +103,13 @@ impl Procedures for Kubeadm {
         Remedy::new(format!("{text} {NEW_KUBECONFIG_NOTE}"), commands)
     }
 
-    /// Returns commands that back up `files`, run `edit`, and restart the kubelet and controllers.
+    /// Returns commands that back up `files`, run `edit` on them, and restart the kubelet and controllers.
     fn edit_settings(
         &self,
         view: &ClusterView<'_>,
-        _: &MemberView<'_>,
+        member: &MemberView<'_>,
         files: &[String],
-        edit: String,
+        edit: &str,
     ) -> Vec<String> {
         // Back up `DIRECTORY` as a whole. The kubelet would run a backup that was left beside a manifest.
         let paths = files.iter().map(String::as_str);
@@ -116,11 +117,26 @@ impl Procedures for Kubeadm {
         let copies = outside
             .chain([DIRECTORY])
             .map(|it| view.backup_file_command(it));
-        let restarts = [
+        let mut script = Vec::from_iter(copies);
+        let mut files = Vec::from_iter(files.iter().map(String::as_str));
+        let stays_stopped = view.stays_stopped_after_move(member);
+        if stays_stopped && files.contains(&ACTIVE_MANIFEST) {
+            files.retain(|it| ![ACTIVE_MANIFEST, STOPPED_MANIFEST].contains(it));
+            files.push(STOPPED_MANIFEST);
+            script.push(format!("mkdir -p {DIRECTORY}/kubectl-etcd"));
+            // The user may already have moved it, as the precaution for this member advises.
+            script.push(format!(
+                "test ! -e {ACTIVE_MANIFEST} || mv -T {ACTIVE_MANIFEST} {STOPPED_MANIFEST}"
+            ));
+        }
+        // Without an API server, a restarted kubelet does not stop a pod whose manifest is gone.
+        let etcd = if stays_stopped { "etcd|" } else { "" };
+        script.extend([
+            format!("{edit} {}", join(files)),
             "systemctl try-restart kubelet".to_owned(),
-            restart_static_pods(CONTROLLERS),
-        ];
-        copies.chain([edit]).chain(restarts).collect()
+            restart_static_pods(&format!("{etcd}{CONTROLLERS}")),
+        ]);
+        script
     }
 
     fn other_users_of_address(&self) -> &'static str {

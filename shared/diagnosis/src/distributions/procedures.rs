@@ -2,6 +2,8 @@
 
 //! The traits through which each distribution provides its manual procedures.
 
+use base::shell::{join, quote};
+
 use super::{
     RemovalContext, RepairContext, canonical, etcdadm, k0s, kops, kubeadm, kubespray, openshift,
     operator, rancher, rke1, talos,
@@ -93,19 +95,26 @@ pub trait Procedures {
         None
     }
 
-    /// Returns the script lines that copy `files`, run `edit`, and restart whatever reads them.
+    /// Returns the script lines that copy `files`, run `edit` on them, and restart whatever reads them.
     fn edit_settings(
         &self,
         view: &ClusterView<'_>,
         member: &MemberView<'_>,
         files: &[String],
-        edit: String,
+        edit: &str,
     ) -> Vec<String> {
         let copies = files.iter().map(|file| view.backup_file_command(file));
-        copies
-            .chain([edit])
-            .chain(view.restart_service(member).unwrap_or_default())
-            .collect()
+        let edit = format!("{edit} {}", join(files.iter().map(String::as_str)));
+        let unit = member.host().and_then(|host| host.unit.as_ref());
+        let steps = match unit.filter(|_| view.stays_stopped_after_move(member)) {
+            // The stop comes first, because a unit in a crash loop would start with the edited files.
+            Some(unit) => {
+                let stop = format!("systemctl stop {}", quote(unit));
+                vec![stop, edit, "systemctl daemon-reload".to_owned()]
+            }
+            None => [vec![edit], view.restart_service(member).unwrap_or_default()].concat(),
+        };
+        copies.chain(steps).collect()
     }
 
     /// Warns if the generic steps were never run on this distribution: by default, if it manages the members.

@@ -33,6 +33,9 @@ pub struct CertificateFacts {
     pub is_ca: bool,
     /// SHA-256 of the DER, hex.
     pub sha256: String,
+    /// SHA-256 of the public key, hex. It stays the same if a certificate is signed again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public_key_sha256: Option<String>,
 }
 
 impl CertificateFacts {

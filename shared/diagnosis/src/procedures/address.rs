@@ -4,7 +4,7 @@
 //! be outdated in the certificates, in etcd's member list (`is_listed_at_old`) and in the member's own
 //! settings (`has_old_settings`). `moves` pairs each affected member with its old and new address.
 
-use base::shell::{join, quote};
+use base::shell::quote;
 
 use crate::model::{CertificateRole, Distribution, ProcessKind, Remedy, Via};
 use crate::script::chain_if_any;
@@ -60,6 +60,10 @@ impl<'a> ClusterView<'a> {
             text += " No member can reach another, so these steps recover the cluster at the new \
                      addresses. They need every node.";
             commands.push(self.recover_command_with(""));
+        } else if restarted.iter().any(|it| self.awaits_comparison(it)) {
+            text += " No member responds, so they leave etcd stopped. The dry run then compares the \
+                     members' files, and says how to continue.";
+            commands.push(self.recover_dry_run_command());
         } else if commands.is_empty() {
             // Only the member list is outdated, and it cannot be updated without a quorum.
             commands.push(self.recover_dry_run_command());
@@ -77,8 +81,24 @@ impl<'a> ClusterView<'a> {
         Remedy::new(text, chain_if_any(commands).into_iter().chain(final_check))
     }
 
-    pub(crate) fn needs_recovery_at_new_addresses(&self) -> bool {
+    fn needs_recovery_at_new_addresses(&self) -> bool {
         self.have_all_moved() && self.quorum.voters > 1 && !self.quorum_holds()
+    }
+
+    /// Whether only `recover` can tell which members may start at their new addresses. One that was forced or
+    /// restored would serve its old data, and could make its peers exit.
+    pub(crate) fn must_compare_files_after_move(&self) -> bool {
+        let has_reference = self.voters().any(|peer| peer.answers_as_listed);
+        self.needs_recovery_at_new_addresses() || (self.quorum.voters > 1 && !has_reference)
+    }
+
+    fn awaits_comparison(&self, member: &MemberView<'_>) -> bool {
+        let is_kubeadm = self.observation.distribution() == Some(Distribution::Kubeadm);
+        (is_kubeadm || self.is_plain_service(member)) && self.must_compare_files_after_move()
+    }
+
+    pub(crate) fn stays_stopped_after_move(&self, member: &MemberView<'_>) -> bool {
+        self.awaits_comparison(member) || self.must_stay_stopped(member)
     }
 
     /// Returns the commands that update the certificates, the member list and the settings.
@@ -208,12 +228,12 @@ impl<'a> ClusterView<'a> {
         let script = substitutions.collect::<Vec<_>>().join(";");
         let files = member.host().map_or(&[][..], |host| &host.settings_files);
         // sed writes each file under another name, and then renames it.
-        let edit = format!(
-            "sed -E --follow-symlinks -i \"{script}\" {}",
-            join(files.iter().map(String::as_str))
-        );
+        let edit = format!("sed -E --follow-symlinks -i \"{script}\"");
         let procedures = self.observation.procedures();
-        self.script_on_member(member, &procedures.edit_settings(self, member, files, edit))
+        self.script_on_member(
+            member,
+            &procedures.edit_settings(self, member, files, &edit),
+        )
     }
 }
 

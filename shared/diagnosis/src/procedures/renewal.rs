@@ -2,11 +2,15 @@
 
 //! Builds the remedy that the health check prints for certificates that are *due*: expired, or about to be.
 
+use std::collections::BTreeSet;
+
 use base::shell::quote;
 
-use crate::model::{CertificateFile, CertificateRole, Distribution, ProcessState, Remedy, Via};
+use crate::model::{
+    CertificateFile, CertificateRole, Distribution, MemberObservation, ProcessState, Remedy, Via,
+};
 use crate::script::{chain, chain_if_any};
-use crate::view::{ClusterView, MemberView, labels};
+use crate::view::{ClusterView, MemberView, group_labels_by, labels};
 
 /// The file in the working directory that receives the new kubeconfig.
 const KUBECONFIG: &str = "admin-renewed.conf";
@@ -124,21 +128,52 @@ impl<'a> ClusterView<'a> {
 
     /// Advises a restart of the members that still trust the CA from before a renewal.
     pub(crate) fn ca_reload_remedy(&self, members: &[&MemberView<'_>]) -> Remedy {
+        let health = self.commands().health_command();
+        if let Some(text) = self.doubt_about_ca() {
+            return Remedy::new(text, [health]);
+        }
         if let Some(remedy) = self.renewal_prerequisite(members, /* restarts_etcd */ true) {
             return remedy;
         }
         let mut text = "etcd reads its CA only at startup. These commands verify the certificates with the new \
                         CA, and then restart etcd. If the verification fails, restart nothing and put the old \
-                        CA file back."
+                        CA file back. If the CA has a new key, first give every client a certificate from it."
             .to_owned();
         text.extend(self.manual_restart_note(members));
-        let checks = members.iter().filter_map(|it| self.verify_ca_command(it));
+        let checks = self
+            .members
+            .iter()
+            .filter_map(|it| self.verify_ca_command(it));
         let steps = chain_if_any(checks.chain(self.restart_commands(members)).collect());
-        let health = self.commands().health_command();
         Remedy::new(text, steps.into_iter().chain([health]))
     }
 
-    /// A CA with a new key can have the old name. A restart would then cut the member off from its peers.
+    /// Says why the members may not trust each other after a restart. A CA with a new key can have the old name.
+    fn doubt_about_ca(&self) -> Option<String> {
+        let groups = group_labels_by(self.members.iter(), ca_keys);
+        if groups.len() > 1 {
+            let groups = Vec::from_iter(groups.values().map(|names| names.join(", ")));
+            return Some(format!(
+                "Restart nothing. The CA on {} has another key than the one on {}, so a restart could disconnect \
+                 a member. Put the old CA file and certificates back, or finish the change of CA by hand.",
+                groups[0],
+                groups[1..].join(" or ")
+            ));
+        }
+        let unread = labels(self.members.iter().filter(|it| {
+            let is_running =
+                it.observed.client_tls.value().is_some() || self.running_evidence(it).is_some();
+            is_running && ca_keys(it.observed).is_none()
+        }));
+        (!unread.is_empty()).then(|| {
+            format!(
+                "Restart nothing yet, because the CA could not be compared with that of {unread}. Run the check \
+                 with `--ssh` for every node."
+            )
+        })
+    }
+
+    /// All nodes have the same CA keys, so a certificate that passes on its own node passes on the others.
     fn verify_ca_command(&self, member: &MemberView<'_>) -> Option<String> {
         let files = member.host()?.certificates.iter();
         let (cas, issued): (Vec<_>, Vec<_>) = files.partition(|it| it.role == CertificateRole::Ca);
@@ -153,7 +188,7 @@ impl<'a> ClusterView<'a> {
             }
         }
         script.dedup();
-        Some(self.script_on_member(member, &script))
+        (!script.is_empty()).then(|| self.script_on_member(member, &script))
     }
 
     fn restart_commands(&self, members: &[&MemberView<'_>]) -> Vec<String> {
@@ -199,4 +234,12 @@ impl<'a> ClusterView<'a> {
 pub(crate) fn includes_ca(due: &[DueCertificates<'_, '_>]) -> bool {
     let mut files = due.iter().flat_map(|(_, files)| files);
     files.any(|file| file.role == CertificateRole::Ca)
+}
+
+/// Returns the hashes of the public keys of the member's CAs, or `None` if no CA file was read.
+fn ca_keys(member: &MemberObservation) -> Option<BTreeSet<&String>> {
+    let files = member.process.as_ref()?.host.as_ref()?.certificates.iter();
+    let cas = files.filter(|file| file.role == CertificateRole::Ca);
+    let keys = BTreeSet::from_iter(cas.filter_map(|ca| ca.facts.public_key_sha256.as_ref()));
+    (!keys.is_empty()).then_some(keys)
 }

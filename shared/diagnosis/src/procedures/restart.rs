@@ -85,10 +85,7 @@ impl ClusterView<'_> {
         }
         let unit = quote(member.host()?.unit.as_ref()?);
         let mut commands = vec!["systemctl daemon-reload".to_owned()];
-        // A forced member would serve its old data until the recovery, which starts the members itself.
-        let awaits_recovery =
-            self.is_plain_service(member) && self.needs_recovery_at_new_addresses();
-        if awaits_recovery || self.must_stay_stopped(member) {
+        if self.must_stay_stopped(member) {
             commands.push(format!("systemctl stop {unit}"));
         } else if self.quorum_holds() || (self.quorum.voters == 1 && member.is_voter()) {
             commands.push(format!("systemctl restart {unit}"));

@@ -27,7 +27,9 @@ pub use decision::{BaseData, Evidence, Source};
 pub use lineage::count_unreplicated_writes;
 pub use logged::logged_members;
 pub use loss::{Loss, Uncertainty};
-pub use static_pod::{STOPPED_MANIFEST, moved_manifest_hint, static_pod_start_command};
+pub use static_pod::{
+    ACTIVE_MANIFEST, STOPPED_MANIFEST, moved_manifest_hint, static_pod_start_command,
+};
 pub use survey::{DatabaseFacts, LogFacts, MemberFacts, SalvageFacts, Survey};
 
 use crate::commands::Commands;

@@ -3,18 +3,36 @@
 //! Advice for a kubeadm member that the operator stopped by moving its manifest.
 
 use crate::commands::ssh;
-use crate::model::{EtcdConfig, Observation, Via};
+use crate::model::{EtcdConfig, Observation, ProcessObservation, Via};
 use crate::script::bash;
+use crate::view::MemberView;
 
+pub const ACTIVE_MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 /// Where the plugins keep the manifest of a stopped member. The kubelet does not run it from there.
 pub const STOPPED_MANIFEST: &str = "/etc/kubernetes/kubectl-etcd/etcd.yaml.stopped";
+
+impl ProcessObservation {
+    /// Whether the manifest is only at [`STOPPED_MANIFEST`].
+    pub(crate) fn has_stopped_manifest(&self) -> bool {
+        let files = self.host.iter().flat_map(|host| &host.settings_files);
+        let exists = |path| files.clone().any(|file| file == path);
+        exists(STOPPED_MANIFEST) && !exists(ACTIVE_MANIFEST)
+    }
+}
+
+impl MemberView<'_> {
+    pub(crate) fn has_stopped_manifest(&self) -> bool {
+        let process = self.observed.process.as_ref();
+        process.is_some_and(ProcessObservation::has_stopped_manifest)
+    }
+}
 
 /// Says how to let the plugins check the member. Moving the manifest back would start it unchecked.
 pub fn moved_manifest_hint() -> String {
     format!(
         "If you stopped etcd on kubeadm by moving its manifest, make sure that the file is at \
          {STOPPED_MANIFEST} on each such node, creating the directory if necessary. etcd then stays stopped, \
-         and `kubectl etcd-replace` can check its data."
+         and its data can be checked."
     )
 }
 
@@ -31,7 +49,7 @@ pub fn static_pod_start_command(
     // A kubelet whose API server is down can ignore a new manifest for minutes, unless it is restarted.
     let mut command = "systemctl restart kubelet".to_owned();
     if !has_active_manifest {
-        let activate = format!("mv -nT {STOPPED_MANIFEST} /etc/kubernetes/manifests/etcd.yaml");
+        let activate = format!("mv -nT {STOPPED_MANIFEST} {ACTIVE_MANIFEST}");
         command = bash(&[activate, command]);
     }
     match observation.access.via {

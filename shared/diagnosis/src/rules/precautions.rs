@@ -12,6 +12,7 @@ use super::family::storage::advise_ownership;
 use super::outage::is_outage_cause;
 use crate::blockers::would_fail;
 use crate::model::{Distribution, Finding, ProcessState, Refusal, Remedy, StorageFacts, Subject};
+use crate::recovery::STOPPED_MANIFEST;
 use crate::script::chain;
 use crate::view::{ClusterView, MemberView, labels, process_state};
 
@@ -26,7 +27,7 @@ impl ClusterView<'_> {
             return None;
         } else if member.has_no_data() && !is_joining && lacks_quorum {
             "has no data, and could form an empty cluster if it starts"
-        } else if self.files_differ {
+        } else if self.files_differ && !self.was_left_by_stopped_member(member) {
             "must not start, because the members hold different data"
         } else if !self.is_down_despite_quorum(member)
             && self.conflicts_with_running_members(member)
@@ -46,12 +47,31 @@ impl ClusterView<'_> {
         // There is no stop command for a pod, because the kubelet would start it again.
         let stop = self.commands().stop_command(process);
         let action = match stop {
-            None => "Keep the kubelet from starting it before you change anything else.",
-            Some(_) if is_stopped => "Leave it stopped.",
-            Some(_) => "Stop it before you change anything else, and leave it stopped.",
+            None if !process.has_stopped_manifest() => &self.stop_pod_advice(),
+            None if !is_stopped => {
+                "Restart its kubelet and end its process before you change anything else."
+            }
+            _ if is_stopped => "Leave it stopped.",
+            _ => "Stop it before you change anything else, and leave it stopped.",
         };
         let text = format!("Member {} {danger}. {action} ", member.label());
         Some(Remedy::new(text, if is_stopped { None } else { stop }))
+    }
+
+    /// Whether the member runs, and a stopped member that was forced or restored explains why the files differ.
+    fn was_left_by_stopped_member(&self, member: &MemberView<'_>) -> bool {
+        let mut stopped = self.members.iter().filter(|it| it.is_down());
+        member.process_state() == ProcessState::Running
+            && member.storage().is_some()
+            && stopped.any(|it| self.has_left_running_members(it))
+    }
+
+    pub(super) fn stop_pod_advice(&self) -> String {
+        let how = match self.observation.distribution() {
+            Some(Distribution::Kubeadm) => format!(": move its manifest to {STOPPED_MANIFEST}"),
+            _ => String::new(),
+        };
+        format!("Keep the kubelet from starting it before you change anything else{how}.")
     }
 
     pub(crate) fn must_stay_stopped(&self, member: &MemberView<'_>) -> bool {
@@ -154,15 +174,15 @@ fn has_procedure(finding: &Finding) -> bool {
     [MOVED.id, EXPIRED.id, CA_NOT_LOADED.id].contains(&finding.id.as_str())
 }
 
-/// Whether a procedure leaves this member stopped, and starts only members that were compared with a running
-/// one. `restart_service` does so, but a kubelet or a distribution's own tool starts every member. A renewal
-/// and the move of all members need no comparison, because they start no stopped service.
+/// Whether a procedure leaves this member stopped. A distribution's own tool starts every member.
 fn procedure_can_skip(view: &ClusterView<'_>, finding: &Finding, member: &MemberView<'_>) -> bool {
-    view.is_plain_service(member)
-        && view.observation.distribution() != Some(Distribution::Kubespray)
-        && (finding.id != MOVED.id
-            || view.needs_recovery_at_new_addresses()
-            || view.voters().any(|peer| peer.answers_as_listed))
+    match view.observation.distribution() {
+        Some(Distribution::Kubespray) => false,
+        Some(Distribution::Kubeadm) => {
+            finding.id == MOVED.id || (member.has_stopped_manifest() && member.is_down())
+        }
+        _ => view.is_plain_service(member),
+    }
 }
 
 /// Warns that the remedy for an outage starts members whose data could not be compared with a leader's.
@@ -175,8 +195,8 @@ fn warn_before_ending_outage(view: &ClusterView<'_>, findings: &mut [Finding]) {
         .iter_mut()
         .filter(|it| is_outage_cause(it) || has_procedure(it))
     {
-        let action = match finding.id == MOVED.id && view.needs_recovery_at_new_addresses() {
-            true => "keep etcd stopped until the recovery".to_owned(),
+        let action = match finding.id == MOVED.id && view.must_compare_files_after_move() {
+            true => "keep etcd stopped until `recover` has run".to_owned(),
             false => format!(
                 "keep the members that are down stopped, and first run `{}`",
                 view.recover_dry_run_command()

@@ -94,10 +94,10 @@ impl ClusterView<'_> {
             stop = self
                 .commands()
                 .stop_command(member.observed.process.as_ref()?);
-            text += match stop {
-                Some(_) => "Stop it first, because it restarts by itself. ",
-                None => "Keep the kubelet from starting it before you correct any other fault. ",
-            };
+            match stop {
+                Some(_) => text += "Stop it first, because it restarts by itself. ",
+                None => text += &format!("{} ", self.stop_pod_advice()),
+            }
         }
         Some(Remedy::new(text, stop))
     }

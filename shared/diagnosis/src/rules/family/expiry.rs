@@ -48,10 +48,10 @@ const EXPIRING: Rule = Rule {
 };
 pub(crate) const CA_NOT_LOADED: Rule = Rule {
     id: "cert-ca-not-loaded",
-    title: "etcd has not loaded its renewed CA",
+    title: "etcd has not loaded its new CA file",
     severity: Severity::Warning,
     rank: rank::INDEPENDENT,
-    condition: "the CA of an etcd systemd service was renewed after the service started; the severity is \
+    condition: "the CA of an etcd systemd service was issued after the service started; the severity is \
                 degraded if the member rejects the client certificate",
     authority: "observed on 3.5.30",
     meaning: "etcd reads its CA only at startup, and rejects new connections once that copy has expired.",
@@ -133,7 +133,10 @@ fn unloaded_ca_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Optio
         ca.path, ca.facts.not_before
     );
     let finding = CA_NOT_LOADED
-        .finding(member.subject(), "the CA was renewed after etcd started")
+        .finding(
+            member.subject(),
+            "the CA's certificate was issued after etcd started",
+        )
         .with_evidence(format!("certificates of {}", member.label()), evidence);
     let rejections = [
         ProbeErrorKind::ClientCertificate,

@@ -321,7 +321,12 @@ fn advise_next_step(
         let plan = view.commands().with_access_flags(&plan);
         return finding.with_remedy(text).with_command(plan);
     }
-    if process.state == ProcessState::Exited {
+    // The kubelet deletes the log of a pod whose manifest is gone.
+    if process.has_stopped_manifest() {
+        finding = finding.with_remedy(
+            "If a repair moved its manifest, resume that repair. Otherwise, start the member.",
+        );
+    } else if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
     if is_stopped && process.config.is_true("force-new-cluster") {

@@ -300,17 +300,18 @@ fn advise_on_missing_pod(
     if !is_kubeadm || view.observation.access.via != Via::Ssh || member.is_seen_on_node() {
         return finding;
     }
+    let remedy = format!(
+        "No etcd pod was seen on its node. {}",
+        moved_manifest_hint()
+    );
     if !view.may_start_members() {
-        let finding = finding.with_remedy(format!(
-            "No etcd pod was seen on its node. {}",
-            moved_manifest_hint()
-        ));
-        return finding.with_command(view.recover_dry_run_command());
+        return finding
+            .with_remedy(remedy)
+            .with_command(view.recover_dry_run_command());
     }
     let remedy = format!(
-        "No etcd pod was seen on its node.{} Otherwise, if you moved its manifest, make sure that it does \
-         not set --force-new-cluster, and move it back to /etc/kubernetes/manifests/etcd.yaml. \
-         Then restart the kubelet.",
+        "{remedy} The next check then says whether it may start.{} Otherwise, if its manifest is in place and does \
+         not set --force-new-cluster, restart the kubelet.",
         member.unchecked_start_warning().unwrap_or_default()
     );
     let restart = view

@@ -5,9 +5,12 @@
 use super::joins::set_flag;
 use super::starts::{Change, FORCED, with_files};
 use crate::model::{
-    CertificateRole, Distribution, LogContent, Observation, Probe, ProbeErrorKind, ProcessState,
+    CertificateRole, Distribution, LogContent, Observation, Probe, ProbeErrorKind, ProcessKind,
+    ProcessState, Via,
 };
+use crate::recovery::{ACTIVE_MANIFEST, STOPPED_MANIFEST};
 use crate::testing::*;
+use crate::view::ClusterView;
 
 /// Two nodes have new addresses, so the first member has no quorum. `change` applies to the third.
 fn with_moved_majority(change: Change) -> Observation {
@@ -113,13 +116,41 @@ fn the_removal_of_one_running_member_is_not_a_forced_start() {
     assert!(!text.contains("must not"), "{text}");
 }
 
+/// Every node has a CA that was issued just now, and only the second member started before that.
+fn with_new_ca() -> Observation {
+    let mut observation = nodes::cluster_over_ssh(3, None);
+    for index in 1..=3 {
+        let ca = &mut nodes::host(&mut observation, index).certificates[0];
+        (ca.role, ca.facts.not_before) = (CertificateRole::Ca, now());
+        ca.facts.subject.clone_from(&ca.facts.issuer);
+        ca.facts.public_key_sha256 = Some("01".to_owned());
+        let uptime = jiff::SignedDuration::from_hours((index == 2).into());
+        nodes::process(&mut observation, index).started_at = Some(now() - uptime);
+    }
+    observation
+}
+
+#[test]
+fn no_restart_is_printed_for_a_ca_that_the_peers_may_not_share() {
+    let (mut new_key, mut unread) = (with_new_ca(), with_new_ca());
+    nodes::host(&mut new_key, 2).certificates[0]
+        .facts
+        .public_key_sha256 = Some("02".to_owned());
+    nodes::host(&mut unread, 3).certificates.clear();
+    for (observation, reason) in [
+        (new_key, "another key than the one on etcd-n2"),
+        (unread, "that of etcd-n3"),
+    ] {
+        let remedy = findings(observation).remove(0).remedy;
+        assert!(remedy.text.contains(reason), "{remedy:?}");
+        assert_eq!(remedy.commands, ["kubectl etcd-health --ssh n1"]);
+    }
+}
+
 #[test]
 fn a_member_that_started_before_its_ca_was_renewed_is_restarted() {
     for (has_restarted, is_rejecting) in [(true, false), (false, false), (false, true)] {
-        let mut observation = nodes::cluster_over_ssh(3, None);
-        let ca = &mut nodes::host(&mut observation, 2).certificates[0];
-        (ca.role, ca.facts.not_before) = (CertificateRole::Ca, now());
-        ca.facts.subject.clone_from(&ca.facts.issuer);
+        let mut observation = with_new_ca();
         let uptime = jiff::SignedDuration::from_hours(if has_restarted { 0 } else { 1 });
         nodes::process(&mut observation, 2).started_at = Some(now() - uptime);
         if is_rejecting {
@@ -131,8 +162,8 @@ fn a_member_that_started_before_its_ca_was_renewed_is_restarted() {
         let first = findings(observation).into_iter().next();
         let found = first.filter(|it| it.id == "cert-ca-not-loaded");
         let restarts = found.map(|it| {
-            let (first, rest) = it.remedy.commands[0].split_once("&&").unwrap();
-            assert!(first.contains("openssl verify"), "{first}");
+            let (first, rest) = it.remedy.commands[0].rsplit_once("&&").unwrap();
+            assert_eq!(first.matches("openssl verify").count(), 3, "{first}");
             rest.matches("restart etcd").count()
         });
         assert_eq!(restarts, (!has_restarted).then_some(1));
@@ -292,4 +323,79 @@ fn no_service_starts_before_the_recovery_at_new_addresses() {
         commands.contains(" recover ") && !commands.contains("start"),
         "{commands}"
     );
+}
+
+fn on_kubeadm(mut observation: Observation, manifest: &str) -> Observation {
+    observation.access.via = Via::Ssh;
+    observation.access.distribution = Some(Distribution::Kubeadm);
+    for index in 1..=3 {
+        let process = nodes::process(&mut observation, index);
+        process.kind = ProcessKind::Pod;
+        let host = process.host.get_or_insert_default();
+        (host.unit, host.unit_forces_new_cluster) = (None, None);
+        host.settings_files = vec![
+            if index == 3 {
+                manifest
+            } else {
+                ACTIVE_MANIFEST
+            }
+            .to_owned(),
+        ];
+    }
+    observation
+}
+
+#[test]
+fn moved_members_stop_before_the_edit_if_no_member_responds() {
+    let mut services = nodes::with_moved_members(3, &[2, 3]);
+    fail_all_probes(member_mut(&mut services, 1), ProbeErrorKind::NoAnswer);
+    let pods = on_kubeadm(services.clone(), ACTIVE_MANIFEST);
+    for (observation, stop) in [(services, "systemctl stop"), (pods, "mv -T")] {
+        let (_, commands) = procedure(observation);
+        let edits = commands.lines().filter_map(|it| it.split_once("sed -E"));
+        let stops =
+            edits.filter(|(before, after)| before.contains(stop) && !after.contains(" start"));
+        assert_eq!(stops.count(), 2, "{commands}");
+        assert!(
+            commands.ends_with("recover --dry-run --ssh n1"),
+            "{commands}"
+        );
+    }
+}
+
+#[test]
+fn an_address_change_moves_only_the_manifest_of_a_forced_member() {
+    let (_, commands) = procedure(on_kubeadm(with_moved_majority(FORCED), ACTIVE_MANIFEST));
+    let edits = commands.lines().filter(|it| it.contains("sed -E"));
+    let stops = Vec::from_iter(edits.map(|it| it.contains("mv -T")));
+    assert_eq!(stops, [false, true], "{commands}");
+}
+
+#[test]
+fn a_moved_manifest_is_put_back_only_with_safe_flags_and_files() {
+    let (mut flagged, mut unread) = (with_files(|_, _| ()), with_files(|_, _| ()));
+    set_flag(&mut flagged, 3, "force-new-cluster", "true");
+    nodes::host(&mut unread, 3).storage = None;
+    for (observation, may_start) in [
+        (with_files(|_, _| ()), true),
+        (with_files(FORCED), false),
+        (flagged, false),
+        (unread, false),
+    ] {
+        let findings = findings(on_kubeadm(observation, STOPPED_MANIFEST));
+        let commands = String::from_iter(findings.into_iter().flat_map(|it| it.remedy.commands));
+        assert_eq!(commands.contains("mv -nT"), may_start, "{commands}");
+    }
+}
+
+#[test]
+fn the_members_that_a_stopped_forced_member_left_keep_running() {
+    let mut observation = with_expired_ca_and_files(|raft, _| {
+        raft.removed_members = vec![listed(1).id, listed(2).id]
+    });
+    nodes::process(&mut observation, 3).state = ProcessState::Exited;
+    let mut view = ClusterView::new(&observation);
+    view.files_differ = true;
+    let stopped = Vec::from_iter(view.members.iter().map(|it| view.must_stay_stopped(it)));
+    assert_eq!(stopped, [false, false, true]);
 }

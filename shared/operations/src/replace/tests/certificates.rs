@@ -17,6 +17,7 @@ fn facts(addresses: &[&str], from: &str, to: &str) -> CertificateFacts {
         server_auth: Some(true),
         client_auth: Some(true),
         is_ca: false,
+        public_key_sha256: None,
         sha256: String::new(),
     }
 }

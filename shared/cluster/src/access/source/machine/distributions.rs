@@ -115,7 +115,7 @@ async fn with_systemd_unit(
 /// Reads kubeadm's manifest, or the copy that a replacement keeps while the member is stopped.
 async fn detect_kubeadm(machine: &dyn Machine) -> Option<Installation> {
     for file in [
-        "/etc/kubernetes/manifests/etcd.yaml",
+        diagnosis::recovery::ACTIVE_MANIFEST,
         "/etc/kubernetes/kubectl-etcd/etcd.yaml.new",
         diagnosis::recovery::STOPPED_MANIFEST,
     ] {

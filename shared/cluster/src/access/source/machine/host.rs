@@ -6,6 +6,7 @@ use diagnosis::model::{
     CertificateFile, CertificateRole, Distribution, EtcdConfig, HostAddress, HostFacts,
     RequestFiles, SigningFiles,
 };
+use diagnosis::recovery::{ACTIVE_MANIFEST, STOPPED_MANIFEST};
 use etcd_api::certificate_facts;
 use futures_util::future::join_all;
 use kubernetes::pod_from_yaml;
@@ -20,7 +21,8 @@ const API_SERVER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml
 
 /// The files in which kubeadm writes a control-plane node's address.
 const KUBEADM_FILES: &[&str] = &[
-    "/etc/kubernetes/manifests/etcd.yaml",
+    ACTIVE_MANIFEST,
+    STOPPED_MANIFEST,
     API_SERVER_MANIFEST,
     "/etc/kubernetes/admin.conf",
     "/etc/kubernetes/super-admin.conf",

@@ -11,6 +11,7 @@ use std::time::Duration;
 use diagnosis::model::{
     Distribution, EtcdConfig, LogTail, Probe, ProcessKind, ProcessObservation, ProcessState,
 };
+use diagnosis::recovery::STOPPED_MANIFEST;
 use etcd_api::config::may_share_cluster;
 use futures_util::future::join_all;
 use machine::Machine;
@@ -51,6 +52,9 @@ pub async fn processes(
         return containers;
     }
 
+    if installation.file == STOPPED_MANIFEST {
+        return vec![stopped_static_pod(machine, installation, &pod_logs, &running).await];
+    }
     let is_static_pod = installation.manifest_directory().is_some()
         || installation.distribution == Some(Distribution::Rke2);
     let is_pod_down = is_static_pod && running.is_empty();
@@ -87,6 +91,27 @@ pub async fn processes(
         return Vec::new();
     }
     Vec::from_iter(observe_from_journal(machine, installation).await)
+}
+
+/// Observes a static pod whose manifest was moved, so that its settings and files are checked before a start.
+async fn stopped_static_pod(
+    machine: &dyn Machine,
+    installation: &Installation,
+    logs: &[PodLog],
+    running: &[RunningServer],
+) -> ProcessObservation {
+    let name = logs.last().map_or("etcd", |log| &log.pod);
+    let tail = pod_tail(machine, logs).await;
+    let mut pod = ProcessObservation {
+        kind: ProcessKind::Pod,
+        state: ProcessState::Exited,
+        state_text: format!("Stopped; its manifest is {STOPPED_MANIFEST}"),
+        ..new_process(machine, name, &installation.config, tail)
+    };
+    if let Some(server) = running.first() {
+        set_live_state(&mut pod, server);
+    }
+    pod
 }
 
 /// Adds the state of a static pod to `process`. `log` is that of the pod's latest container.
