@@ -18,6 +18,7 @@ impl Evidence {
     pub fn blocker(&self, accepts_data_loss: bool) -> Option<Refusal> {
         self.different_clusters()
             .or_else(|| self.different_histories())
+            .or_else(|| self.dropped_majority())
             .or_else(|| self.intact_majority())
             .or_else(|| self.unreachable_majority())
             .or_else(|| self.missing_or_lossy_source(accepts_data_loss))
@@ -72,6 +73,28 @@ impl Evidence {
             ),
             "do not start any of them, because one history could overwrite the other. Choose the data to keep with `--source NAME`. The files of the other members are set aside, not deleted",
         ))
+    }
+
+    /// Refuses if a majority still runs that only a forced member has removed. Until that majority writes, its
+    /// log does not contradict the forced member's, so the histories look the same.
+    fn dropped_majority(&self) -> Option<Refusal> {
+        let may_vote = |member: &Candidate| !member.is_retired && member.role != Role::Learner;
+        let running = self.names_where(|member| {
+            may_vote(member)
+                && member.role == Role::Removed
+                && member.presence == Presence::Running
+                && member.log.is_some()
+        });
+        let is_majority = 2 * running.len() > self.names_where(may_vote).len();
+        (is_majority && !self.is_source_given()).then(|| {
+            let running = running.join(", ");
+            let forced = self.names_where(|member| member.role == Role::Voter).join(", ");
+            Refusal::new(
+                RefusalId::ClustersDiffer,
+                format!("{running} are running and may have a quorum, but the files of {forced} record their removal, as after --force-new-cluster"),
+                format!("keep {forced} stopped, and repair what `kubectl etcd-health` reports for {running}. To stop every member and recover the cluster instead, choose the data to keep with `--source NAME`"),
+            )
+        })
     }
 
     /// Whether the user has yet to choose between the members' data.

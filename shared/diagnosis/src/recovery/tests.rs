@@ -325,3 +325,20 @@ fn a_conflicting_database_needs_consent_but_proves_no_loss() {
         Loss::Unknown { reason }
     );
 }
+
+#[test]
+fn a_running_majority_is_not_stopped_in_favor_of_a_forced_member() {
+    let dropped = Candidate {
+        role: Role::Removed,
+        presence: Presence::Running,
+        ..member(2, 30, Some(30))
+    };
+    let forced = Candidate {
+        is_intact: false,
+        ..member(3, 34, Some(34))
+    };
+    let mut evidence = cluster([dropped.clone(), dropped, forced]);
+    assert_eq!(blocker(&evidence), Some(RefusalId::ClustersDiffer));
+    evidence.requested_source = Some(2);
+    assert_eq!(blocker(&evidence), None);
+}
